@@ -90,8 +90,10 @@ def perturb(
         InvalidScenario: the scenario fails even without faults; of several workloads, all do.
     """
     deadline = monotonic() + budget_s
-    given = [Workload(scenario)] if isinstance(scenario, Scenario) else scenario
-    workloads = [attrs.evolve(one, scenario=_comparable(one.scenario)) for one in given]
+    originals = [Workload(scenario)] if isinstance(scenario, Scenario) else scenario
+    workloads = [
+        attrs.evolve(workload, scenario=_comparable(workload.scenario)) for workload in originals
+    ]
     began_cpu_s = _cpu_s()
     with started(workloads[0].scenario, name, seed) as stage:
         campaign = _Campaign(

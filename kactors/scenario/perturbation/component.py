@@ -79,7 +79,7 @@ def component_of(scenario: Scenario, name: str) -> Component:
         if controller.name == name:
             pattern = f"{name}*/*"
             return Component(name, controller.hosts[0], "", pattern, pattern, "controller")
-    if name in [each.name for each in scenario.programs]:
+    if name in [program.name for program in scenario.programs]:
         return Component(name, name, "", f"*/{HTTP_FRONT}*", f"*/{HTTP_FRONT}*", "program")
     if name == SCHEDULER:
         return Component(name, "@scheduler", SCHEDULER, f"*/{SCHEDULER}*", f"*/{SCHEDULER}*")
@@ -94,8 +94,8 @@ def component_of(scenario: Scenario, name: str) -> Component:
         replaced = CONTROLLER_MANAGER in scenario.topology.replaced
         writers = f"{manager}*" if replaced else f"{manager}/{name}*"
         return Component(name, "@controllers", CONTROLLER_MANAGER, f"{manager}*", writers)
-    own = [each.name for each in scenario.controllers]
-    own += [each.name for each in scenario.programs]
+    own = [controller.name for controller in scenario.controllers]
+    own += [program.name for program in scenario.programs]
     known = [*own, SCHEDULER, CONTROLLER_MANAGER, *_ON_NODES, *CONTROLLERS]
     near = get_close_matches(name, known, n=3) or known
     raise UnknownComponent(f"there is no controller {name!r}: give {' or '.join(near)}")

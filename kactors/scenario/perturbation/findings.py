@@ -102,9 +102,9 @@ def evidence_of(perturbed: Perturbed, trial: Trial, faultless: Observed) -> Evid
     at_s = violation.at_s if violation.by == "program" else perturbed.at_s
     if trial.differences and trial.differences[0].topic == "data":
         deletions = [
-            one for one in observed.events if (one.title, one.effect) == (title, "deleted")
+            event for event in observed.events if (event.title, event.effect) == (title, "deleted")
         ]
-        at_s = next((one.at_s for one in deletions if one.at_s >= at_s), at_s)
+        at_s = next((deletion.at_s for deletion in deletions if deletion.at_s >= at_s), at_s)
     steps = sorted((step.at_s, _summary(step)) for step in trial.outcome.scenario.script)
     history, usual = _history(observed, title), _history(faultless, title)
     return Evidence(subject, tuple(steps), history, usual, _around(observed.log, at_s))
@@ -126,7 +126,9 @@ def _history(observed: Observed, title: str) -> tuple[Line, ...]:
         for event in observed.events
         if event.title == title
         and (
-            event.write or event.effect != "changed" or any("spec." in one for one in event.fields)
+            event.write
+            or event.effect != "changed"
+            or any("spec." in path for path in event.fields)
         )
     ]
     if len(events) > _HISTORY_MAX:

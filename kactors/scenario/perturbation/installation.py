@@ -62,18 +62,20 @@ class Installation:
         if deployment and workload is None:
             raise InvalidScenario(f"{deployment} is no file with a Deployment or StatefulSet")
         self._namespace = (workload and namespace_of(workload)) or "default"
-        given = [*own, *self._read(paths)]
+        manifests = [*own, *self._read(paths)]
         self.definitions = {
             (obj["spec"].get("group"), obj["spec"]["names"].get("kind")): obj
-            for obj in given
+            for obj in manifests
             if kind_of(obj) == _DEFINITION and field(obj, "spec", "names")
         }
-        given = [self._placed(obj) for obj in given if kind_of(obj) != _DEFINITION]
-        samples = (obj for obj in given if self.definition_of(obj) is not None)
+        manifests = [self._placed(obj) for obj in manifests if kind_of(obj) != _DEFINITION]
+        samples = (obj for obj in manifests if self.definition_of(obj) is not None)
         self.samples = tuple({json.dumps(obj, sort_keys=True): obj for obj in samples}.values())
         self._pod = None if workload is None else _pod_of(self._placed(workload))
-        installed = [*self.definitions.values(), *self._needed(given)]
-        certificates = [obj for obj in given if _group(obj) == GROUP and obj not in self.samples]
+        installed = [*self.definitions.values(), *self._needed(manifests)]
+        certificates = [
+            obj for obj in manifests if _group(obj) == GROUP and obj not in self.samples
+        ]
         self.controllers = (CertManager,) if cert_manager or certificates else ()
         if self.controllers:
             installed += (*cert_manager_definitions(), *certificates)
@@ -144,9 +146,9 @@ class Installation:
             return obj
         return {**obj, "metadata": {**obj["metadata"], "namespace": self._namespace}}
 
-    def _needed(self, given: Sequence[Object]) -> Iterator[Object]:
+    def _needed(self, manifests: Sequence[Object]) -> Iterator[Object]:
         named = set(texts_in([*self.samples, self._pod]))
-        for obj in given:
+        for obj in manifests:
             kind = kind_of(obj)
             if self.definition_of(obj) is None and (
                 kind in _ALWAYS
@@ -256,7 +258,9 @@ def _pod_of(workload: Object) -> Object:
     """Return the pod of a Deployment, with the operator's container first, for any node."""
     template = workload["spec"]["template"]
     spec = {key: value for key, value in template["spec"].items() if key not in _PLACEMENT}
-    spec["containers"] = sorted(spec["containers"], key=lambda one: "proxy" in one.get("name", ""))
+    spec["containers"] = sorted(
+        spec["containers"], key=lambda container: "proxy" in container.get("name", "")
+    )
     metadata = {**(template.get("metadata") or {}), "labels": dict(labels_of(template))}
     metadata |= {"name": f"{name_of(workload)}-pod", "namespace": namespace_of(workload)}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

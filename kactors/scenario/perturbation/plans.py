@@ -115,7 +115,9 @@ class Planner:
         """Return the plans for one replica, the likeliest first."""
         moments = self._moments()
         firsts = [moment for moment in moments if not moment.repeated]
-        updated = dict.fromkeys(one.write.resource for one in moments if one.write.verb == "update")
+        updated = dict.fromkeys(
+            moment.write.resource for moment in moments if moment.write.verb == "update"
+        )
         plans = [
             *self._pasts(moments),
             *self._unseen_steps(),
@@ -130,7 +132,9 @@ class Planner:
 
     def leader_plans(self) -> list[Perturbed]:
         """Return the plans for two replicas: a write arrives when the other one has taken over."""
-        return [self._former_leader(one) for one in self._moments() if one.rank <= Rank.LIKELY]
+        return [
+            self._former_leader(moment) for moment in self._moments() if moment.rank <= Rank.LIKELY
+        ]
 
     @property
     def _step_times(self) -> list[float]:
@@ -169,7 +173,7 @@ class Planner:
             repeated = (again or bool(group)) and self.component.sort != "built-in"
             group.append(_Moment(write, event, later if same_attempt else None, repeated))
         chosen = [
-            one for group in equal.values() for one in (*group[:_FIRST], *group[_FIRST:][-1:])
+            moment for group in equal.values() for moment in (*group[:_FIRST], *group[_FIRST:][-1:])
         ]
         return sorted(chosen, key=lambda moment: moment.write.at_s)
 
@@ -289,8 +293,8 @@ class Planner:
                 )
 
     def _reordered(self, resource: str) -> Perturbed:
-        where = {"verb": "list", "resource": resource}
-        lists = Messages("api.request", self.component.readers, "*", where)
+        fields = {"verb": "list", "resource": resource}
+        lists = Messages("api.request", self.component.readers, "*", fields)
         text = f"restarts, and gets its list of {resource} later than others"
         late_s = _LATE_S + (self.seen.lease_s if self.component.sort == "program" else 0)
         late = Hold(lists, start=At(1.0), end=For(late_s))
@@ -315,10 +319,10 @@ class Planner:
 
     def _former_leader(self, moment: _Moment) -> Perturbed:
         write = moment.write
-        where = {"verb": write.verb, "resource": write.resource}
+        fields = {"verb": write.verb, "resource": write.resource}
         route = ("api.request", self.component.writers, f"*/{APISERVER}*")
-        start = When(Sent(*route, where), write.occurrence)
-        request = Messages(*route, {**where, "origin.address": write.address})
+        start = When(Sent(*route, fields), write.occurrence)
+        request = Messages(*route, {**fields, "origin.address": write.address})
         late_s = self._back_s + _AWAY_S
         held = Hold(request, start=start, end=For(late_s))
         pause = Pause(write.host, start=start, end=For(late_s))

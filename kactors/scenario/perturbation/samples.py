@@ -108,12 +108,12 @@ class Samples:
         Raises:
             InvalidScenario: the files have no definition, or no object of a defined kind.
         """
-        where = ", ".join(self.paths)
+        files = ", ".join(self.paths)
         if not self.installation.definitions:
-            raise InvalidScenario(f"there is no CustomResourceDefinition in {where}: add its file")
+            raise InvalidScenario(f"there is no CustomResourceDefinition in {files}: add its file")
         if not self.installation.samples:
             kinds = " or ".join(sorted(str(kind) for _, kind in self.installation.definitions))
-            raise InvalidScenario(f"there is no {kinds} in {where}: add a file with a sample")
+            raise InvalidScenario(f"there is no {kinds} in {files}: add a file with a sample")
         return [self._creation(sample) for sample in self.installation.samples]
 
     def _creation(self, sample: Object) -> Workload:
@@ -133,8 +133,8 @@ class Samples:
         times = [_CREATE_S + gap_s * number for number in (1, 2, 3)]
         definition = self.installation.definition_of(sample)
         assert definition is not None, "samples are of defined kinds"
-        where: dict[str, Any] = {"kind": name_of(definition), "namespace": namespace_of(sample)}
-        again = (Delete(name_of(sample), at_s=times[0], **where), Apply(sample, at_s=times[1]))
+        target: dict[str, Any] = {"kind": name_of(definition), "namespace": namespace_of(sample)}
+        again = (Delete(name_of(sample), at_s=times[0], **target), Apply(sample, at_s=times[1]))
         yield self._workload(sample, "recreate", "is deleted and created again", again)
         if self.earlier:
             upgrade = self._workload(sample, "upgrade", "outlives an upgrade", (), times[0])
@@ -148,7 +148,7 @@ class Samples:
                     patch=[{"op": "add", "path": pointer, "value": value}],
                     content_type="application/json-patch+json",
                     at_s=at_s,
-                    **where,
+                    **target,
                 )
                 for at_s, value in zip(times, change.values, strict=False)
             ]

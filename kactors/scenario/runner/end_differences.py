@@ -109,7 +109,9 @@ def _of_objects(
 def _varying(references: Sequence[Facts]) -> set[str]:
     """Return the paths whose values are not the same in all runs without faults."""
     return {
-        path for one, other in pairwise(references) for path, _ in (one - other) + (other - one)
+        path
+        for first, other in pairwise(references)
+        for path, _ in (first - other) + (other - first)
     }
 
 
@@ -137,7 +139,7 @@ def _parent(path: str) -> str:
 
 
 def _shown(facts: Facts, path: str) -> str:
-    text = ", ".join(sorted(value for where, value in facts if where == path)) or "None"
+    text = ", ".join(sorted(value for fact_path, value in facts if fact_path == path)) or "None"
     return text if len(text) <= _SHOWN_MAX else f"{text[:_SHOWN_MAX]}..."
 
 

@@ -211,7 +211,9 @@ class History:
 
 def _is_ready(obj: Object) -> bool:
     conditions = obj["status"].get("conditions")
-    usual = isinstance(conditions, list) and all(isinstance(one, dict) for one in conditions)
+    usual = isinstance(conditions, list) and all(
+        isinstance(condition, dict) for condition in conditions
+    )
     return usual and is_true(obj, "Ready")
 
 
