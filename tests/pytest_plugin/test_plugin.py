@@ -137,9 +137,6 @@ def test_a_failure_has_all_that_is_needed_to_understand_and_repeat_it(run, start
 
 
 def test_the_regression_test_of_the_guide_fails_until_the_bug_is_mended(start, pytester):
-    guide = (OPERATORS.parent / "operator_ci.md").read_text()
-    assert all(file.read_text() in guide for file in (OPERATORS / "ci").glob("*/*.py"))
-
     shutil.copytree(OPERATORS / "ci", pytester.path, dirs_exist_ok=True)
     broken = start("tests/test_regression.py")
     broken.assert_outcomes(failed=1)

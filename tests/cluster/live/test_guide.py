@@ -17,14 +17,14 @@ JSON_PAGE = PAGE.parents[1] / "json.md"
 
 def test_every_block_of_the_page_runs() -> None:
     examples = list(Sybil(parsers=[PythonCodeBlockParser()]).parse(PAGE).examples())
-    assert len(examples) == 2
+    assert len(examples) == 1
     for example in examples:
         example.evaluate()
 
 
 def test_every_command_of_the_page_is_there() -> None:
     commands = re.findall(r"^\$ kactors (\S+)(.*)$", PAGE.read_text(), re.MULTILINE)
-    assert {name for name, _ in commands} == {"apply", "delete", "get", "run", "up"}
+    assert {name for name, _ in commands} == {"apply", "delete", "get", "kubeconfig", "run", "up"}
     for name, rest in commands:
         told = CliRunner().invoke(main, [name, "--help"]).output
         for option in re.findall(r"(?<= )--?[a-zA-Z-]+", rest):

@@ -1,4 +1,4 @@
-"""The guide to executables finds what it says, with the operator that it builds."""
+"""The guide to operators finds what it says, with the operator that it builds."""
 
 import subprocess
 import sys
@@ -13,14 +13,14 @@ from tests.programs.native.conftest import Compile
 @pytest.mark.slow
 def test_a_crash_after_a_write_doubles_a_secret(go_program: Compile, tmp_path: Path) -> None:
     manager = go_program(GUIDES / "operators" / "native" / "main.go")
-    guide = (GUIDES / "native_programs.md").read_text()
+    guide = (GUIDES / "operators.md").read_text()
     scenario = GUIDES / "operators" / "native" / "claims.py"
     options = ("--program", str(manager), "--pattern", "crash", "--replays", str(tmp_path))
     command = (sys.executable, "-m", "kactors", "perturb", str(scenario), *options)
 
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
-    said = guide.partition("\n...\n")[2].partition("```")[0].splitlines()
+    said = guide.partition("--pattern crash\n...\n")[2].partition("```")[0].splitlines()
     assert len(said) == 4
     for line in said[1:]:
         assert line in done.stdout, done.stderr[-2000:]

@@ -1,5 +1,5 @@
 // An operator that gives each ConfigMap with the label "claim" a Secret with a password.
-// It uses Go's standard library alone. It has a bug: see docs/guides/native_programs.md.
+// It uses Go's standard library alone. It has a bug: see docs/guides/operators.md.
 package main
 
 import (
