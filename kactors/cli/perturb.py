@@ -60,9 +60,9 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload")
 )
 @click.option(
     "--deployment",
-    type=click.Path(exists=True, dir_okay=False),
-    help="File with the operator's Deployment: the program gets its arguments, variables, mounted "
-    "Secrets, service account and webhooks.",
+    metavar="FILE[:NAME]",
+    help="File with the operator's Deployment, and its name if there are several: the program gets "
+    "its arguments, variables, mounted Secrets, service account and webhooks.",
 )
 @click.option("--cert-manager", is_flag=True, help="Run a stand-in for cert-manager in any case.")
 @click.option(

@@ -211,12 +211,18 @@ async def custom_resource(client: Client, name: str) -> tuple[GroupVersionResour
 
     Args:
         client: the client that reads the definition.
-        name: of the definition, such as ``crontabs.stable.example.com``.
+        name: of the definition, such as ``crontabs.stable.example.com``, or the kind in lower case
+            with its group.
     """
+    definitions = client.resource("customresourcedefinitions")
     try:
-        spec = (await client.resource("customresourcedefinitions").get(name))["spec"]
+        spec = (await definitions.get(name))["spec"]
     except NotFound:
-        return None
+        specs = (definition["spec"] for definition in (await definitions.list()).items)
+        by_kind = {f"{spec['names']['kind'].lower()}.{spec['group']}": spec for spec in specs}
+        if name not in by_kind:
+            return None
+        spec = by_kind[name]
     version = next(entry["name"] for entry in spec["versions"] if entry.get("served"))
     names = GroupVersionResource(spec["group"], version, spec["names"]["plural"])
     return names, spec.get("scope") == "Namespaced"

@@ -63,6 +63,11 @@ def _parsed(data: bytes) -> tuple[Object, ...]:
 
 
 def _objects(value: Any, line: int) -> Iterator[Object]:
+    metadata = value.get("metadata") if isinstance(value, dict) else None
+    if isinstance(metadata, dict) and "name" not in metadata and "generateName" in metadata:
+        # Steps know their objects by name.
+        value = {**value, "metadata": {"name": f"{metadata['generateName']}{line}", **metadata}}
+        del value["metadata"]["generateName"]
     if isinstance(value, dict) and value.get("kind") == "List":
         for item in value.get("items") or ():
             yield from _objects(item, line)

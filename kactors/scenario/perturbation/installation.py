@@ -6,8 +6,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from kactors.api.meta import kind_of, labels_of, name_of, namespace_of
+from kactors.api.meta import annotations_of, kind_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.api.registry import REGISTRY
 from kactors.cluster.cert_manager import GROUP, CertManager, cert_manager_definitions
 from kactors.cluster.custom_components import CustomProgram
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class
@@ -20,6 +21,8 @@ _BINDINGS: Final = ("ClusterRoleBinding", "RoleBinding")
 _ALWAYS: Final = (_DEFINITION, "Namespace", "ServiceAccount", "ClusterRole", "Role", *_BINDINGS)
 #: Kinds that are installed if another object names them: samples come with optional ones.
 _IF_NAMED: Final = ("ConfigMap", "PriorityClass", "Secret")
+#: Built-in kinds that users hand to an operator with a label or an annotation.
+_HANDED_OVER: Final = (*_WORKLOADS, "CronJob", "DaemonSet", "Ingress", "Job", "Pod")
 #: Kinds that work only if the program stands for its pod.
 _WITH_POD: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "Service")
 _GLOBAL: Final = (_DEFINITION, "Namespace", "PriorityClass", *_WITH_POD[:2])
@@ -33,18 +36,20 @@ class Installation:
     Args:
         command: the command line that starts it.
         paths: files or folders with its definitions, its sample resources, and what these name.
-        deployment: a file with its Deployment, whose pod the program then stands for.
+        deployment: a file with its Deployment, whose pod the program then stands for;
+            ``FILE:NAME`` chooses one of several.
         cert_manager: whether to run a stand-in for cert-manager even if no manifest needs one.
 
     Attributes:
         objects: the workload of a scenario.
         controllers: the controllers of a scenario.
         definitions: the definitions by group and kind.
-        samples: the objects of the defined kinds.
+        samples: the objects of the defined kinds, of kinds that one of these defines, and built-in
+            objects with a label or an annotation of the operator's API group.
         notes: sentences on files that were left out, and on the program's rights.
 
     Raises:
-        InvalidScenario: a path is missing, or the file has no Deployment.
+        InvalidScenario: a path is missing, or the file has no such Deployment.
     """
 
     def __init__(
@@ -57,10 +62,7 @@ class Installation:
     ) -> None:
         self.notes: list[str] = []
         self._command = command
-        own = objects_in(Path(deployment)) if Path(deployment).is_file() else ()
-        workload = next((obj for obj in own if kind_of(obj) in _WORKLOADS and _pod_spec(obj)), None)
-        if deployment and workload is None:
-            raise InvalidScenario(f"{deployment} is no file with a Deployment or StatefulSet")
+        own, workload = self._read_deployment(deployment) if deployment else ((), None)
         self._namespace = (workload and namespace_of(workload)) or "default"
         manifests = [*own, *self._read(paths)]
         self.definitions = {
@@ -69,10 +71,10 @@ class Installation:
             if kind_of(obj) == _DEFINITION and field(obj, "spec", "names")
         }
         manifests = [self._placed(obj) for obj in manifests if kind_of(obj) != _DEFINITION]
-        samples = (obj for obj in manifests if self.definition_of(obj) is not None)
+        samples = self._samples_among(manifests, list(map(self._placed, own)))
         self.samples = tuple({json.dumps(obj, sort_keys=True): obj for obj in samples}.values())
         self._pod = None if workload is None else _pod_of(self._placed(workload))
-        installed = [*self.definitions.values(), *self._needed(manifests)]
+        installed = self._without_unserved([*self.definitions.values(), *self._needed(manifests)])
         certificates = [
             obj for obj in manifests if _group(obj) == GROUP and obj not in self.samples
         ]
@@ -119,6 +121,101 @@ class Installation:
     def definition_of(self, obj: Object) -> Object | None:
         """Return the definition of an object's kind; None if the operator has none."""
         return self.definitions.get((_group(obj), kind_of(obj)))
+
+    def resource_of(self, sample: Object) -> str:
+        """Return the name of a sample's resource, as steps take it."""
+        if (definition := self.definition_of(sample)) is not None:
+            return name_of(definition)
+        built_in = REGISTRY.find_kind(sample["apiVersion"], kind_of(sample))
+        return built_in.plural if built_in else f"{kind_of(sample).lower()}.{_group(sample)}"
+
+    def with_named(self, sample: Object) -> tuple[Object, ...]:
+        """Return a sample, after those that it names or that define its kind, directly or not."""
+        chosen = [sample]
+        for obj in chosen:
+            named = set(
+                texts_in([obj.get("spec"), dict(labels_of(obj)), dict(annotations_of(obj))])
+            )
+            names = set(map(name_of, chosen))
+            others = (other for other in self.samples if name_of(other) not in names)
+            chosen += _each_once(
+                *(other for other in others if name_of(other) in named or self._defines(other, obj))
+            )
+        return tuple(reversed(chosen))
+
+    def _defines(self, sample: Object, obj: Object) -> bool:
+        """Return whether the operator makes a definition for an object's kind from a sample."""
+        group = _group(obj)
+        if (
+            self.definition_of(obj)
+            or group == GROUP
+            or REGISTRY.find_kind(obj["apiVersion"], kind_of(obj))
+        ):
+            return False
+        return {kind_of(obj), group} <= {*texts_in(sample.get("spec")), _group(sample)}
+
+    def _samples_among(self, manifests: Sequence[Object], own: Sequence[Object]) -> list[Object]:
+        defined = [obj for obj in manifests if self.definition_of(obj) is not None]
+        domains = tuple(f".{group}" for group, _ in self.definitions)
+
+        def is_handed_over(obj: Object) -> bool:
+            parts = (obj, field(obj, "spec", "template") or {})
+            keys = (key for part in parts for key in (*labels_of(part), *annotations_of(part)))
+            return any(f".{key.partition('/')[0]}".endswith(domains) for key in keys)
+
+        return defined + [
+            obj
+            for obj in manifests
+            if any(self._defines(sample, obj) for sample in defined)
+            or (kind_of(obj) in _HANDED_OVER and obj not in own and is_handed_over(obj))
+        ]
+
+    def _read_deployment(self, deployment: str) -> tuple[Sequence[Object], Object]:
+        """Return the objects of the operator's own file, and its Deployment among them."""
+        file, _, name = (
+            (deployment, "", "") if Path(deployment).is_file() else deployment.rpartition(":")
+        )
+        own = objects_in(Path(file)) if Path(file).is_file() else ()
+        workloads = {
+            name_of(obj): obj for obj in own if kind_of(obj) in _WORKLOADS and _pod_spec(obj)
+        }
+        if not workloads:
+            raise InvalidScenario(f"{deployment} is no file with a Deployment or StatefulSet")
+        if name and name not in workloads:
+            raise InvalidScenario(f"{file} has no Deployment {name}, only {', '.join(workloads)}")
+        if not name:
+            executable = Path(self._command.partition(" ")[0]).name
+            alike = (key for key, workload in workloads.items() if _runs(workload, executable))
+            name = next(alike, next(iter(workloads)))
+            if others := ", ".join(other for other in workloads if other != name):
+                self.notes.append(
+                    f"the program stands for the Deployment {name}, and the others do not run: "
+                    f"--deployment {file}:NAME chooses one of {others}"
+                )
+        return own, workloads[name]
+
+    def _without_unserved(self, installed: list[Object]) -> list[Object]:
+        """Leave out the webhooks of other Deployments, which would refuse every request."""
+        unserved = [
+            {"name": name_of(obj), "namespace": namespace_of(obj)}
+            for obj in installed
+            if kind_of(obj) == "Service"
+            and field(obj, "spec", "selector")
+            and not self._selects_pod(obj)
+        ]
+        kept = []
+        for obj in installed:
+            services = [
+                field(webhook, "clientConfig", "service") or {}
+                for webhook in obj.get("webhooks") or ()
+            ]
+            if any(other.items() <= service.items() for service in services for other in unserved):
+                self.notes.append(
+                    f"{kind_of(obj)} {name_of(obj)} is left out: another Deployment serves it"
+                )
+            else:
+                kept.append(obj)
+        return kept
 
     def _read(self, paths: Sequence[str]) -> Iterator[Object]:
         """Yield the objects below paths; folders also have templates and settings of tools."""
@@ -252,6 +349,13 @@ def _each_once(*objects: Object) -> tuple[Object, ...]:
 def _pod_spec(workload: Object) -> Object | None:
     spec: Object | None = field(workload, "spec", "template", "spec")
     return spec if spec and spec.get("containers") else None
+
+
+def _runs(workload: Object, executable: str) -> bool:
+    """Return whether a Deployment's command or image is named after an executable."""
+    container = _pod_of(workload)["spec"]["containers"][0]
+    image = str(container.get("image", "")).rpartition("/")[2].partition(":")[0]
+    return any(name.endswith(executable) for name in (*(container.get("command") or ())[:1], image))
 
 
 def _pod_of(workload: Object) -> Object:

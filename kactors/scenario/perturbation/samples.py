@@ -18,7 +18,7 @@ from kactors.api.objects import Object
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario, load
 from kactors.scenario.perturbation.campaign import Workload
-from kactors.scenario.perturbation.installation import Installation, leaves_of, texts_in
+from kactors.scenario.perturbation.installation import Installation, leaves_of
 from kactors.scenario.perturbation.observation import Observed
 from kactors.scenario.script.steps import Apply, Delete, Patch, Step
 
@@ -131,9 +131,8 @@ class Samples:
     def _after_creation(self, sample: Object, seen: Observed) -> Iterator[Workload]:
         gap_s = min(max(ceil(seen.quiet_s) - _CREATE_S + _MARGIN_S, _GAP_S[0]), _GAP_S[1])
         times = [_CREATE_S + gap_s * number for number in (1, 2, 3)]
-        definition = self.installation.definition_of(sample)
-        assert definition is not None, "samples are of defined kinds"
-        target: dict[str, Any] = {"kind": name_of(definition), "namespace": namespace_of(sample)}
+        kind = self.installation.resource_of(sample)
+        target: dict[str, Any] = {"kind": kind, "namespace": namespace_of(sample)}
         again = (Delete(name_of(sample), at_s=times[0], **target), Apply(sample, at_s=times[1]))
         yield self._workload(sample, "recreate", "is deleted and created again", again)
         if self.earlier:
@@ -173,7 +172,7 @@ class Samples:
         source = _SOURCE.format(
             summary=f"{kind_of(sample)} {name_of(sample)} {does}.",
             installation=", ".join(installation) + (", cert_manager=True" * self.cert_manager),
-            samples=pformat(self._with_named(sample), sort_dicts=False, width=100),
+            samples=pformat(self.installation.with_named(sample), sort_dicts=False, width=100),
             name=name,
             topology=self._topology(),
             upgrade=f"{self.earlier!r}, upgrade_at_s={upgrade_at_s}" if upgrade_at_s else "",
@@ -182,15 +181,6 @@ class Samples:
         )
         self.loaded[name] = load(Path(f"{name}.py"), self.images, source)
         return Workload(self.loaded[name].scenario, steps[0].at_s if steps else 0.0)
-
-    def _with_named(self, sample: Object) -> tuple[Object, ...]:
-        """Return a sample, after the other samples that it names, directly or not."""
-        chosen = [sample]
-        for obj in chosen:
-            named = set(texts_in(obj.get("spec"))) - set(map(name_of, chosen))
-            others = (other for other in self.installation.samples if name_of(other) in named)
-            chosen += {_identity(other): other for other in others}.values()
-        return tuple(reversed(chosen))
 
     def _topology(self) -> str:
         """Return the topology's arguments: the same for all, so that they share their start."""

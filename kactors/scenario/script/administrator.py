@@ -103,7 +103,8 @@ class Administrator:
                 try:
                     done, problem = await self._try(attempt)
                 except _WRONG as refusal:
-                    if tries < _EARLY_TRIES and _may_be_early(step, refusal):
+                    if _may_be_early(step, refusal, tries):
+                        problem = str(refusal)
                         await sleep(_PAUSE_S)
                         continue
                     if not step.may_fail:
@@ -147,13 +148,21 @@ class Administrator:
         return True, ""
 
 
-def _may_be_early(step: AnyStep, refusal: Exception) -> bool:
+def _may_be_early(step: AnyStep, refusal: Exception, tries: int) -> bool:
     """Return whether an object may only lack another one that is applied at the same time.
 
     That is the service account or the priority class of a pod, or the definition of a kind.
     """
-    lacks = isinstance(refusal, Forbidden) and "found" in str(refusal)
-    return isinstance(step, Apply) and (lacks or isinstance(refusal, UnknownKind))
+    if not isinstance(step, Apply):
+        return False
+    if isinstance(refusal, UnknownKind):
+        # An operator may make the definition from an earlier object, and may be down meanwhile.
+        earlier = repr([manifest.get("spec") for manifest in step.manifests[:-1]])
+        kinds = (repr(manifest.get("kind")) for manifest in step.manifests)
+        return tries < _EARLY_TRIES or any(
+            kind in earlier and kind in str(refusal) for kind in kinds
+        )
+    return tries < _EARLY_TRIES and isinstance(refusal, Forbidden) and "found" in str(refusal)
 
 
 def _name_of(step: AnyStep) -> str:

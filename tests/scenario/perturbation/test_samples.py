@@ -4,8 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from kactors.api.meta import name_of
+from kactors.client.resources import MERGE_PATCH
 from kactors.programs.native import NativeUnavailable, check_available
-from kactors.scenario import Apply, Scenario, Topology, manifests
+from kactors.scenario import Apply, Patch, Scenario, Topology, manifests, service
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.perturbation.installation import Installation
 from kactors.scenario.perturbation.samples import changes_of
@@ -103,3 +105,80 @@ def test_a_webhook_is_served_with_the_certificate_of_the_stand_in(deploy: Path) 
 
     with pytest.raises(InvalidScenario, match="no databases today"):
         scenario.run()
+
+
+OTHER_DEPLOYMENT = """
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: injector, namespace: system}
+spec:
+  selector: {matchLabels: {app: injector}}
+  template:
+    metadata: {labels: {app: injector}}
+    spec: {containers: [{name: main, image: example.com/db-injector:1}]}
+---
+"""
+
+
+@pytest.mark.parametrize(
+    ("command", "suffix", "chosen"),
+    [
+        ("./manager", "", "operator"),
+        ("./injector", "", "injector"),
+        ("./x", ":operator", "operator"),
+    ],
+)
+def test_one_of_several_deployments_is_chosen_with_its_webhooks(
+    deploy: Path, command: str, suffix: str, chosen: str
+) -> None:
+    file = deploy / "operator.yaml"
+    file.write_text(f"{OTHER_DEPLOYMENT}{file.read_text()}---{CONFIGURATION}")
+    operator = Installation(command, [str(deploy)], f"{file}{suffix}")
+
+    assert operator.program().pod == f"system/{chosen}-pod"
+    assert any("webhooks" in obj for obj in operator.objects) == (chosen == "operator")
+    assert any("the others do not run" in note for note in operator.notes) == (not suffix)
+    with pytest.raises(InvalidScenario, match="no Deployment other, only injector, operator"):
+        Installation(command, [str(deploy)], f"{file}:other")
+
+
+FURTHER_SAMPLES = """
+{apiVersion: example.com/v1, kind: Database, metadata: {name: maker}, spec: {defines: Shop}}
+---
+{apiVersion: example.com/v1, kind: Shop, metadata: {name: shop}}
+---
+{apiVersion: other.org/v1, kind: Shop, metadata: {name: foreign}}
+---
+{apiVersion: batch/v1, kind: Job, metadata: {generateName: load-, labels: {example.com/db: db}}}
+---
+{apiVersion: batch/v1, kind: Job, metadata: {name: unrelated}}
+"""
+
+
+def test_labelled_objects_and_those_of_kinds_that_a_sample_defines_are_samples(
+    deploy: Path,
+) -> None:
+    (deploy / "shop.yaml").write_text(FURTHER_SAMPLES)
+    operator = Installation("./manager", [str(deploy)])
+
+    assert [
+        (operator.resource_of(sample), *map(name_of, operator.with_named(sample)))
+        for sample in operator.samples[2:]
+    ] == [("shop.example.com", "maker", "shop"), ("jobs", "db", "load-8")]
+
+
+def test_an_object_waits_for_the_definition_that_an_earlier_one_asks_for(deploy: Path) -> None:
+    definition, sample = manifests(deploy / "crd.yaml", deploy / "sample.yaml")[:2]
+    request = service("maker", selector={"defines": "Database"})
+    scenario = Scenario(
+        name="late",
+        topology=Topology.of(masters=1, nodes=1, dns_replicas=0),
+        script=(
+            Apply((request, sample), at_s=0),
+            Apply(definition, at_s=6),
+            Patch("db", kind="database.example.com", patch={}, content_type=MERGE_PATCH, at_s=9),
+        ),
+        chaos_s=10,
+    )
+
+    assert scenario.run().violations == ()
