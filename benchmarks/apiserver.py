@@ -128,8 +128,8 @@ def on_bench(story: Callable[[Bench], Awaitable[ResultT]]) -> ResultT:
         settings = ApiServerConfig(etcd=(Address("m1", "etcd"),), authority=AUTHORITY)
         world.add_host("a1").deploy(lambda: ApiServer(settings), "apiserver")
         world.add_host("client")
-        found: ResultT = world.call("client", on_client)
-        return found
+        measured: ResultT = world.call("client", on_client)
+        return measured
 
 
 async def play(bench: Bench, *, creates: int, listed: int) -> list[Row]:
@@ -158,7 +158,7 @@ async def play(bench: Bench, *, creates: int, listed: int) -> list[Row]:
             content_type="application/merge-patch+json",
         )
 
-    made = [
+    rates = [
         await against("creates", creates, create, bare, "bare puts to etcd"),
         await against("gets from the cache", creates, get, read, "bare reads from etcd"),
         await against("patches", creates, patch, bare, "bare puts to etcd"),
@@ -166,7 +166,7 @@ async def play(bench: Bench, *, creates: int, listed: int) -> list[Row]:
     for number in range(creates, listed):
         await bare(number)
         await bench.etcd.put(b"/registry/pods/default/web-%06d" % number, body)
-    return [*made, await lists(bench, listed)]
+    return [*rates, await lists(bench, listed)]
 
 
 async def play_to_watchers(bench: Bench, *, watchers: int, creates: int) -> Row:
@@ -208,7 +208,7 @@ async def play_to_watchers(bench: Bench, *, watchers: int, creates: int) -> Row:
 
 
 async def against(
-    what: str,
+    label: str,
     count: int,
     ours: Callable[[int], Awaitable[None]],
     baseline: Callable[[int], Awaitable[None]],
@@ -219,7 +219,7 @@ async def against(
     for number in range(ROUNDS):
         part = range(number * count // ROUNDS, (number + 1) * count // ROUNDS)
         pairs.append((await rate(part, baseline), await rate(part, ours)))
-    return _row(what, "requests/s", pairs, name)
+    return _row(label, "requests/s", pairs, name)
 
 
 async def rate(numbers: range, work: Callable[[int], Awaitable[None]]) -> float:
@@ -260,16 +260,16 @@ async def lists(bench: Bench, listed: int) -> Row:
     return _row(f"list of {listed:,} pods", "objects/s", pairs, "ranges of etcd")
 
 
-def _row(what: str, unit: str, pairs: list[tuple[float, float]], name: str) -> Row:
+def _row(label: str, unit: str, pairs: list[tuple[float, float]], name: str) -> Row:
     """Return the medians of pairs (baseline, ours), and of their ratios."""
     ratio = statistics.median(mine / theirs for theirs, mine in pairs)
     theirs, mine = (statistics.median(side) for side in zip(*pairs, strict=True))
-    return Row(what, mine, unit, theirs, name, ratio)
+    return Row(label, mine, unit, theirs, name, ratio)
 
 
 def pod(name: str, node: str = "") -> Object:
     """Return a pod as a client sends it."""
-    made: Object = {
+    obj: Object = {
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {"name": name, "namespace": "default", "labels": {"app": "web"}},
@@ -284,8 +284,8 @@ def pod(name: str, node: str = "") -> Object:
         },
     }
     if node:
-        made["spec"]["nodeName"] = node
-    return made
+        obj["spec"]["nodeName"] = node
+    return obj
 
 
 def fan_out(*, watchers: int, changes: int) -> Row:
@@ -304,10 +304,10 @@ def fan_out(*, watchers: int, changes: int) -> Row:
 
     def indexed() -> float:
         cache = _cache()
-        told = [
+        node_watchers = [
             cache.watch(Scope("", "", node), None, after=1, waiting_max=changes) for node in nodes
         ]
-        return changes_a_second(cache, told, written)
+        return changes_a_second(cache, node_watchers, written)
 
     def asked() -> float:
         return loop_changes_a_second(nodes, written)
@@ -329,29 +329,35 @@ def _cache() -> WatchCache:
     return cache
 
 
-def changes_a_second(cache: WatchCache, told: list[Watcher], written: list[Stored]) -> float:
+def changes_a_second(cache: WatchCache, watchers: list[Watcher], written: list[Stored]) -> float:
     """Apply changes; return how many in a second of CPU time."""
     began = time.thread_time()
     for item in written:
         cache.apply(item.key, item.revision, item)
     elapsed = time.thread_time() - began
-    assert sum(len(watcher.take()) for watcher in told) == len(written), "each change has a reader"
+    assert sum(len(watcher.take()) for watcher in watchers) == len(written), (
+        "each change has a reader"
+    )
     return len(written) / elapsed
 
 
 def loop_changes_a_second(nodes: list[str], written: list[Stored]) -> float:
     """Apply changes to a cache that nobody watches, and ask every watcher whether it wants them."""
     cache = _cache()
-    told = [Watcher(Scope("", "", node), None, after=1, waiting_max=len(written)) for node in nodes]
+    node_watchers = [
+        Watcher(Scope("", "", node), None, after=1, waiting_max=len(written)) for node in nodes
+    ]
     began = time.thread_time()
     for item in written:
         cache.apply(item.key, item.revision, item)
         entry = cache.get("default", item.key.decode().rpartition("/")[2])
         change = Change(item.revision, entry, None, 0.0)
-        for watcher in told:
+        for watcher in node_watchers:
             watcher.offer(change)
     elapsed = time.thread_time() - began
-    assert sum(len(watcher.take()) for watcher in told) == len(written), "each change has a reader"
+    assert sum(len(watcher.take()) for watcher in node_watchers) == len(written), (
+        "each change has a reader"
+    )
     return len(written) / elapsed
 
 

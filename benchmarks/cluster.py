@@ -70,11 +70,11 @@ def rows(quick: bool) -> Iterable[Row]:
     nodes, pods = (2, 4) if quick else (10, 60)
     for faults in (False, True):
         phases = apart(five_minutes, nodes, pods, faults)
-        what = f"five virtual minutes of 3 masters, {nodes} nodes, {pods} pods"
-        what = f"{what}, with faults" if faults else what
-        yield from phase_rows(what, together(phases))
+        label = f"five virtual minutes of 3 masters, {nodes} nodes, {pods} pods"
+        label = f"{label}, with faults" if faults else label
+        yield from phase_rows(label, together(phases))
         for phase in phases:
-            yield phase_row(f"{what}: {phase.name}", phase)
+            yield phase_row(f"{label}: {phase.name}", phase)
 
 
 def apart(function: Callable[..., list[Phase]], *args: object) -> list[Phase]:
@@ -84,26 +84,26 @@ def apart(function: Callable[..., list[Phase]], *args: object) -> list[Phase]:
         return executor.submit(function, *args).result()
 
 
-def phase_rows(what: str, phase: Phase) -> Iterable[Row]:
+def phase_rows(label: str, phase: Phase) -> Iterable[Row]:
     """Return everything that is told of one phase."""
     virtual_s = phase.virtual_s
-    yield phase_row(what, phase)
+    yield phase_row(label, phase)
     yield Row(
-        f"{what}, on the wall",
+        f"{label}, on the wall",
         phase.wall_s,
         "s",
         virtual_s,
         "real time",
         virtual_s / phase.wall_s,
     )
-    yield Row(f"{what}, events", phase.events, "events")
-    yield Row(f"{what}, memory", phase.memory_mb, "MB")
+    yield Row(f"{label}, events", phase.events, "events")
+    yield Row(f"{label}, memory", phase.memory_mb, "MB")
 
 
-def phase_row(what: str, phase: Phase) -> Row:
+def phase_row(label: str, phase: Phase) -> Row:
     """Return the most important row of a phase."""
     ratio = phase.virtual_s / phase.cpu_s
-    return Row(what, phase.cpu_s, "CPU s", phase.virtual_s, "real time", ratio)
+    return Row(label, phase.cpu_s, "CPU s", phase.virtual_s, "real time", ratio)
 
 
 main = command("cluster", rows, about="Measure the standard cluster in virtual time.")

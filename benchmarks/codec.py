@@ -156,7 +156,7 @@ POD = {
     },
     "status": {
         "phase": "Running",
-        "conditions": [{"type": each, "status": "True"} for each in ("Ready", "Initialized")],
+        "conditions": [{"type": kind, "status": "True"} for kind in ("Ready", "Initialized")],
     },
 }
 
@@ -206,11 +206,11 @@ def _case_rows(case: Case, quick: bool) -> Iterator[Row]:
 
 
 def _row(
-    what: str, ours: Callable[[], object], baseline: Callable[[], object], name: str, quick: bool
+    label: str, ours: Callable[[], object], baseline: Callable[[], object], name: str, quick: bool
 ) -> Row:
     seconds, rounds = (0.002, 3) if quick else (0.05, 9)
     return compare(
-        what,
+        label,
         cpu_ns_per_call(ours, seconds=seconds),
         cpu_ns_per_call(baseline, seconds=seconds),
         unit="ns/call",

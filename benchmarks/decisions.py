@@ -39,11 +39,11 @@ def rows(quick: bool) -> Iterable[Row]:
     for nodes in (500,) if quick else (500, 5_000, 20_000):
         plain = Visit(cluster(KINDS[0], nodes), KINDS[0]) if nodes == rated else None
         for visit in visits(nodes):
-            what = f"{visit.kind.what}, {nodes:,} nodes"
-            yield Row(what, visit.calls(), "calls")
+            label = f"{visit.kind.what}, {nodes:,} nodes"
+            yield Row(label, visit.calls(), "calls")
             if plain is not None:
                 yield compare(
-                    what,
+                    label,
                     partial(visit.rate, count),
                     partial(plain.rate, count),
                     unit="pods/s",
@@ -102,17 +102,17 @@ class Visit:
             attempt = self.core.schedule_one(0)
         self._carry_out(attempt)
         self._leave()
-        found: int = pstats.Stats(profile).total_calls  # type: ignore[attr-defined]
-        return found
+        count: int = pstats.Stats(profile).total_calls  # type: ignore[attr-defined]
+        return count
 
     def rate(self, count: int) -> float:
         """Return how many pods a second are decided about, their victims' deletion included."""
         self._decide(WARM)
         started_ns = time.thread_time_ns()
         self._decide(count)
-        found = count * 1e9 / (time.thread_time_ns() - started_ns)
+        per_second = count * 1e9 / (time.thread_time_ns() - started_ns)
         self._leave()
-        return found
+        return per_second
 
     def _decide(self, count: int) -> None:
         for _ in range(count):
@@ -179,8 +179,8 @@ def node(number: int) -> Object:
         },
         "spec": {
             "taints": [
-                {"key": f"team-{each}", "value": str(number % 7), "effect": "PreferNoSchedule"}
-                for each in range(number % 5)
+                {"key": f"team-{team}", "value": str(number % 7), "effect": "PreferNoSchedule"}
+                for team in range(number % 5)
             ]
         },
         "status": {
@@ -192,14 +192,12 @@ def node(number: int) -> Object:
 
 def old_pod(number: int, nodes: int) -> Object:
     """Return one of the pods that fill the nodes."""
-    made = pod(number, cpu="8", name="old", app=f"old-{number % 50}", priority=number % 3)
-    made["spec"]["nodeName"] = f"node-{number % nodes:05}"
-    made["spec"]["containers"][0]["ports"] = [
-        {"hostPort": 80 + number // nodes, "containerPort": 1}
-    ]
-    made["spec"]["containers"][0]["resources"]["requests"][GPU] = "1"
-    made["status"] = {"startTime": f"2026-01-01T{number % 24:02}:{number % 60:02}:00Z"}
-    return made
+    obj = pod(number, cpu="8", name="old", app=f"old-{number % 50}", priority=number % 3)
+    obj["spec"]["nodeName"] = f"node-{number % nodes:05}"
+    obj["spec"]["containers"][0]["ports"] = [{"hostPort": 80 + number // nodes, "containerPort": 1}]
+    obj["spec"]["containers"][0]["resources"]["requests"][GPU] = "1"
+    obj["status"] = {"startTime": f"2026-01-01T{number % 24:02}:{number % 60:02}:00Z"}
+    return obj
 
 
 def pod(
@@ -219,7 +217,7 @@ def pod(
         "name": "main",
         "image": image,
         "resources": {"requests": {"cpu": cpu, "memory": "200Mi", **(requests or {})}},
-        "ports": [{"hostPort": each, "containerPort": 1} for each in ports],
+        "ports": [{"hostPort": port, "containerPort": 1} for port in ports],
     }
     metadata = {"name": uid, "namespace": "default", "uid": uid, "labels": {"app": app}}
     return {"metadata": metadata, "spec": {"containers": [container], **spec}, "status": {}}
@@ -353,8 +351,8 @@ def _apart(app: str, key: str = HOSTNAME) -> Object:
     return {"podAntiAffinity": {REQUIRED: [term(key, app)]}}
 
 
-def _prefers(what: str, key: str, app: str) -> Object:
-    return {what: {PREFERRED: [{"weight": 10, "podAffinityTerm": term(key, app)}]}}
+def _prefers(kind: str, key: str, app: str) -> Object:
+    return {kind: {PREFERRED: [{"weight": 10, "podAffinityTerm": term(key, app)}]}}
 
 
 def _vital(number: int, **more: Any) -> Object:

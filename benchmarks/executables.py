@@ -18,16 +18,16 @@ START_SECONDS = 8.0
 def rows(quick: bool) -> Iterable[Row]:
     """Measure everything; a tenth of it if ``quick``."""
     span = 6.0 if quick else 60.0
-    for what, clients in (("idle", 0), ("three clients, ten writes a second", 3)):
+    for label, clients in (("idle", 0), ("three clients, ten writes a second", 3)):
         begun = cpu_seconds(START_SECONDS, clients)
-        found = span / max(cpu_seconds(START_SECONDS + span, clients) - begun, 0.01)
+        speed = span / max(cpu_seconds(START_SECONDS + span, clients) - begun, 0.01)
         yield Row(
-            what=f"three members of etcd, {what}",
-            ours=found,
+            what=f"three members of etcd, {label}",
+            ours=speed,
             unit="virtual s/CPU s",
             baseline=1.0,
             baseline_name="real time",
-            ratio=found,
+            ratio=speed,
         )
     if shutil.which("redis-server") and shutil.which("redis-cli"):
         count = 1000 if quick else 5000

@@ -230,9 +230,9 @@ class Attack:
     def _ends(self) -> Counter[str]:
         return Counter(
             {
-                what: count
-                for what, count in self._server.statistics().items()
-                if what.startswith(("closed: ", "failed: "))
+                counter: count
+                for counter, count in self._server.statistics().items()
+                if counter.startswith(("closed: ", "failed: "))
             }
         )
 
@@ -249,10 +249,10 @@ class Attack:
             counts = peer.transport.statistics()
             if counts.get("dialled") != 1 or counts["open"] != 1:
                 problems.append(f"{peer.name} lost its connection: {counts}")
-        for what in ("tasks", "descriptors"):
-            before, after = getattr(findings.before, what), getattr(findings.after, what)
+        for resource in ("tasks", "descriptors"):
+            before, after = getattr(findings.before, resource), getattr(findings.after, resource)
             if after > before:
-                problems.append(f"{what} grew from {before} to {after}")
+                problems.append(f"{resource} grew from {before} to {after}")
 
 
 async def _send(connected: trio.socket.SocketType, data: bytes) -> None:
@@ -264,10 +264,10 @@ async def _send(connected: trio.socket.SocketType, data: bytes) -> None:
             return
 
 
-async def _receive_until(connected: trio.socket.SocketType, what: bytes) -> None:
-    """Read until ``what`` has come, or, when that is nothing, until the end."""
+async def _receive_until(connected: trio.socket.SocketType, expected: bytes) -> None:
+    """Read until ``expected`` has come, or, when that is nothing, until the end."""
     received = b""
-    while not (what and what in received):
+    while not (expected and expected in received):
         try:
             data = await connected.recv(65536)
         except ConnectionResetError:
@@ -291,11 +291,13 @@ def report(findings: Findings) -> Report:
         Row("honest round trip, 99th percentile", cuts[989], "ms"),
         Row("honest round trip, longest", max(findings.latencies_ms), "ms"),
     ]
-    for what, unit in (("tasks", "tasks"), ("descriptors", "files"), ("resident_mib", "MiB")):
-        name = what.replace("_mib", " memory")
-        rows.append(Row(f"{name} before", getattr(findings.before, what), unit))
-        rows.append(Row(f"{name} after", getattr(findings.after, what), unit))
-    rows += [Row(what, count, "connections") for what, count in findings.counted.most_common()]
+    for resource, unit in (("tasks", "tasks"), ("descriptors", "files"), ("resident_mib", "MiB")):
+        name = resource.replace("_mib", " memory")
+        rows.append(Row(f"{name} before", getattr(findings.before, resource), unit))
+        rows.append(Row(f"{name} after", getattr(findings.after, resource), unit))
+    rows += [
+        Row(counter, count, "connections") for counter, count in findings.counted.most_common()
+    ]
     rows.append(Row("problems", len(findings.problems), "problems"))
     return Report("hostile_frames", machine(), rows)
 
@@ -307,11 +309,11 @@ def report(findings: Findings) -> Report:
 def main(*, frames: int, seed: int, as_json: bool) -> None:
     """Attack, report, and exit with 1 when something did not hold."""
     findings = live.run(Attack(frames, seed).run)
-    found = report(findings)
+    summary = report(findings)
     if as_json:
-        click.echo(json.dumps(found.as_json(), indent=2))
+        click.echo(json.dumps(summary.as_json(), indent=2))
     else:
-        Console().print(found.as_table())
+        Console().print(summary.as_table())
     for problem in findings.problems[:20]:
         click.echo(problem, err=True)
     if findings.problems:

@@ -154,16 +154,16 @@ class Attack:
         used = self.server.cpu_s, time.process_time()
         async with trio.open_nursery() as beside:
             judged = [trio.Event() for _ in range(HONEST)]
-            for each in judged:
-                beside.start_soon(self._be_honest, each)
+            for served in judged:
+                beside.start_soon(self._be_honest, served)
             for data in _UNFINISHED * STUCK:
                 beside.start_soon(self._get_stuck, data)
             async with trio.open_nursery() as attackers:
                 for number in range(ATTACKERS):
                     chance = random.Random(self.seed + number)  # noqa: S311 - no secrets
                     attackers.start_soon(self._attack, chance)
-            for each in judged:  # a short attack may be over before they are served
-                await each.wait()
+            for served in judged:  # a short attack may be over before they are served
+                await served.wait()
             beside.cancel_scope.cancel()
         findings = self.findings
         findings.seconds = trio.current_time() - began
@@ -215,8 +215,8 @@ class Attack:
                 first = False
                 *lines, rest = (rest + data).split(b"\r\n")
                 for line in lines:
-                    if (place := line.find(b"HTTP/1.1 ")) >= 0:
-                        self.findings.answers[line[place + 9 : place + 12].decode()] += 1
+                    if (start := line.find(b"HTTP/1.1 ")) >= 0:
+                        self.findings.answers[line[start + 9 : start + 12].decode()] += 1
                 await trio.sleep(_GATHER_SECONDS)
         except trio.BrokenResourceError:
             pass
@@ -265,17 +265,17 @@ def attack(count: int, seed: int) -> Findings:
     """Start a server, attack it, and return what was found."""
     began = time.monotonic()
     with running("api") as server:
-        made = {"metadata": {"name": "a"}, "data": {"x": "x" * 780}}
-        assert server.ask("POST", MAPS, made)[0] == 201, "the server does not serve"
+        config_map = {"metadata": {"name": "a"}, "data": {"x": "x" * 780}}
+        assert server.ask("POST", MAPS, config_map)[0] == 201, "the server does not serve"
         with server.connect() as connection:  # honest clients may be first to be served
             connection.sendall(request("GET", f"{MAPS}/a?resourceVersion=0"))
             assert read_answer(connection)[0] == 200, "the server does not serve"
-        made = Attack(server, count, seed)
+        config_map = Attack(server, count, seed)
         try:
-            trio.run(made.run)
+            trio.run(config_map.run)
         except KeyboardInterrupt:  # what was found until then counts
-            made.findings.seconds = time.monotonic() - began
-        return made.findings
+            config_map.findings.seconds = time.monotonic() - began
+        return config_map.findings
 
 
 def report(findings: Findings) -> Report:
@@ -308,11 +308,11 @@ def report(findings: Findings) -> Report:
 def main(*, requests: int, seed: int, as_json: bool) -> None:
     """Attack, report, and exit with 1 when something did not hold."""
     findings = attack(requests, seed)
-    found = report(findings)
+    summary = report(findings)
     if as_json:
-        click.echo(json.dumps(found.as_json(), indent=2))
+        click.echo(json.dumps(summary.as_json(), indent=2))
     else:
-        Console().print(found.as_table())
+        Console().print(summary.as_table())
     for problem in findings.problems[:20]:
         click.echo(problem, err=True)
     if findings.problems:

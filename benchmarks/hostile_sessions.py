@@ -105,30 +105,32 @@ def _strange(chance: Random, beginning: bytes, target: str, frame_bytes_max: int
 def _acquainted(chance: Random, hello: bytes, target: str, frame_bytes_max: int) -> Session:
     """A session with a good hello and then frames, up to the first one to be refused."""
     decoder = FrameDecoder(frame_bytes_max=frame_bytes_max)
-    said = [hello]
+    frames = [hello]
     for _ in range(chance.randint(1, FRAMES_MAX)):
-        said.append(_hostile_frame(chance, target, frame_bytes_max))
-        decoder.feed(said[-1])
+        frames.append(_hostile_frame(chance, target, frame_bytes_max))
+        decoder.feed(frames[-1])
         reason = _refusal(decoder, ME, target)
         if reason is not None:
-            pieces = _in_pieces(chance, b"".join(said))
-            return Session(pieces, len(said), Ending.REFUSED, f"closed: {reason}")
+            pieces = _in_pieces(chance, b"".join(frames))
+            return Session(pieces, len(frames), Ending.REFUSED, f"closed: {reason}")
     # After half a frame a ping would be taken for its other half, and no pong would come.
     endings = [Ending.EOF] if decoder.held_bytes else [Ending.GOODBYE, Ending.EOF, Ending.RESET]
     ending = chance.choice(endings)
-    return Session(_in_pieces(chance, b"".join(said)), len(said), ending, f"closed: {ending.value}")
+    return Session(
+        _in_pieces(chance, b"".join(frames)), len(frames), ending, f"closed: {ending.value}"
+    )
 
 
 def _refusal(decoder: FrameDecoder, source: str, target: str) -> str | None:
     """Return why the listener must end the connection now, if it must."""
     try:
-        while (each := decoder.next_frame()) is not None:
-            if isinstance(each, Control):
-                if each is Control.GOODBYE:
+        while (frame := decoder.next_frame()) is not None:
+            if isinstance(frame, Control):
+                if frame is Control.GOODBYE:
                     return "goodbye"
-            elif each.source.host != source:
+            elif frame.source.host != source:
                 return "source mismatch"
-            elif each.target.host != target:
+            elif frame.target.host != target:
                 return "target mismatch"
     except ConnectionEnded as why:
         return why.reason
@@ -195,18 +197,18 @@ def _mutated(chance: Random, data: bytes) -> bytes:
     changed = bytearray(data)
     for _ in range(chance.randint(1, 3)):
         first = 0 if chance.chance(0.1) else min(HEADER.size, len(changed) - 1)
-        place = chance.randint(first, len(changed) - 1)
+        offset = chance.randint(first, len(changed) - 1)
         match chance.below(6):
             case 0:
-                changed[place:place] = chance.randbytes(chance.randint(1, 8))
+                changed[offset:offset] = chance.randbytes(chance.randint(1, 8))
             case 1:
-                del changed[place : place + chance.randint(1, 8)]
+                del changed[offset : offset + chance.randint(1, 8)]
             case 2:
-                changed[place:place] = changed[place : place + chance.randint(1, 16)]
+                changed[offset:offset] = changed[offset : offset + chance.randint(1, 16)]
             case 3:
-                changed[place] ^= 1 << chance.below(8)
+                changed[offset] ^= 1 << chance.below(8)
             case _:
-                changed[place] = chance.below(256)
+                changed[offset] = chance.below(256)
         if not changed:
             return b"\0"
     return bytes(changed)

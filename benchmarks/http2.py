@@ -120,9 +120,9 @@ def rows(quick: bool) -> Iterator[Row]:
 
 
 async def _rows(quick: bool) -> list[Row]:
-    found = []
+    rows = []
     seconds, rounds = (0.002, 3) if quick else (0.2, 9)
-    for what, calls, together, deadlines, answer in (
+    for label, calls, together, deadlines, answer in (
         ("a put, alone", 200, 1, False, bytes(30)),
         ("a put, ten in a read", 200, 10, False, bytes(30)),
         ("a put with a deadline", 200, 1, True, bytes(30)),
@@ -138,15 +138,15 @@ async def _rows(quick: bool) -> list[Row]:
             return lambda: connection() / calls
 
         row = compare(
-            what,
+            label,
             measure(ours),
             measure(theirs),
             unit="ns/call",
             baseline_name="h2",
             rounds=rounds,
         )
-        found.append(row)
-    return found
+        rows.append(row)
+    return rows
 
 
 main = command("http2", rows, about="Calls of gRPC at a server, against the h2 library.")

@@ -78,19 +78,19 @@ async def bare(port: int) -> None:
     chunk = b"%x\r\n%b\r\n" % (len(event), event)
 
     async def serve(stream: trio.SocketStream) -> None:
-        found = _Requests()
-        parser = httptools.HttpRequestParser(found)
+        requests = _Requests()
+        parser = httptools.HttpRequestParser(requests)
         while data := await stream.receive_some(65_536):
             parser.feed_data(data)
-            while found.complete:
-                found.complete -= 1
-                if found.url == b"/watch":
+            while requests.complete:
+                requests.complete -= 1
+                if requests.url == b"/watch":
                     watching.append(stream)
                     await stream.send_all(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n")
                     continue
-                if found.url == b"/event":
-                    for each in watching:
-                        await each.send_all(chunk)
+                if requests.url == b"/event":
+                    for watcher in watching:
+                        await watcher.send_all(chunk)
                 await stream.send_all(_ANSWER)
 
     await trio.serve_tcp(serve, port, host="127.0.0.1")
@@ -150,9 +150,9 @@ class Server:
 
     def connect(self) -> socket.socket:
         """Return a connection."""
-        made = socket.create_connection(("127.0.0.1", self.port), timeout=_PATIENCE)
-        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        return made
+        connection = socket.create_connection(("127.0.0.1", self.port), timeout=_PATIENCE)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return connection
 
     def ask(self, method: str, path: str, body: Any = None) -> tuple[int, bytes]:
         """Ask once; return the status and the body."""
@@ -274,25 +274,25 @@ def rows(quick: bool) -> Iterable[Row]:
         )
         data = {"x": "x" * 780}
         assert front.ask("POST", MAPS, {"metadata": {"name": "a"}, "data": data})[0] == 201
-        one = f"{MAPS}/a"
-        for what, server, path in (
+        map_path = f"{MAPS}/a"
+        for label, server, path in (
             ("GET of 1 KB, the HTTP layer", layer, "/"),
-            ("GET of 1 KB, the API", front, f"{one}?resourceVersion=0"),
+            ("GET of 1 KB, the API", front, f"{map_path}?resourceVersion=0"),
         ):
             yield compare(
-                what,
+                label,
                 lambda server=server, path=path: cost_of_gets(server, path, count),  # type: ignore[misc]
                 lambda: cost_of_gets(baseline, "/", count),
                 unit="us CPU/request",
                 baseline_name="bare trio",
                 rounds=rounds,
             )
-        revision = json.loads(front.ask("GET", one)[1])["metadata"]["resourceVersion"]
+        revision = json.loads(front.ask("GET", map_path)[1])["metadata"]["resourceVersion"]
         ours = Watchers(front, f"{MAPS}?watch=true&resourceVersion={revision}", watchers)
         theirs = Watchers(baseline, "/watch", watchers)
         yield compare(
             f"an event to {watchers} watchers",
-            lambda: ours.cost("PATCH", one, events),
+            lambda: ours.cost("PATCH", map_path, events),
             lambda: theirs.cost("GET", "/event", events),
             unit="us CPU/watcher",
             baseline_name="bare trio",
@@ -326,14 +326,14 @@ def _lists(front: Server, count: int) -> Iterable[Row]:
 
 def _many(front: Server, count: int) -> Iterable[Row]:
     """Measure what many objects cost: their creation, their memory, and a list in pages."""
-    things = "/api/v1/namespaces/default/secrets"
+    secrets = "/api/v1/namespaces/default/secrets"
     data = {"x": "eHh4" * 180}
     before, memory = front.cpu_s, front.resident_mib
     connections = [front.connect() for _ in range(16)]
     for first in range(0, count, len(connections)):
         for number, connection in enumerate(connections, first):
-            made = {"metadata": {"name": f"s{number}"}, "data": data}
-            connection.sendall(request("POST", things, json.dumps(made).encode()))
+            secret = {"metadata": {"name": f"s{number}"}, "data": data}
+            connection.sendall(request("POST", secrets, json.dumps(secret).encode()))
         for connection in connections:
             assert read_answer(connection)[0] == 201
     for connection in connections:
@@ -343,8 +343,8 @@ def _many(front: Server, count: int) -> Iterable[Row]:
     yield Row(f"{name}, memory", 1024 * (front.resident_mib - memory) / count, "KiB/object")
     before, page = front.cpu_s, ""
     while True:
-        found = json.loads(front.ask("GET", f"{things}?limit=500{page}")[1])
-        if not (token := found["metadata"].get("continue")):
+        listing = json.loads(front.ask("GET", f"{secrets}?limit=500{page}")[1])
+        if not (token := listing["metadata"].get("continue")):
             break
         page = f"&continue={token}"
     yield Row(f"{name}, list in pages", 1e6 * (front.cpu_s - before) / count, "us CPU/object")

@@ -68,10 +68,10 @@ def per_pod(meter: str, few: int, many: int) -> float:
 
 def _counted(meter: str, pods: int, directory: Path) -> tuple[int, int]:
     """Return how many instructions a run took, and how many pods it had."""
-    found = directory / "callgrind.out"
-    under = ("valgrind", "--tool=callgrind", f"--callgrind-out-file={found}")
+    output = directory / "callgrind.out"
+    under = ("valgrind", "--tool=callgrind", f"--callgrind-out-file={output}")
     scheduled = _run(meter, pods, directory, under)
-    (total,) = re.findall(r"^totals: (\d+)$", found.read_text(), re.MULTILINE)
+    (total,) = re.findall(r"^totals: (\d+)$", output.read_text(), re.MULTILINE)
     return int(total), scheduled
 
 

@@ -244,7 +244,7 @@ async def trio_deadlines(count: int) -> None:
 
 
 def _against_trio(
-    what: str, ours: AsyncMain, trios: AsyncMain, size: int | Delays, rounds: int
+    label: str, ours: AsyncMain, trios: AsyncMain, size: int | Delays, rounds: int
 ) -> Row:
     count = size if isinstance(size, int) else sum(map(len, size))
 
@@ -252,7 +252,7 @@ def _against_trio(
         trio.run(trios, size, clock=trio.testing.MockClock(autojump_threshold=0))
 
     return compare(
-        what,
+        label,
         _ns_each(lambda: sim.run(ours, size), count),
         _ns_each(run_trio, count),
         unit="ns each",

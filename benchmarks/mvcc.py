@@ -72,8 +72,8 @@ class Bare:
 
     def swap(self, key: bytes, revision: int, value: bytes) -> bool:
         """Write a key if it was last written at ``revision``."""
-        found = self.table.get(key)
-        if found is None or found[0] != revision:
+        stored = self.table.get(key)
+        if stored is None or stored[0] != revision:
             return False
         self.put(key, value)
         return True
@@ -326,9 +326,9 @@ def rows(quick: bool) -> Iterator[Row]:
         ("write a snapshot", "us/key", lambda: dumps(held)),
         ("read a snapshot", "us/key", lambda: loads(held)),
     )
-    for what, unit, measures in cases:
+    for label, unit, measures in cases:
         ours, baseline = measures()
-        yield compare(what, ours, baseline, unit=unit, baseline_name="sorted dict", rounds=rounds)
+        yield compare(label, ours, baseline, unit=unit, baseline_name="sorted dict", rounds=rounds)
     yield alone("compact and scrub", compaction(held), unit="us/version", rounds=rounds)
 
 

@@ -30,8 +30,8 @@ def cpu_s() -> float:
 def hunt(planted: Planted, seed: int, budget_s: float, futures: int) -> dict[str, object]:
     """Run a bug's scenario in storms until one shows the bug, or the budget is spent."""
     began = cpu_s()
-    found, runs = _hunt(planted, seed, began + budget_s, futures)
-    return {"found": found, "runs": runs, "cpu_s": cpu_s() - began}
+    is_found, runs = _hunt(planted, seed, began + budget_s, futures)
+    return {"found": is_found, "runs": runs, "cpu_s": cpu_s() - began}
 
 
 def _hunt(planted: Planted, seed: int, until_s: float, futures: int) -> tuple[bool, int]:
@@ -42,8 +42,8 @@ def _hunt(planted: Planted, seed: int, until_s: float, futures: int) -> tuple[bo
     copies = {"copies_max": 6} if futures else {}
     number = 0
     with Branches(options, **copies) as mutated, Branches(options) as sound:
-        for each in count(seed):
-            runs = _runs(mutated, scenario, each, futures)
+        for run_seed in count(seed):
+            runs = _runs(mutated, scenario, run_seed, futures)
             while True:
                 with planted.apply():
                     run, signature = next(runs, (None, ""))
@@ -51,7 +51,7 @@ def _hunt(planted: Planted, seed: int, until_s: float, futures: int) -> tuple[bo
                     break
                 number += 1
                 if signature.startswith(planted.breaks):
-                    without: Any = sound.run(run, each, _kept)
+                    without: Any = sound.run(run, run_seed, _kept)
                     if signature != without[1]:
                         return True, number
                 if cpu_s() > until_s:
@@ -75,5 +75,5 @@ def _kept(outcome: Outcome) -> tuple[Scenario, str]:
 
 if __name__ == "__main__":
     _, name, first, budget, count_of_futures = sys.argv
-    (chosen,) = (each for each in load_planted("tests.corpus") if each.id == name)
+    (chosen,) = (bug for bug in load_planted("tests.corpus") if bug.id == name)
     print(json.dumps(hunt(chosen, int(first), float(budget), int(count_of_futures))))

@@ -103,7 +103,10 @@ def hunt(kind: str, bug: str, tree: Tree, seed: int, budget_s: float) -> tuple[b
 def hunts(lot: Lot, trees: dict[str, Tree], results: Path) -> Iterator[Try]:
     """Yield all tries of a lot, the trees in turn; those that a file has are not made again."""
     lines = results.read_text().splitlines() if results.exists() else []
-    known = {(each.kind, each.bug, each.tree, each.seed): each for each in map(_read, lines)}
+    known = {
+        (attempt.kind, attempt.bug, attempt.tree, attempt.seed): attempt
+        for attempt in map(_read, lines)
+    }
     for seed in lot.seeds:
         for bug in lot.bugs:
             for name, tree in trees.items():
@@ -111,8 +114,8 @@ def hunts(lot: Lot, trees: dict[str, Tree], results: Path) -> Iterator[Try]:
                     continue  # their runs have none
                 done = known.get((lot.kind, bug, name, seed))
                 if done is None:
-                    found = hunt(lot.kind, bug, tree, seed, lot.budget_s)
-                    done = Try(lot.kind, bug, name, seed, *found)
+                    figures = hunt(lot.kind, bug, tree, seed, lot.budget_s)
+                    done = Try(lot.kind, bug, name, seed, *figures)
                     with results.open("a") as file:
                         file.write(json.dumps(attrs.asdict(done)) + "\n")
                 yield done
@@ -125,23 +128,23 @@ def _read(line: str) -> Try:
 def table(tries: list[Try], names: list[str]) -> str:
     """Return the Markdown table of all tries, with a last row for each kind."""
     lines = [f"| bug | {' | '.join(names)} |", f"|---|{'--:|' * len(names)}"]
-    for kind in dict.fromkeys(each.kind for each in tries):
-        mine = [each for each in tries if each.kind == kind]
-        for bug in dict.fromkeys(each.bug for each in mine):
+    for kind in dict.fromkeys(attempt.kind for attempt in tries):
+        mine = [attempt for attempt in tries if attempt.kind == kind]
+        for bug in dict.fromkeys(attempt.bug for attempt in mine):
             cells = [
                 ", ".join(
-                    f"{'' if each.found else '> '}{each.cpu_s:.1f}"
-                    for each in mine
-                    if (each.bug, each.tree) == (bug, name)
+                    f"{'' if attempt.found else '> '}{attempt.cpu_s:.1f}"
+                    for attempt in mine
+                    if (attempt.bug, attempt.tree) == (bug, name)
                 )
                 or "-"
                 for name in names
             ]
             lines.append(f"| {bug} | {' | '.join(cells)} |")
-        sums = [[each for each in mine if each.tree == name] for name in names]
+        sums = [[attempt for attempt in mine if attempt.tree == name] for name in names]
         cells = [
-            f"{sum(each.found for each in own)} of {len(own)}, "
-            f"median {statistics.median(each.cpu_s for each in own):.1f}"
+            f"{sum(attempt.found for attempt in own)} of {len(own)}, "
+            f"median {statistics.median(attempt.cpu_s for attempt in own):.1f}"
             if own
             else "-"
             for own in sums
@@ -195,10 +198,12 @@ def main(
     if named:
         lots = (Lot("corpus", named, seeds, cluster_budget),)
     tries = []
-    for each in (done for chosen in lots if chosen.bugs for done in hunts(chosen, trees, results)):
-        tries.append(each)
-        what = f"{each.bug}, {each.tree}: {'found' if each.found else 'not found'}"
-        click.echo(f"{what} in {each.runs} runs, {each.cpu_s:.1f} CPU s", err=True)
+    for attempt in (
+        done for chosen in lots if chosen.bugs for done in hunts(chosen, trees, results)
+    ):
+        tries.append(attempt)
+        verdict = f"{attempt.bug}, {attempt.tree}: {'found' if attempt.found else 'not found'}"
+        click.echo(f"{verdict} in {attempt.runs} runs, {attempt.cpu_s:.1f} CPU s", err=True)
     click.echo(table(tries, list(trees)), nl=False)
 
 

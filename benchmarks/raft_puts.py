@@ -78,7 +78,7 @@ def against_etcd(ours: Kactors, etcd: Etcd | None, scale: Scale) -> Iterator[Row
             )
         ),
     ]
-    for what, in_flight, method, mine, theirs in cases:
+    for label, in_flight, method, mine, theirs in cases:
         rounds: list[tuple[Result, Result, Result | None]] = []
         for _ in range(scale.rounds):
             with closing(ours.wire(leader, mine)) as wire:
@@ -90,19 +90,23 @@ def against_etcd(ours: Kactors, etcd: Etcd | None, scale: Scale) -> Iterator[Row
                 with closing(grpc_wire.GrpcWire(etcd_endpoint, method, theirs)) as wire_3:
                     other = closed_loop(wire_3, in_flight=in_flight, seconds=scale.seconds)
             rounds.append((result, front, other))
-        yield from compared(what, [(result, other) for result, _, other in rounds], ETCD)
-        name = f"{what}, over gRPC"
+        yield from compared(label, [(result, other) for result, _, other in rounds], ETCD)
+        name = f"{label}, over gRPC"
         yield from compared(name, [(front, other) for _, front, other in rounds], ETCD)
         beside = [(front, result) for result, front, _ in rounds]
         yield next(iter(compared(name, beside, "our own protocol")))
 
 
-def compared(what: str, pairs: list[tuple[Result, Result | None]], baseline: str) -> Iterator[Row]:
+def compared(label: str, pairs: list[tuple[Result, Result | None]], baseline: str) -> Iterator[Row]:
     """Return rows for the rate and the latencies of measurements that took turns."""
     for field, unit in (("per_second", "1/s"), ("p50_ms", "ms"), ("p99_ms", "ms")):
         mine = [getattr(ours, field) for ours, _ in pairs]
         theirs = [getattr(other, field) for _, other in pairs if other is not None]
-        name = {"per_second": what, "p50_ms": f"{what}: median", "p99_ms": f"{what}: 99th percent"}
+        name = {
+            "per_second": label,
+            "p50_ms": f"{label}: median",
+            "p99_ms": f"{label}: 99th percent",
+        }
         row = Row(name[field], statistics.median(mine), unit)
         if theirs:
             ratios = [a / b if unit == "1/s" else b / a for a, b in zip(mine, theirs, strict=True)]
@@ -139,7 +143,7 @@ def pysyncobj(seconds: float) -> dict[str, dict[str, float]]:
     places = free_endpoints(3)
     with Cluster() as cluster:
         for number, own in enumerate(places):
-            others = [place for place in places if place != own]
+            others = [endpoint for endpoint in places if endpoint != own]
             module = "benchmarks.raft_load.pysyncobj_member"
             command_line = [sys.executable, "-m", module, own, *others]
             command_line += [*map(str, IN_FLIGHT), str(seconds)]
@@ -152,8 +156,8 @@ def pysyncobj(seconds: float) -> dict[str, dict[str, float]]:
             for number in range(3):
                 text = (cluster.directory / f"{number}.out").read_text()
                 if text.endswith("\n"):
-                    found: dict[str, dict[str, float]] = json.loads(text)
-                    return found
+                    figures: dict[str, dict[str, float]] = json.loads(text)
+                    return figures
             time.sleep(0.1)
     raise RuntimeError("PySyncObj has not finished within two minutes")
 

@@ -113,9 +113,9 @@ def rows(quick: bool) -> Iterator[Row]:
     count, rounds = (3, 1) if quick else (20, 5)
     mild = [plain(number) for number in range(count)]
     stormy = [drawn(number) for number in range(count)]
-    for what, schedules in (("plain, 5 faults", mild), ("as the hunt draws them", stormy)):
+    for label, schedules in (("plain, 5 faults", mild), ("as the hunt draws them", stormy)):
         ours = partial(rate, schedules, RaftObserver)
-        row = alone(what, ours, unit="schedules/s", rounds=rounds)
+        row = alone(label, ours, unit="schedules/s", rounds=rounds)
         yield attrs.evolve(row, baseline=BUDGET, baseline_name="budget", ratio=row.ours / BUDGET)
     yield compare(
         "plain, 5 faults",

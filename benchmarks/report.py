@@ -86,7 +86,7 @@ class Report:
 
 
 def compare(
-    what: str,
+    label: str,
     ours: Measure,
     baseline: Measure,
     *,
@@ -112,7 +112,7 @@ def compare(
     else:
         ratios = [mine / against for mine, against in pairs]
     return Row(
-        what=what,
+        what=label,
         ours=statistics.median(mine for mine, _ in pairs),
         unit=unit,
         baseline=statistics.median(against for _, against in pairs),
@@ -121,9 +121,9 @@ def compare(
     )
 
 
-def alone(what: str, ours: Measure, *, unit: str, rounds: int = 7) -> Row:
+def alone(label: str, ours: Measure, *, unit: str, rounds: int = 7) -> Row:
     """Measure something that has no baseline."""
-    return Row(what=what, ours=statistics.median(_settled(ours) for _ in range(rounds)), unit=unit)
+    return Row(what=label, ours=statistics.median(_settled(ours) for _ in range(rounds)), unit=unit)
 
 
 def cpu_ns_per_call(function: Callable[[], object], *, seconds: float = 0.05) -> Measure:

@@ -313,24 +313,24 @@ def rows(quick: bool) -> Iterable[Row]:
     yield _against_bare("request and reply, sleeping handler", SleepyPing, count, ASKERS, rounds)
     yield _compare("one-way messages", lambda: notes(count), lambda: bare_notes(count), rounds)
     yield _compare("events of a stream", lambda: events(count), lambda: bare_notes(count), rounds)
-    found = alone(
+    row = alone(
         "request and reply, one asker",
         lambda: requests(Ping, count, 1),
         unit="a second",
         rounds=rounds,
     )
-    yield attrs.evolve(found, baseline=FLOOR, baseline_name="the floor", ratio=found.ours / FLOOR)
+    yield attrs.evolve(row, baseline=FLOOR, baseline_name="the floor", ratio=row.ours / FLOOR)
 
 
-def _against_bare(what: str, ask: AskFor, count: int, askers: int, rounds: int) -> Row:
+def _against_bare(label: str, ask: AskFor, count: int, askers: int, rounds: int) -> Row:
     return _compare(
-        what, lambda: requests(ask, count, askers), lambda: bare_requests(count, askers), rounds
+        label, lambda: requests(ask, count, askers), lambda: bare_requests(count, askers), rounds
     )
 
 
-def _compare(what: str, ours: Measure, bare: Measure, rounds: int) -> Row:
+def _compare(label: str, ours: Measure, bare: Measure, rounds: int) -> Row:
     return compare(
-        what,
+        label,
         ours,
         bare,
         unit="a second",

@@ -82,11 +82,11 @@ def figures_of(nodes: int, phases: Sequence[Phase]) -> Figures:
 def rows_of(ours: Figures, theirs: Figures | None, name: str) -> Iterator[Row]:
     """Return our figures, beside those of another checkout if there is one; less is better."""
     baselines = [None] * len(ours) if theirs is None else list(theirs.values())
-    for ((what, unit), value), baseline in zip(ours.items(), baselines, strict=True):
+    for ((label, unit), value), baseline in zip(ours.items(), baselines, strict=True):
         if baseline is None:
-            yield Row(what, value, unit)
+            yield Row(label, value, unit)
         else:
-            yield Row(what, value, unit, baseline, name, baseline / value)
+            yield Row(label, value, unit, baseline, name, baseline / value)
 
 
 def measure(

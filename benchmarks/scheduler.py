@@ -36,9 +36,9 @@ ZONE = "topology.kubernetes.io/zone"
 def rows(quick: bool) -> Iterable[Row]:
     """Measure everything; fewer pods and rounds if ``quick``."""
     many, few, rounds = (500, 5, 1) if quick else (5000, 30, 3)
-    for what, nodes, node, pod in workloads():
+    for label, nodes, node, pod in workloads():
         yield compare(
-            f"{what}, {nodes:,} nodes",
+            f"{label}, {nodes:,} nodes",
             algorithm(True, nodes, node, pod, many),
             algorithm(False, nodes, node, pod, few),
             unit="pods/s",
@@ -97,8 +97,8 @@ WARM = 10
 def place(chosen: Algorithm, framework: Framework, cache: Cache, pods: Iterable[PodInfo]) -> None:
     """Give each pod a node, and assume it there."""
     for pod in pods:
-        found = chosen.schedule(framework, CycleState(), pod, cache.snapshot())
-        cache.assume(pod.assigned_to(found.node))
+        decision = chosen.schedule(framework, CycleState(), pod, cache.snapshot())
+        cache.assume(pod.assigned_to(decision.node))
 
 
 def surroundings(nodes: int, node: Shape) -> tuple[Cache, Framework]:

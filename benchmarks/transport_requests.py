@@ -71,12 +71,12 @@ async def our_requests(make_pair: MakePair, askers: int, count: int) -> float:
         while not await answers(echo):
             pass
         await ask(100)
-        each = count // askers
+        per_asker = count // askers
         began_ns = time.thread_time_ns()
         async with open_nursery() as nursery:
             for _ in range(askers):
-                nursery.start_soon(ask, each)
-        return (time.thread_time_ns() - began_ns) / (each * askers)
+                nursery.start_soon(ask, per_asker)
+        return (time.thread_time_ns() - began_ns) / (per_asker * askers)
 
     a, b = make_pair()
     async with LiveWorld(seed=1) as world:
@@ -105,9 +105,9 @@ def request_rows(
         count: requests in a round.
         rounds: how often to measure.
     """
-    for what, askers in (("request", 1), (f"request, {ASKERS} askers", ASKERS)):
+    for label, askers in (("request", 1), (f"request, {ASKERS} askers", ASKERS)):
         yield compare(
-            f"{kind}, {what}",
+            f"{kind}, {label}",
             lambda askers=askers: ours(askers, count),  # type: ignore[misc]
             baseline,
             unit="ns/request",

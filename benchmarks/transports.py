@@ -179,9 +179,9 @@ Bare = tuple[trio.abc.Stream, trio.abc.Stream]
 async def bare_streams(kind: str, world: World) -> Bare:
     """Return two connected streams of a kind."""
     if kind == "unix":
-        one, other = socket.socketpair()
+        first, other = socket.socketpair()
         return (
-            trio.SocketStream(trio.socket.from_stdlib_socket(one)),
+            trio.SocketStream(trio.socket.from_stdlib_socket(first)),
             trio.SocketStream(trio.socket.from_stdlib_socket(other)),
         )
     [listener] = await trio.open_tcp_listeners(0, host="127.0.0.1")
@@ -307,12 +307,12 @@ def codec_rows(*, quick: bool) -> Iterator[Row]:
         decoder.feed(FRAME)
         decoder.next_frame()
 
-    for what, ours, bare in (
+    for label, ours, bare in (
         ("encode an envelope", lambda: encode(THERE), lambda: pack(fields)),
         ("decode an envelope", decode, lambda: msgpack.unpackb(body, use_list=False)),
     ):
         yield compare(
-            what,
+            label,
             cpu_ns_per_call(ours, seconds=seconds),
             cpu_ns_per_call(bare, seconds=seconds),
             unit="ns/call",

@@ -204,15 +204,15 @@ def rows(quick: bool) -> Iterator[Row]:
     work = WORK_MAX // 10 if quick else WORK_MAX
     for kind in KINDS:
         for watchers in (1, 100, 10_000):
-            who = f"{watchers:,} {'watcher' if watchers == 1 else 'watchers'} {kind.name}"
+            label = f"{watchers:,} {'watcher' if watchers == 1 else 'watchers'} {kind.name}"
             writing = Load(kind, watchers, puts=work // 10)
             serving = Load(kind, watchers, puts=max(2, work // max(20, watchers)))
-            yield _compare(f"put, {who}", put_watched, put_unwatched, writing, rounds)
-            yield _compare(f"put and deliver, {who}", deliver, deliver_by_loop, serving, rounds)
+            yield _compare(f"put, {label}", put_watched, put_unwatched, writing, rounds)
+            yield _compare(f"put and deliver, {label}", deliver, deliver_by_loop, serving, rounds)
 
 
 def _compare(
-    what: str,
+    label: str,
     ours: Callable[[Load], float],
     baseline: Callable[[Load], float],
     load: Load,
@@ -220,7 +220,7 @@ def _compare(
 ) -> Row:
     is_put = ours is put_watched
     return compare(
-        what,
+        label,
         lambda: ours(load),
         lambda: baseline(load),
         unit="us/put" if is_put else "events/s",

@@ -51,8 +51,8 @@ def on_member(story: Callable[[EtcdClient], Awaitable[float]]) -> float:
             await client.put(b"warm", b"up")
             return await story(client)
 
-        found: float = world.call("client", play)
-        return found
+        seconds: float = world.call("client", play)
+        return seconds
 
 
 async def listen(client: EtcdClient, puts: int) -> None:

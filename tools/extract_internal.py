@@ -57,16 +57,16 @@ class Types:
         match = _FIELD.fullmatch(line)
         if match is None:  # a map or function, of which nothing is needed but the name
             return Field(line.partition(" ")[0], "", "")
-        found = _JSON.search(match[3] or "")
-        return Field(match[1] or "", match[2], found[1] if found else "")
+        json_tag = _JSON.search(match[3] or "")
+        return Field(match[1] or "", match[2], json_tag[1] if json_tag else "")
 
     def json_name(self, struct: str, field: str) -> str:
         """Return the name in JSON of a field of a struct or of one that is embedded there."""
-        for each in self.structs.get(struct, ()):
-            if each.name == field:
-                return each.json
-            if not each.name and (found := self.json_name(each.type, field)):
-                return found
+        for member in self.structs.get(struct, ()):
+            if member.name == field:
+                return member.json
+            if not member.name and (name := self.json_name(member.type, field)):
+                return name
         return ""
 
 
@@ -75,10 +75,12 @@ class Extract:
 
     def __init__(self, source: Path) -> None:
         served = source / "staging" / "src" / "k8s.io" / "api"
-        self._internal = {each: Types(source / "pkg/apis" / each / "types.go") for each in GROUPS}
+        self._internal = {
+            group: Types(source / "pkg/apis" / group / "types.go") for group in GROUPS
+        }
         self._served = {
-            each: Types(served / each / ("v2" if each == "autoscaling" else "v1") / "types.go")
-            for each in GROUPS
+            group: Types(served / group / ("v2" if group == "autoscaling" else "v1") / "types.go")
+            for group in GROUPS
         }
         self.found: dict[str, str] = {}
 

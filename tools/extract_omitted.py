@@ -33,8 +33,8 @@ def packages(source: Path) -> Iterator[tuple[str, Path]]:
     """Yield the packages of types, each with its folder."""
     for folder in sorted((source / "api").glob("*/v*")):
         yield f"{folder.parent.name}.{folder.name}", folder
-    for place, name in _OTHERS.items():
-        yield name, source / place
+    for relative, name in _OTHERS.items():
+        yield name, source / relative
 
 
 def fields_of(name: str, structs: dict[str, str]) -> Iterator[str]:
@@ -48,16 +48,16 @@ def fields_of(name: str, structs: dict[str, str]) -> Iterator[str]:
 def main(kubernetes: str) -> None:
     """Write the file."""
     known = json.loads((SCHEMA / "structure.json").read_text(encoding="utf-8"))
-    found: dict[str, str] = {}
+    omitted: dict[str, str] = {}
     for package, folder in packages(Path(kubernetes) / "staging/src/k8s.io"):
         text = "\n".join(path.read_text(encoding="utf-8") for path in folder.glob("types*.go"))
         structs = dict(_STRUCT.findall(text))
         for name in structs:
             types = known.get(f"{package}.{name}", {}).get("p", {})
-            names = [each for each in fields_of(name, structs) if str(types.get(each)) in PLAIN]
+            names = [field for field in fields_of(name, structs) if str(types.get(field)) in PLAIN]
             if names:
-                found[f"{package}.{name}"] = " ".join(names)
-    lines = (f"{json.dumps(name)}:{json.dumps(found[name])}" for name in sorted(found))
+                omitted[f"{package}.{name}"] = " ".join(names)
+    lines = (f"{json.dumps(name)}:{json.dumps(omitted[name])}" for name in sorted(omitted))
     OUTPUT.write_text("{\n" + ",\n".join(lines) + "\n}\n", encoding="utf-8")
 
 

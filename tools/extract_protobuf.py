@@ -54,10 +54,10 @@ _ADDED: Final[dict[str, dict[str, str]]] = {
 }
 
 
-def message_of(found: Type) -> str:
+def message_of(struct: Type) -> str:
     """Return the name of a message; empty if the type is none of ours."""
-    match = _PACKAGE.fullmatch(found.package)
-    return f"{match[1]}.{match[2]}.{found.name.partition('.')[2]}" if match else ""
+    match = _PACKAGE.fullmatch(struct.package)
+    return f"{match[1]}.{match[2]}.{struct.name.partition('.')[2]}" if match else ""
 
 
 def entry(field: Field) -> str:
@@ -79,25 +79,25 @@ def entry(field: Field) -> str:
 
 def messages(program: Program) -> dict[str, dict[str, str]]:
     """Return the table of one program."""
-    found = {}
-    for each in program.structs():
-        name = message_of(each)
-        numbered = [(_NUMBER.search(field.tag), field) for field in each.fields] if name else []
+    by_name = {}
+    for struct in program.structs():
+        name = message_of(struct)
+        numbered = [(_NUMBER.search(field.tag), field) for field in struct.fields] if name else []
         fields = {int(match[1]): entry(field) for match, field in numbered if match}
         if fields:
-            found[name] = {str(number): fields[number] for number in sorted(fields)}
-    return found
+            by_name[name] = {str(number): fields[number] for number in sorted(fields)}
+    return by_name
 
 
 def main(*programs: str) -> None:
     """Write the table of several programs."""
-    found: dict[str, dict[str, str]] = {}
+    by_name: dict[str, dict[str, str]] = {}
     for program in programs:
-        found |= messages(Program(Path(program)))
+        by_name |= messages(Program(Path(program)))
     for name, fields in _ADDED.items():
-        every = {**found.get(name, {}), **fields}
-        found[name] = {number: every[number] for number in sorted(every, key=int)}
-    lines = (f"{json.dumps(name)}: {json.dumps(found[name])}" for name in sorted(found))
+        every = {**by_name.get(name, {}), **fields}
+        by_name[name] = {number: every[number] for number in sorted(every, key=int)}
+    lines = (f"{json.dumps(name)}: {json.dumps(by_name[name])}" for name in sorted(by_name))
     OUTPUT.write_text("{\n" + ",\n".join(lines) + "\n}\n", encoding="utf-8")
 
 

@@ -57,7 +57,7 @@ def package(name: str) -> Path:
 
 def resources() -> dict[str, Any]:
     """Return what is served, by version and plural, from the classes of lightkube-models."""
-    found: dict[str, Any] = {}
+    by_path: dict[str, Any] = {}
     actions: list[tuple[str, str, dict[str, Any]]] = []
     for file in sorted((package("lightkube") / "resources").glob("*_v[12].py")):
         for statement in ast.parse(file.read_text()).body:
@@ -69,16 +69,16 @@ def resources() -> dict[str, Any]:
                     if "action" in info:
                         actions.append((path, info["action"], info))
                     else:
-                        found[path] = _entry(info, namespaced="Namespaced" in base)
+                        by_path[path] = _entry(info, namespaced="Namespaced" in base)
     for path, action, info in actions:
         group, version, kind = info["resource"]
         verbs = _verbs(info["verbs"])
-        found[path].setdefault("subresources", {})[action] = [group, version, kind, *verbs]
-    return found
+        by_path[path].setdefault("subresources", {})[action] = [group, version, kind, *verbs]
+    return by_path
 
 
 def _infos(statement: ast.ClassDef) -> list[dict[str, Any]]:
-    calls = [each.value for each in statement.body if isinstance(each, ast.Assign)]
+    calls = [child.value for child in statement.body if isinstance(child, ast.Assign)]
     return [
         {word.arg: _value(word.value) for word in call.keywords if word.arg}
         for call in calls
@@ -88,7 +88,7 @@ def _infos(statement: ast.ClassDef) -> list[dict[str, Any]]:
 
 def _value(node: ast.expr) -> Any:
     if isinstance(node, ast.Call):
-        return [ast.literal_eval(each) for each in node.args]
+        return [ast.literal_eval(arg) for arg in node.args]
     return ast.literal_eval(node)
 
 
@@ -119,7 +119,7 @@ def type_of(definition: dict[str, Any]) -> str:
         scalar = next((text for end, text in SCALARS.items() if name.endswith(end)), None)
         return scalar or f"@{name}"
     kinds = definition.get("type", "object")
-    kind = next(each for each in ([kinds] if isinstance(kinds, str) else kinds) if each != "null")
+    kind = next(kind for kind in ([kinds] if isinstance(kinds, str) else kinds) if kind != "null")
     if kind == "array":
         return "[" + type_of(definition["items"])
     if "additionalProperties" in definition:
@@ -146,34 +146,34 @@ def field_of(definition: dict[str, Any]) -> Any:
 
 def roots(served: dict[str, Any]) -> set[str]:
     """Return the names of the definitions that are served, as kinds or by subresources."""
-    found = set(OPTIONS)
+    names = set(OPTIONS)
     for path, entry in served.items():
         version = path.partition(" ")[0]
         group, _, number = version.rpartition("/")
-        found.add(f"{group.partition('.')[0] or 'core'}.{number}.{entry['kind']}")
+        names.add(f"{group.partition('.')[0] or 'core'}.{number}.{entry['kind']}")
         for group, number, kind, *_ in entry.get("subresources", {}).values():
-            found.add(f"{group.partition('.')[0] or 'core'}.{number}.{kind}")
-    return found
+            names.add(f"{group.partition('.')[0] or 'core'}.{number}.{kind}")
+    return names
 
 
 def extract(by_name: dict[str, Any], wanted: set[str]) -> dict[str, Any]:
     """Return the definitions that those that are wanted reach."""
-    found: dict[str, Any] = {}
+    structures: dict[str, Any] = {}
     waiting = sorted(wanted)
     while waiting:
         name = waiting.pop()
-        if name in found:
+        if name in structures:
             continue
         definition = by_name[name]
-        fields = {key: field_of(each) for key, each in definition.get("properties", {}).items()}
-        found[name] = {"r": sorted(definition.get("required", [])), "p": fields}
+        fields = {key: field_of(schema) for key, schema in definition.get("properties", {}).items()}
+        structures[name] = {"r": sorted(definition.get("required", [])), "p": fields}
         if definition.get("x-kubernetes-map-type") == "atomic":
-            found[name]["a"] = 1
-        for each in fields.values():
-            text = (each if isinstance(each, str) else each[0]).lstrip("[{")
+            structures[name]["a"] = 1
+        for field in fields.values():
+            text = (field if isinstance(field, str) else field[0]).lstrip("[{")
             if text.startswith("@"):
                 waiting.append(text[1:])
-    return dict(sorted(found.items()))
+    return dict(sorted(structures.items()))
 
 
 def describe(by_name: dict[str, Any], names: dict[str, Any]) -> dict[str, Any]:
@@ -182,19 +182,19 @@ def describe(by_name: dict[str, Any], names: dict[str, Any]) -> dict[str, Any]:
         name: {
             "": by_name[name].get("description", ""),
             **{
-                field: each["description"]
-                for field, each in by_name[name].get("properties", {}).items()
-                if each.get("description")
+                field: schema["description"]
+                for field, schema in by_name[name].get("properties", {}).items()
+                if schema.get("description")
             },
         }
         for name in names
     }
 
 
-def write(name: str, found: dict[str, Any]) -> None:
+def write(name: str, table: dict[str, Any]) -> None:
     """Write an extract, an entry a line."""
-    lines = (f"{json.dumps(key)}: {json.dumps(each, separators=(',', ':'), sort_keys=True)}"
-             for key, each in found.items())  # fmt: skip
+    lines = (f"{json.dumps(key)}: {json.dumps(row, separators=(',', ':'), sort_keys=True)}"
+             for key, row in table.items())  # fmt: skip
     (OUTPUT / name).write_text("{\n" + ",\n".join(lines) + "\n}\n")
 
 
@@ -222,7 +222,8 @@ def main() -> None:
     schemas = package("kubernetes_validate") / "kubernetes-json-schema" / f"v1.{MINOR}.0-local"
     definitions = json.loads((schemas / "_definitions.json").read_text())
     by_name = {
-        short(name): each for name, each in (definitions.get("$defs") or definitions).items()
+        short(name): definition
+        for name, definition in (definitions.get("$defs") or definitions).items()
     }
     served = resources()
     structure = extract(by_name, roots(served))

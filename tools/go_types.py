@@ -44,14 +44,14 @@ class Type:
     @property
     def name(self) -> str:
         """The name with that of its package: ``v1.PodSpec``."""
-        found = self.program.text(self.program.types + self.program.number(self.address + 40, "i"))
-        return found[0][1:] if self._flags & _EXTRA_STAR else found[0]
+        texts = self.program.text(self.program.types + self.program.number(self.address + 40, "i"))
+        return texts[0][1:] if self._flags & _EXTRA_STAR else texts[0]
 
     @property
     def elements(self) -> list["Type"]:
         """What a pointer, list or map is made of."""
         count = {POINTER: 1, SLICE: 1, _ARRAY: 1, MAP: 2}.get(self.kind, 0)
-        return [self._at(48 + 8 * each) for each in range(count)]
+        return [self._at(48 + 8 * index) for index in range(count)]
 
     @property
     def package(self) -> str:
@@ -64,11 +64,11 @@ class Type:
     @property
     def fields(self) -> Iterator[Field]:
         """Of a struct: its fields."""
-        first, count = (self.program.number(self.address + 56 + 8 * each, "Q") for each in (0, 1))
-        for place in range(first, first + 24 * count, 24):
-            name, tag, flags = self.program.text(self.program.number(place, "Q"))
-            found = Type(self.program, self.program.number(place + 8, "Q"))
-            yield Field(name, tag, bool(flags & _EMBEDDED), found)
+        first, count = (self.program.number(self.address + 56 + 8 * word, "Q") for word in (0, 1))
+        for address in range(first, first + 24 * count, 24):
+            name, tag, flags = self.program.text(self.program.number(address, "Q"))
+            field_type = Type(self.program, self.program.number(address + 8, "Q"))
+            yield Field(name, tag, bool(flags & _EMBEDDED), field_type)
 
     def _at(self, offset: int) -> "Type":
         return Type(self.program, self.program.number(self.address + offset, "Q"))
@@ -88,78 +88,81 @@ class Program:
         (table,) = struct.unpack_from("<Q", self._data, 40)
         size, count, names = struct.unpack_from("<HHH", self._data, 58)
         rows = [
-            struct.unpack_from("<IIQQQQ", self._data, table + size * each) for each in range(count)
+            struct.unpack_from("<IIQQQQ", self._data, table + size * index)
+            for index in range(count)
         ]
-        for name, _, _, address, place, length in rows:
+        for name, _, _, address, offset, length in rows:
             start = rows[names][4] + name
             yield (
                 self._data[start : self._data.index(b"\0", start)].decode(),
                 (
                     address,
-                    place,
+                    offset,
                     length,
                 ),
             )
 
     @cached_property
     def _mapped(self) -> list[tuple[int, int, int]]:
-        return [each for each in self._sections.values() if each[0]]
+        return [section for section in self._sections.values() if section[0]]
 
     def _place(self, address: int) -> int:
-        for start, place, size in self._mapped:
+        for start, offset, size in self._mapped:
             if start <= address < start + size:
-                return address - start + place
+                return address - start + offset
         raise ValueError(f"nothing of the file is at {address:#x}")
 
     def number(self, address: int, form: str) -> int:
         """Return a number of the ``struct`` module's form."""
-        found: int = struct.unpack_from(f"<{form}", self._data, self._place(address))[0]
-        return found
+        number: int = struct.unpack_from(f"<{form}", self._data, self._place(address))[0]
+        return number
 
     def text(self, address: int) -> tuple[str, str, int]:
         """Return a name, its tag and its flags."""
-        place = self._place(address)
-        flags = self._data[place]
-        name, place = self._counted(place + 1)
-        tag = self._counted(place)[0] if flags & _HAS_TAG else ""
+        offset = self._place(address)
+        flags = self._data[offset]
+        name, offset = self._counted(offset + 1)
+        tag = self._counted(offset)[0] if flags & _HAS_TAG else ""
         return name, tag, flags
 
-    def _counted(self, place: int) -> tuple[str, int]:
+    def _counted(self, offset: int) -> tuple[str, int]:
         length = shift = 0
         while True:
-            byte = self._data[place]
-            place += 1
+            byte = self._data[offset]
+            offset += 1
             length |= (byte & 127) << shift
             shift += 7
             if byte < 128:
-                return self._data[place : place + length].decode(), place + length
+                return self._data[offset : offset + length].decode(), offset + length
 
     def structs(self) -> Iterator[Type]:
         """Yield every struct that can be reached by reflection, each once."""
         waiting = [Type(self, address) for address in self._first()]
         seen = set()
         while waiting:
-            found = waiting.pop()
-            if found.address in seen:
+            go_type = waiting.pop()
+            if go_type.address in seen:
                 continue
-            seen.add(found.address)
-            waiting += found.elements
-            if found.kind == STRUCT:
-                waiting += [field.type for field in found.fields]
-                yield found
+            seen.add(go_type.address)
+            waiting += go_type.elements
+            if go_type.kind == STRUCT:
+                waiting += [field.type for field in go_type.fields]
+                yield go_type
 
     def _first(self) -> Iterator[int]:
         """Yield the addresses of types from which all others can be reached."""
         if ".typelink" in self._sections:
-            _, place, size = self._sections[".typelink"]
-            offsets = struct.unpack_from(f"<{size // 4}i", self._data, place)
+            _, section_offset, size = self._sections[".typelink"]
+            offsets = struct.unpack_from(f"<{size // 4}i", self._data, section_offset)
             yield from (self.types + offset for offset in offsets)
             return
         # From Go 1.27 on there is no list: what looks like a struct is one.
-        start, place, size = self._sections[".go.type"]
+        start, section_offset, size = self._sections[".go.type"]
         for offset in range(0, size - 80, 8):
-            if self._data[place + offset + 23] & 31 != STRUCT:
+            if self._data[section_offset + offset + 23] & 31 != STRUCT:
                 continue
-            first, count, room = struct.unpack_from("<QQQ", self._data, place + offset + 56)
+            first, count, room = struct.unpack_from(
+                "<QQQ", self._data, section_offset + offset + 56
+            )
             if start <= first < start + size and 0 < count == room < 500:
                 yield start + offset

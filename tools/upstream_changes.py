@@ -135,9 +135,9 @@ class Repository:
         )
         for name in {**old, **new}:
             if old.get(name) != new.get(name):
-                how = "added" if name not in old else "changed" if name in new else "removed"
+                kind = "added" if name not in old else "changed" if name in new else "removed"
                 digest = hashlib.sha256(new.get(name, "").encode()).hexdigest()[:8]
-                yield Change(file, name, how, digest)
+                yield Change(file, name, kind, digest)
 
 
 def open_changes(

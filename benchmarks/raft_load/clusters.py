@@ -27,9 +27,9 @@ _PATIENCE_SECONDS = 120.0
 def free_endpoints(count: int) -> list[str]:
     """Return loopback endpoints that nobody listens at."""
     sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    endpoints = [f"127.0.0.1:{each.getsockname()[1]}" for each in sockets]
-    for each in sockets:
-        each.close()
+    endpoints = [f"127.0.0.1:{sock.getsockname()[1]}" for sock in sockets]
+    for bound in sockets:
+        bound.close()
     return endpoints
 
 
@@ -81,7 +81,7 @@ class Kactors(Cluster):
 
     def start(self, name: str) -> None:
         """Start one member over what its directory holds."""
-        cluster = ",".join(f"{each}={endpoint}" for each, endpoint in self.endpoints.items())
+        cluster = ",".join(f"{member}={endpoint}" for member, endpoint in self.endpoints.items())
         command = [sys.executable, "-m", "kactors.cli.main", "etcd", "--insecure", "--name", name]
         command += ["--data-dir", str(self.directory / name), "--initial-cluster", cluster]
         command += ["--listen-client-urls", f"http://{self.clients[name]}"]

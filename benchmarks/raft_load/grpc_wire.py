@@ -94,14 +94,14 @@ class GrpcWire:
         return list(self._answers())
 
     def _answers(self) -> Iterator[int]:
-        buffer, place = self._buffer, 0
-        while place + 9 <= len(buffer):
-            high, low, kind, flags, stream = _FRAME.unpack_from(buffer, place)
-            end = place + 9 + (high << 16 | low)
+        buffer, offset = self._buffer, 0
+        while offset + 9 <= len(buffer):
+            high, low, kind, flags, stream = _FRAME.unpack_from(buffer, offset)
+            end = offset + 9 + (high << 16 | low)
             if end > len(buffer):
                 break
-            payload = buffer[place + 9 : end]
-            place = end
+            payload = buffer[offset + 9 : end]
+            offset = end
             if kind == _DATA:
                 self._answered.add(stream)
             elif kind == _HEADERS and flags & _END_STREAM:
@@ -117,4 +117,4 @@ class GrpcWire:
                 self._socket.sendall(_frame(_PING, _ACK, 0, payload))
             elif kind == _WINDOW_UPDATE and stream == 0:
                 self._window += _U32.unpack(payload)[0]
-        self._buffer = buffer[place:]
+        self._buffer = buffer[offset:]

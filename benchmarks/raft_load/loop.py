@@ -55,8 +55,8 @@ def closed_loop(wire: Wire, *, in_flight: int, seconds: float, warm_up: float = 
         answered = list(wire.exchange(bytes(data)))
         data.clear()
         now = time.perf_counter()
-        for each in answered:
-            at = sent.pop(each)
+        for request in answered:
+            at = sent.pop(request)
             if measure_from <= now < end:
                 latencies.append(now - at)
     latencies.sort()

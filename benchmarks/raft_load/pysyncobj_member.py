@@ -38,11 +38,11 @@ class Load:
         for _ in range(in_flight):
             self._put()
         self._done.wait(seconds + 30)
-        found = sorted(self.latencies) or [float("nan")]
+        latencies = sorted(self.latencies) or [float("nan")]
         return {
             "per_second": len(self.latencies) / seconds,
-            "p50_ms": 1000 * found[len(found) // 2],
-            "p99_ms": 1000 * found[min(len(found) - 1, len(found) * 99 // 100)],
+            "p50_ms": 1000 * latencies[len(latencies) // 2],
+            "p99_ms": 1000 * latencies[min(len(latencies) - 1, len(latencies) * 99 // 100)],
             "failures": self.failures,
         }
 

@@ -82,7 +82,10 @@ INSTALLED = (
         "ConfigMap",
         "chaostoolkit-resources-templates",
         DEFINITIONS,
-        data={f"chaostoolkit-{name}.yaml": json.dumps(each) for name, each in TEMPLATES.items()},
+        data={
+            f"chaostoolkit-{name}.yaml": json.dumps(template)
+            for name, template in TEMPLATES.items()
+        },
     ),
 )
 EXPERIMENT = (

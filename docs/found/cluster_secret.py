@@ -64,8 +64,10 @@ class SecretsIn(Predicate):
 
     def missing(self, view: View) -> str:
         """Return where the secret is, if these are other namespaces."""
-        found = sorted(space for space, name in view.truth.objects("secrets") if name == self.name)
-        return "" if found == sorted(self.namespaces) else f"{self.name} is in {found}"
+        present = sorted(
+            space for space, name in view.truth.objects("secrets") if name == self.name
+        )
+        return "" if present == sorted(self.namespaces) else f"{self.name} is in {present}"
 
 
 SCENARIO = Scenario(

@@ -43,9 +43,9 @@ class Client(EtcdClient):
             self.lease = ""
         self.renewed = now
 
-    def ask(self, what: str, **body: Any) -> Any:
+    def ask(self, action: str, **body: Any) -> Any:
         """Return the answer to a request about leases."""
-        url = f"http://{self.member}:2379/v3/lease/{what}"
+        url = f"http://{self.member}:2379/v3/lease/{action}"
         with urllib.request.urlopen(url, json.dumps(body).encode(), timeout=1) as answer:
             return json.load(answer)
 

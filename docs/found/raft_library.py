@@ -68,9 +68,9 @@ class Wires(Transport):
 
     def receive(self, sender, message):
         """Give a message to the library, unless a later one has arrived."""
-        *place, message = message
-        if place > self.received.get(sender, []):
-            self.received[sender] = place
+        *position, message = message
+        if position > self.received.get(sender, []):
+            self.received[sender] = position
             self._onMessageReceived(Node(sender), message)
 
 
@@ -138,5 +138,5 @@ def value_of(command):
     """Return the argument of a replicated call; nothing for entries of the library's own."""
     if command[:1] != b"\0":
         return b""
-    found = pickle.loads(command[1:])
-    return found[1][0] if isinstance(found, tuple) else b""
+    call = pickle.loads(command[1:])
+    return call[1][0] if isinstance(call, tuple) else b""

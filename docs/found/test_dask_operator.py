@@ -76,5 +76,5 @@ def test_a_dask_cluster_gets_its_workers(cluster):
     cluster.settle()
     cluster.run_for(120)
 
-    names = [each["metadata"]["name"] for each in cluster.objects("deployments")]
+    names = [deployment["metadata"]["name"] for deployment in cluster.objects("deployments")]
     assert len([name for name in names if "-worker-" in name]) == 2

@@ -97,9 +97,9 @@ class Raft:
         end = start + len(entries)
         fits = start <= len(self.log) and (not start or self.log[start - 1][0] == before)
         if fits:
-            for place, entry in enumerate(entries, start):
-                if place >= len(self.log) or self.log[place][0] != entry[0]:
-                    self.log[place:] = entries[place - start :]
+            for index, entry in enumerate(entries, start):
+                if index >= len(self.log) or self.log[index][0] != entry[0]:
+                    self.log[index:] = entries[index - start :]
                     self.save()
                     break
             self.commit_index = max(self.commit_index, min(committed, end))

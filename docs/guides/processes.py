@@ -158,9 +158,9 @@ class Processes:
 def free_endpoints(count: int) -> list[str]:
     """Return loopback endpoints with unused ports."""
     sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    endpoints = [f"127.0.0.1:{each.getsockname()[1]}" for each in sockets]
-    for each in sockets:
-        each.close()
+    endpoints = [f"127.0.0.1:{sock.getsockname()[1]}" for sock in sockets]
+    for bound in sockets:
+        bound.close()
     return endpoints
 
 

@@ -44,8 +44,8 @@ def main(seed: int) -> None:
     """Crash the operator's host at several moments."""
     click.echo(f"no crash: {deployments_after(seed)}")
     for milliseconds in (1, 100, 1000):
-        found = deployments_after(seed, milliseconds / 1000)
-        click.echo(f"crash after {milliseconds} ms: {found}")
+        deployments = deployments_after(seed, milliseconds / 1000)
+        click.echo(f"crash after {milliseconds} ms: {deployments}")
 
 
 if __name__ == "__main__":

@@ -66,9 +66,9 @@ class Replica(Actor):
     async def on_start(self) -> None:
         """Read the own count: only this replica can know it."""
         disk = self.host.disk
-        self.wal, found = await Wal.open(disk, "increments", create=True)
+        self.wal, log = await Wal.open(disk, "increments", create=True)
         self.counts = dict.fromkeys(REPLICAS, 0)
-        for record in found.records:
+        for record in log.records:
             self._merge(decode(record.payload, expect=Value))
         self.start_soon(self._gossip)
 

@@ -109,8 +109,8 @@ class Journal:
     async def open(cls, actor: Actor) -> tuple["Journal", Sequence[object]]:
         """Open the journal of an actor; return it and what it holds."""
         directory = f"journal-{actor.name}"
-        wal, found = await Wal.open(actor.host.disk, directory, create=True)
-        return cls(wal), [decode(record.payload) for record in found.records]
+        wal, log = await Wal.open(actor.host.disk, directory, create=True)
+        return cls(wal), [decode(record.payload) for record in log.records]
 
     async def write(self, entry: object) -> None:
         """Return once ``entry`` is durable."""

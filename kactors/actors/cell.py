@@ -196,13 +196,13 @@ class Cell:
 
     # -- callbacks for the end of a life ------------------------------------------------
 
-    def on_end_of_life(self, told: Callable[[str], object]) -> None:
+    def on_end_of_life(self, watcher: Callable[[str], object]) -> None:
         """Call ``told(reason)`` once when the present life ends."""
-        self._watchers[told] = None
+        self._watchers[watcher] = None
 
-    def forget_watcher(self, told: Callable[[str], object]) -> None:
+    def forget_watcher(self, watcher: Callable[[str], object]) -> None:
         """Remove a function that `on_end_of_life` has added."""
-        self._watchers.pop(told, None)
+        self._watchers.pop(watcher, None)
 
     def _tell_watchers(self, reason: str) -> None:
         watchers, self._watchers = self._watchers, {}
@@ -231,7 +231,7 @@ class LifecycleListeners:
         self.on_started: list[OnLife] = []
         self.on_died: list[OnLife] = []
 
-    def tell(self, what: str, address: Address) -> None:
+    def tell(self, event: str, address: Address) -> None:
         """Notify the listeners of ``start``, ``fail`` or ``stop``."""
-        for listener in tuple(self.on_started if what == "start" else self.on_died):
+        for listener in tuple(self.on_started if event == "start" else self.on_died):
             listener(address)

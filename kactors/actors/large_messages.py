@@ -92,12 +92,12 @@ class LargeAnswers:
     ) -> None:
         self._start_soon = start_soon
         self._encode = encode
-        self._kept: dict[tuple[str, int, int], bytes] = {}
+        self._payloads: dict[tuple[str, int, int], bytes] = {}
 
     @property
     def kept_bytes(self) -> int:
         """The number of bytes that wait."""
-        return sum(map(len, self._kept.values()))
+        return sum(map(len, self._payloads.values()))
 
     def encode(self, request: Envelope, answer: object) -> bytes:
         """Return the payload that answers a request: the answer itself, unless it is too large.
@@ -119,13 +119,13 @@ class LargeAnswers:
         if len(payload) > room:
             raise AnswerTooLargeError(str(request.target), len(payload), room)
         key = (request.source.host, request.source_incarnation, request.id)
-        self._kept[key] = payload
+        self._payloads[key] = payload
         self._start_soon(self._expire, key, name="large answer")
         return encode(LargeAnswer(len(payload)))
 
     async def _expire(self, key: tuple[str, int, int]) -> None:
         await sleep(KEPT_SECONDS)
-        self._kept.pop(key, None)
+        self._payloads.pop(key, None)
 
     def take(self, host: str, incarnation: int, number: int) -> bytes:
         """Hand over the answer to a request, once.
@@ -133,7 +133,7 @@ class LargeAnswers:
         Raises:
             AnswerGoneError: the answer was discarded, or never existed.
         """
-        payload = self._kept.pop((host, incarnation, number), None)
+        payload = self._payloads.pop((host, incarnation, number), None)
         if payload is None:
             raise AnswerGoneError(number, KEPT_SECONDS)
         return payload

@@ -98,9 +98,26 @@ class StreamWriter(Generic[EventT]):
     """
 
     __slots__ = (
-        "_broken", "_cutting", "_doubt", "_granted", "_heard_at", "_kept", "_kept_bytes",
-        "_last_word", "_sent", "_source", "_spoke_lately", "_spoke_this_round", "_streams",
-        "_waiting", "_window", "between", "heard", "key", "reader", "scope",
+        "_broken",
+        "_cutting",
+        "_doubt",
+        "_granted",
+        "_heard_at",
+        "_kept_bytes",
+        "_last_word",
+        "_sent",
+        "_source",
+        "_spoke_lately",
+        "_spoke_this_round",
+        "_streams",
+        "_unconfirmed_events",
+        "_waiting",
+        "_window",
+        "between",
+        "heard",
+        "key",
+        "reader",
+        "scope",
     )  # fmt: skip
 
     def __init__(
@@ -126,7 +143,9 @@ class StreamWriter(Generic[EventT]):
         self._window = max(1, window)
         self._granted = min(self._window, KEPT_MAX)
         self._sent = 0
-        self._kept: list[bytes] = []  # events _sent - len(_kept) + 1 .. _sent
+        self._unconfirmed_events: list[
+            bytes
+        ] = []  # events _sent - len(_unconfirmed_events) + 1 .. _sent
         self._kept_bytes = 0
         self._cutting = False  # a task sends a large event in parts
         self._waiting: dict[Waiter[None], None] = {}
@@ -150,7 +169,7 @@ class StreamWriter(Generic[EventT]):
     def unconfirmed(self) -> bool:
         """True if the reader has not confirmed everything yet, or may be gone."""
         doubtful = self._doubt and not self.heard
-        return doubtful or self._last_word is not None or bool(self._kept)
+        return doubtful or self._last_word is not None or bool(self._unconfirmed_events)
 
     # -- methods for the handler --------------------------------------------------------
 
@@ -189,7 +208,7 @@ class StreamWriter(Generic[EventT]):
         if self._broken is not None or self._last_word is not None:
             return False
         self._sent += 1
-        self._kept.append(payload)
+        self._unconfirmed_events.append(payload)
         self._kept_bytes += len(payload)
         self._say(_EVENT, self._sent, payload)
         self._streams.busy(self)
@@ -232,7 +251,7 @@ class StreamWriter(Generic[EventT]):
     def fail(self, payload: bytes) -> None:
         """End the stream with an encoded error; the reader may miss the latest events."""
         if self._finish(Kind.STREAM_BREAK, payload):
-            self._kept.clear()
+            self._unconfirmed_events.clear()
             self._kept_bytes = 0
 
     def _finish(self, kind: Kind, payload: bytes) -> bool:
@@ -250,10 +269,10 @@ class StreamWriter(Generic[EventT]):
     def on_credit(self, granted: int) -> None:
         """Take a grant, which also confirms all events that are more than a window older."""
         consumed = granted - self._window
-        confirmed = consumed - self._sent + len(self._kept)
+        confirmed = consumed - self._sent + len(self._unconfirmed_events)
         if confirmed > 0:
-            self._kept_bytes -= sum(map(len, self._kept[:confirmed]))
-            del self._kept[:confirmed]
+            self._kept_bytes -= sum(map(len, self._unconfirmed_events[:confirmed]))
+            del self._unconfirmed_events[:confirmed]
         granted = min(granted, consumed + KEPT_MAX, self._sent + KEPT_MAX)
         if granted > self._granted:
             self._granted = granted
@@ -262,9 +281,9 @@ class StreamWriter(Generic[EventT]):
 
     def on_resend(self, first: int) -> None:
         """Send again everything from event ``first`` on, and a heartbeat."""
-        oldest = self._sent - len(self._kept) + 1
+        oldest = self._sent - len(self._unconfirmed_events) + 1
         for number in range(max(first, oldest), self._sent + 1):
-            self._say(Kind.STREAM_EVENT, number, self._kept[number - oldest])
+            self._say(Kind.STREAM_EVENT, number, self._unconfirmed_events[number - oldest])
         self.repeat()
 
     def on_break(self, reason: str) -> None:

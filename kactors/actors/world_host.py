@@ -179,7 +179,7 @@ def run_program(
     """Run a program on a host from now on; for the arguments see `kactors.programs.run_program`."""
     from kactors.programs.program import make_program
 
-    made = make_program(
+    installed = make_program(
         host,
         program,
         name=name,
@@ -187,5 +187,5 @@ def run_program(
         restart_after=restart_after,
         files=files or {},
     )
-    host.deploy(lambda: ProgramActor(made), made.name, policy=PROGRAM_POLICY)
-    return made
+    host.deploy(lambda: ProgramActor(installed), installed.name, policy=PROGRAM_POLICY)
+    return installed

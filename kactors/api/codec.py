@@ -227,22 +227,22 @@ class Memo(Generic[T]):
 
     def __init__(self, most: int = _MOST) -> None:
         self._most = most
-        self._found: dict[bytes, T] = {}
+        self._results: dict[bytes, T] = {}
 
     def __len__(self) -> int:
-        return len(self._found)
+        return len(self._results)
 
     def get(self, key: bytes | None) -> T | None:
         """Return the cached result; None if there is none."""
-        return None if key is None else self._found.get(key)
+        return None if key is None else self._results.get(key)
 
     def put(self, key: bytes | None, finding: T) -> None:
         """Cache a result; do nothing if the key is None."""
         if key is None:
             return
-        if len(self._found) >= self._most:
-            self._found.clear()
-        self._found[key] = finding
+        if len(self._results) >= self._most:
+            self._results.clear()
+        self._results[key] = finding
 
     @staticmethod
     def key_of(value: Any) -> bytes | None:

@@ -114,9 +114,9 @@ def aggregate(errors: Iterable[FieldError]) -> str:
     return aggregate_texts(map(str, errors))
 
 
-def aggregate_texts(found: Iterable[str]) -> str:
+def aggregate_texts(messages: Iterable[str]) -> str:
     """Join the texts of errors as upstream does; see `aggregate`."""
-    texts = list(dict.fromkeys(found))
+    texts = list(dict.fromkeys(messages))
     return texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
 
 

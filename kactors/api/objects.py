@@ -73,9 +73,9 @@ def without(obj: Object, *path: str) -> Object:
     return obj if remaining is inner else {**obj, first: remaining}
 
 
-def same(one: Any, other: Any) -> bool:
+def same(first: Any, other: Any) -> bool:
     """Return whether two values are equal and have the same types, at every depth."""
-    return bool(type(one) is type(other) and one == other and _same_types(one, other))
+    return bool(type(first) is type(other) and first == other and _same_types(first, other))
 
 
 def _same_types(first: Any, other: Any) -> bool:

@@ -164,8 +164,8 @@ def _app_armor(pod: _Pod, *, several: bool) -> str:
         setters.append(_plural("annotation", annotations))
     if not setters or (len(values + annotations) > 1) != several:
         return ""
-    who = " and ".join(setters)
-    return f"{who} must not set AppArmor profile type to {_quoted(values + annotations)}"
+    offenders = " and ".join(setters)
+    return f"{offenders} must not set AppArmor profile type to {_quoted(values + annotations)}"
 
 
 def _capabilities(pod: _Pod) -> str:
@@ -183,8 +183,10 @@ def _added(pod: _Pod, allowed: Iterable[str]) -> str:
 
     if not (names := pod.holders(adds)):
         return ""
-    who = _list("container", names)
-    return f"{who} must not include {_quoted(sorted(bad))} in securityContext.capabilities.add"
+    offenders = _list("container", names)
+    return (
+        f"{offenders} must not include {_quoted(sorted(bad))} in securityContext.capabilities.add"
+    )
 
 
 def _host_namespaces(pod: _Pod) -> str:
@@ -210,11 +212,11 @@ def _host_ports(pod: _Pod) -> str:
     return _uses("container", names, "hostPort", ", ".join(sorted(ports)), len(ports))
 
 
-def _uses(holder: str, names: Sequence[str], noun: str, which: str, count: int) -> str:
+def _uses(holder: str, names: Sequence[str], noun: str, details: str, count: int) -> str:
     if not names:
         return ""
     uses = "uses" if len(names) == 1 else "use"
-    return f"{_list(holder, names)} {uses} {noun if count == 1 else noun + 's'} {which}"
+    return f"{_list(holder, names)} {uses} {noun if count == 1 else noun + 's'} {details}"
 
 
 def _hosts(pod: _Pod) -> str:
@@ -266,7 +268,7 @@ def _selinux(*types: str) -> Check:
         return not known or bool(options.get("user") or options.get("role"))
 
     def check(pod: _Pod) -> str:
-        if not (who := pod.setters(is_bad)):
+        if not (offenders := pod.setters(is_bad)):
             return ""
         parts = []
         if values := _values(pod, "seLinuxOptions", "type", allowed=types):
@@ -276,7 +278,7 @@ def _selinux(*types: str) -> Check:
             for name in ("user", "role")
             if _values(pod, "seLinuxOptions", name, allowed=("",))
         ]
-        return f"{who} set forbidden securityContext.seLinuxOptions: {'; '.join(parts)}"
+        return f"{offenders} set forbidden securityContext.seLinuxOptions: {'; '.join(parts)}"
 
     return check
 
@@ -302,10 +304,10 @@ def _seccomp_profile(pod: _Pod) -> str:
         profile = context.get("seccompProfile")
         return profile is not None and profile.get("type") not in _PROFILES
 
-    if not (who := pod.setters(is_bad)):
+    if not (offenders := pod.setters(is_bad)):
         return ""
     values = _quoted(_values(pod, "seccompProfile", "type", allowed=_PROFILES))
-    return f"{who} must not set securityContext.seccompProfile.type to {values}"
+    return f"{offenders} must not set securityContext.seccompProfile.type to {values}"
 
 
 def _sysctls(minor: int) -> Check:
@@ -320,8 +322,12 @@ def _sysctls(minor: int) -> Check:
 
 
 def _host_process(pod: _Pod) -> str:
-    who = pod.setters(lambda context: bool(field(context, "windowsOptions", "hostProcess")))
-    return f"{who} must not set securityContext.windowsOptions.hostProcess=true" if who else ""
+    offenders = pod.setters(lambda context: bool(field(context, "windowsOptions", "hostProcess")))
+    return (
+        f"{offenders} must not set securityContext.windowsOptions.hostProcess=true"
+        if offenders
+        else ""
+    )
 
 
 # Restricted -----------------------------------------------------------------------------------
@@ -361,8 +367,8 @@ def _volumes(pod: _Pod) -> str:
 
 def _non_root(pod: _Pod) -> str:
     name = "runAsNonRoot"
-    if who := pod.setters(lambda context: context.get(name) is False):
-        return f"{who} must not set securityContext.{name}=false"
+    if offenders := pod.setters(lambda context: context.get(name) is False):
+        return f"{offenders} must not set securityContext.{name}=false"
     names = pod.holders(lambda context: context.get(name) is None)
     if not names or _context(pod.spec).get(name):
         return ""
@@ -370,8 +376,8 @@ def _non_root(pod: _Pod) -> str:
 
 
 def _root_user(pod: _Pod) -> str:
-    who = pod.setters(lambda context: context.get("runAsUser") == 0)
-    return f"{who} must not set runAsUser=0" if who else ""
+    offenders = pod.setters(lambda context: context.get("runAsUser") == 0)
+    return f"{offenders} must not set runAsUser=0" if offenders else ""
 
 
 def _seccomp_required(pod: _Pod) -> str:

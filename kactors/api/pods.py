@@ -251,8 +251,8 @@ def host_ports(spec: Object) -> tuple[HostPort, ...]:
     )
 
 
-def ports_conflict(one: HostPort, other: HostPort) -> bool:
+def ports_conflict(port: HostPort, other: HostPort) -> bool:
     """Return whether pods with these host ports cannot run on the same node."""
-    if one[0] != other[0] or one[2] != other[2]:
+    if port[0] != other[0] or port[2] != other[2]:
         return False
-    return one[1] == other[1] or ANY_ADDRESS in (one[1], other[1])
+    return port[1] == other[1] or ANY_ADDRESS in (port[1], other[1])

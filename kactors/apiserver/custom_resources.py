@@ -79,24 +79,24 @@ class CustomResources:
         self._cache = cache
         self._add_cache = add_cache
         self._by_path: dict[tuple[str, str, str], Resource] = {}
-        self._made: dict[bytes, tuple[int, tuple[Resource, ...]]] = {}
+        self._by_definition: dict[bytes, tuple[int, tuple[Resource, ...]]] = {}
         self._others: dict[tuple[str, str], tuple[Resource, ...]] = {}
         self._news = Event()
 
     def changed(self) -> None:
         """Signal that the definitions have changed."""
-        before, self._made, self._by_path, self._others = self._made, {}, {}, {}
+        before, self._by_definition, self._by_path, self._others = self._by_definition, {}, {}, {}
         for entry in self._cache.select(EVERYTHING):
             if not is_true(entry.object, "Established"):
                 continue
             revision, resources = before.get(entry.key, (0, ()))
             if revision != entry.revision:
                 resources = self._resources_of(entry.object)
-            self._made[entry.key] = (entry.revision, resources)
+            self._by_definition[entry.key] = (entry.revision, resources)
             for resource in resources:
                 self._by_path[resource.group, resource.version, resource.plural] = resource
                 self._add_cache(prefix_of(resource))
-        served = [(key, revision) for key, (revision, _) in self._made.items()]
+        served = [(key, revision) for key, (revision, _) in self._by_definition.items()]
         self.state = blake2b(repr(served).encode(), digest_size=16).hexdigest()
         self._news.set()
 
@@ -117,7 +117,7 @@ class CustomResources:
 
     def forms_of(self, resource: Resource) -> tuple[Resource, ...]:
         """Return a custom resource in each of its served versions."""
-        for _, resources in self._made.values():
+        for _, resources in self._by_definition.values():
             if resources and (resources[0].group, resources[0].plural) == (
                 resource.group,
                 resource.plural,
@@ -141,7 +141,7 @@ class CustomResources:
 
     def definitions(self) -> tuple[bytes, ...]:
         """Return the served definitions as they are stored."""
-        served = (e for e in self._cache.select(EVERYTHING) if e.key in self._made)
+        served = (e for e in self._cache.select(EVERYTHING) if e.key in self._by_definition)
         return tuple(entry.body for entry in served)
 
     async def look_after(self, store: ObjectStore) -> None:

@@ -149,8 +149,8 @@ class AlgorithmRun:
                 for obj in making.any_objects(operation):
                     self._create(obj)
             case CreateObjects(objects=objects):
-                for each in objects:
-                    self._create(each)
+                for new_object in objects:
+                    self._create(new_object)
             case CreateDriver(nodes=pattern):
                 for name in fnmatch.filter(model.nodes, pattern):
                     model.put(making.device_slice(operation, name))

@@ -67,10 +67,10 @@ def chance_of(before: Sequence[float], now: Sequence[float]) -> float:
         value: bisect_left(ordered, value) + 1 + bisect_right(ordered, value) for value in ordered
     }
     sums: list[Counter[int]] = [Counter({0: 1}), *(Counter[int]() for _ in now)]
-    for each in ordered:
+    for sample in ordered:
         for size in range(len(now), 0, -1):
             for total, ways in sums[size - 1].items():
-                sums[size][total + ranks[each]] += ways
+                sums[size][total + ranks[sample]] += ways
     middle = len(now) * (len(ordered) + 1)
     distance = abs(sum(ranks[value] for value in now) - middle)
     uneven = sum(ways for total, ways in sums[-1].items() if abs(total - middle) >= distance)

@@ -35,26 +35,26 @@ class Part:
         """The line number, from 1."""
         return self._lines[self._path]
 
-    def broken(self, what: str) -> BrokenConfig:
+    def broken(self, problem: str) -> BrokenConfig:
         """Return an error that refers to this value."""
-        return BrokenConfig(self.file, self.line, what)
+        return BrokenConfig(self.file, self.line, problem)
 
     # -- mappings --------------------------------------------------------------------------
 
-    def check_fields(self, what: str, known: Collection[str]) -> None:
+    def check_fields(self, subject: str, known: Collection[str]) -> None:
         """Check that this is a mapping without unknown fields.
 
         Raises:
             BrokenConfig: the value is not a mapping, or has an unknown field.
         """
         if not isinstance(self.value, dict):
-            raise self.broken(f"{what} is {self.value!r}: write a mapping of fields")
+            raise self.broken(f"{subject} is {self.value!r}: write a mapping of fields")
         for name in self.value:
             if name not in known:
                 part = self.part(name)
                 assert part is not None, "it was just seen"
                 raise part.broken(
-                    f"{what} has the unknown field {name!r}: use {', '.join(sorted(known))}"
+                    f"{subject} has the unknown field {name!r}: use {', '.join(sorted(known))}"
                 )
 
     def part(self, name: str) -> Self | None:
@@ -88,7 +88,7 @@ class Part:
         for part in parts:
             if not isinstance(part.value, str):
                 raise part.broken(f"{name} has the item {part.value!r}: write text")
-        return tuple(each.value for each in parts)
+        return tuple(part.value for part in parts)
 
     def items(self) -> Iterator[Self]:
         """Yield the items of this list."""

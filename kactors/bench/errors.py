@@ -18,8 +18,8 @@ class BrokenConfig(BenchError):
         what: the error and its remedy.
     """
 
-    def __init__(self, file: Path, line: int, what: str) -> None:
-        super().__init__(f"{file}:{line}: {what}")
+    def __init__(self, file: Path, line: int, problem: str) -> None:
+        super().__init__(f"{file}:{line}: {problem}")
         self.file = file
         self.line = line
 

@@ -209,31 +209,33 @@ def _porcupine(lines: Iterator[tuple[int, str]]) -> Iterator[Invocation]:
 
 
 def history_of(
-    name: str, found: list[Invocation], model: str = "", initial: int | str | None = None
+    name: str, invocations: list[Invocation], model: str = "", initial: int | str | None = None
 ) -> AnyHistory:
     """Convert operations to the input of a checker.
 
     Args:
         name: the name of their format.
-        found: the operations in the order of their invocation.
+        invocations: the operations in the order of their invocation.
         model: the name of the model; by default it is detected.
         initial: the initial value of registers; None if they do not exist at first.
 
     Raises:
         MalformedHistory: no model supports the operations.
     """
-    used = {invocation.invoke.f for invocation in found}
+    used = {invocation.invoke.f for invocation in invocations}
     if used & {"txn"} and model == "register":
-        return AnyHistory(name, operations=_begun([*map(_transaction, found)], initial))
+        return AnyHistory(name, operations=_begun([*map(_transaction, invocations)], initial))
     if used & {"txn"}:
-        return AnyHistory(name, transactions=found)
+        return AnyHistory(name, transactions=invocations)
     if not model:
-        model = _model_for(used, found)
+        model = _model_for(used, invocations)
     if model == "register":
-        keyed = _are_keyed(found)
-        actions = _begun([_register_operation(invocation, keyed) for invocation in found], initial)
+        keyed = _are_keyed(invocations)
+        actions = _begun(
+            [_register_operation(invocation, keyed) for invocation in invocations], initial
+        )
     else:
-        actions = [_call(invocation) for invocation in found]
+        actions = [_call(invocation) for invocation in invocations]
     return AnyHistory(name, operations=actions, model=model)
 
 

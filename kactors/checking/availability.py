@@ -56,7 +56,7 @@ class Availability:
     @property
     def losers(self) -> str:
         """The clients with failed calls, as text."""
-        named = [f"{who} {count}" for who, count in self.not_served_from.items()]
+        named = [f"{client} {count}" for client, count in self.not_served_from.items()]
         more = f" and {len(named) - _MOST_CLIENTS} more" if len(named) > _MOST_CLIENTS else ""
         return ", ".join(named[:_MOST_CLIENTS]) + more
 
@@ -76,9 +76,9 @@ def merge(rows: Iterable[Availability]) -> Availability:
     all_rows = tuple(rows)
     worst = max(all_rows, key=lambda row: row.longest_gap_s)
     lost: dict[str, int] = {}
-    for each in all_rows:
-        for who, count in each.not_served_from.items():
-            lost[who] = lost.get(who, 0) + count
+    for row in all_rows:
+        for client, count in row.not_served_from.items():
+            lost[client] = lost.get(client, 0) + count
     return attrs.evolve(
         worst,
         calls=sum(row.calls for row in all_rows),

@@ -218,12 +218,11 @@ _SIZE: Final = 420
 _RADIUS: Final = 24
 
 
-def draw_cycles(found: Isolation, title: str) -> str:
+def draw_cycles(isolation: Isolation, title: str) -> str:
     """Return the HTML page for the anomalies in a history of transactions."""
-    parts = [
-        f"<p>{found.transactions:,} transactions; strongest level: {found.strongest or 'none'}</p>"
-    ]
-    for anomaly in found.anomalies:
+    strongest = isolation.strongest or "none"
+    parts = [f"<p>{isolation.transactions:,} transactions; strongest level: {strongest}</p>"]
+    for anomaly in isolation.anomalies:
         parts.append(f"<h2>{escape(anomaly.name)}</h2><p>This breaks {escape(anomaly.breaks)}.</p>")
         if anomaly.cycle:
             parts.append(_picture(anomaly))

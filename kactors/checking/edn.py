@@ -39,13 +39,13 @@ def parse_edn(text: str) -> Any:
     return value
 
 
-def parse_some_edn(text: str, place: int) -> tuple[Any, int]:
-    """Parse the value that begins at position ``place``; return it and the position of its end.
+def parse_some_edn(text: str, offset: int) -> tuple[Any, int]:
+    """Parse the value that begins at position ``offset``; return it and the position of its end.
 
     Raises:
         MalformedEdn: there is no valid value.
     """
-    return _value(text, place, 0)
+    return _value(text, offset, 0)
 
 
 def _skip(text: str, offset: int) -> int:

@@ -17,9 +17,9 @@ _SHOWN = 60
 class FieldFault(Exception):
     """An error in a line, with its remedy; the caller adds the line number."""
 
-    def __init__(self, found: str, remedy: str) -> None:
-        super().__init__(found)
-        self.found = found
+    def __init__(self, problem: str, remedy: str) -> None:
+        super().__init__(problem)
+        self.found = problem
         self.remedy = remedy
 
 
@@ -105,12 +105,12 @@ def text(line: dict[str, Json], name: str) -> str:
 
 def objects(line: dict[str, Json], name: str) -> list[dict[str, Json]]:
     """Return an optional list of objects; empty by default."""
-    found = line.get(name, [])
-    if isinstance(found, list):
-        items = [item for item in found if isinstance(item, dict)]
-        if len(items) == len(found):
+    field_value = line.get(name, [])
+    if isinstance(field_value, list):
+        items = [item for item in field_value if isinstance(item, dict)]
+        if len(items) == len(field_value):
             return items
-    raise FieldFault(f"'{name}' is {show(found)}", "write a list of objects")
+    raise FieldFault(f"'{name}' is {show(field_value)}", "write a list of objects")
 
 
 def key(line: dict[str, Json]) -> Key:
@@ -124,23 +124,23 @@ def key(line: dict[str, Json]) -> Key:
     return held
 
 
-def present(found: Json, name: str) -> Value:
+def present(raw: Json, name: str) -> Value:
     """Return a value, which must not be null."""
-    held = value(found, name)
+    held = value(raw, name)
     if held is None:
         raise FieldFault(f"{name} is null", "give a value; to remove a key write a delete")
     return held
 
 
-def value(found: Json, name: str) -> Value | None:
+def value(raw: Json, name: str) -> Value | None:
     """Return a value; None if it is null."""
-    match found:
+    match raw:
         case None:
             return None
         case str():
-            return _well_formed(found, name)
-        case int() if not isinstance(found, bool):
-            return found
+            return _well_formed(raw, name)
+        case int() if not isinstance(raw, bool):
+            return raw
         case {"base64": str(encoded), **others} if not others:
             try:
                 return base64.b64decode(encoded, validate=True)
@@ -148,7 +148,7 @@ def value(found: Json, name: str) -> Value | None:
                 raise FieldFault(f"{name} is not base64", "encode the bytes with padding") from None
         case _:
             raise FieldFault(
-                f"{name} is {show(found)}", 'write a string, an integer or {"base64": "..."}'
+                f"{name} is {show(raw)}", 'write a string, an integer or {"base64": "..."}'
             )
 
 

@@ -73,13 +73,13 @@ def strongest_of(models: Iterable[str]) -> str:
     return max((LEVEL_OF[model] for model in models), key=LEVELS.index)
 
 
-def check_isolation(found: Sequence[Invocation]) -> Isolation:
+def check_isolation(invocations: Sequence[Invocation]) -> Isolation:
     """Find the anomalies in a history of transactions.
 
     Raises:
         MalformedHistory: a transaction is not a list of reads, appends and writes.
     """
-    transactions = transactions_of(found)
+    transactions = transactions_of(invocations)
     graph = dependencies(transactions)
     anomalies = {anomaly.name: anomaly for anomaly in reversed(graph.anomalies)}
     by_number = {transaction.number: transaction for transaction in transactions}
@@ -214,8 +214,8 @@ def _knots(edges: _Edges) -> Iterator[list[Any]]:
                 if work:
                     low[work[-1][0]] = min(low[work[-1][0]], low[node])
                 if low[node] == index[node]:
-                    place = stack.index(node) if len(stack) < 8 else _last(stack, node)
-                    knot, stack[place:] = stack[place:], []
+                    start = stack.index(node) if len(stack) < 8 else _last(stack, node)
+                    knot, stack[start:] = stack[start:], []
                     there.difference_update(knot)
                     if len(knot) > 1:
                         yield knot

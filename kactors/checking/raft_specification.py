@@ -152,10 +152,12 @@ class Specification:
         possible = [durable for durable in member.durable if durable.number >= member.relied_on]
         least = min(len(durable.log) for durable in possible)
         restored = member.durable[-1]
-        for each in reversed(possible):
-            same = (each.term, each.vote) == (state["term"], state["vote"])
-            if same and least <= length <= len(each.log):  # A part of the last write is enough.
-                restored = attrs.evolve(each, log=each.log[:length])
+        for candidate in reversed(possible):
+            same = (candidate.term, candidate.vote) == (state["term"], state["vote"])
+            if same and least <= length <= len(
+                candidate.log
+            ):  # A part of the last write is enough.
+                restored = attrs.evolve(candidate, log=candidate.log[:length])
                 break
         # A commit index may be forgotten: nobody relies on it.
         self._restore(member, attrs.evolve(restored, commit=min(restored.commit, state["commit"])))

@@ -90,22 +90,22 @@ class Graph:
     edges: defaultdict[int, dict[int, Dependency]] = attrs.field(factory=lambda: defaultdict(dict))
     anomalies: list[Anomaly] = attrs.field(factory=list)
 
-    def add(self, one: Transaction, other: Transaction, kind: str, why: str) -> None:
+    def add(self, source: Transaction, other: Transaction, kind: str, why: str) -> None:
         """Add a dependency; of several between two transactions, the strongest is kept."""
-        known = self.edges[one.number].get(other.number)
+        known = self.edges[source.number].get(other.number)
         order = ("ww", "wr", "rw", "rt")
-        if one is not other and (known is None or order.index(kind) < order.index(known.kind)):
-            self.edges[one.number][other.number] = Dependency(kind, why)
+        if source is not other and (known is None or order.index(kind) < order.index(known.kind)):
+            self.edges[source.number][other.number] = Dependency(kind, why)
 
 
-def transactions_of(found: Sequence[Invocation]) -> list[Transaction]:
+def transactions_of(invocations: Sequence[Invocation]) -> list[Transaction]:
     """Convert a history to transactions.
 
     Raises:
         MalformedHistory: an operation is not a list of reads, appends and writes.
     """
     transactions = []
-    for number, transaction in enumerate(found, 1):
+    for number, transaction in enumerate(invocations, 1):
         value = transaction.invoke.value
         if (
             transaction.outcome == "ok"
@@ -135,11 +135,11 @@ def transactions_of(found: Sequence[Invocation]) -> list[Transaction]:
     return transactions
 
 
-def dependencies(found: Sequence[Transaction]) -> Graph:
+def dependencies(transactions: Sequence[Transaction]) -> Graph:
     """Return the dependency graph of transactions."""
     graph = Graph()
     writers: dict[tuple[Any, Any], Transaction] = {}
-    for transaction in found:
+    for transaction in transactions:
         for name, key, value in transaction.steps:
             if name == "r":
                 continue
@@ -149,13 +149,13 @@ def dependencies(found: Sequence[Transaction]) -> Graph:
                     f"{value} was written to {key} by T{other.number} and by T{transaction.number}"
                 )
                 graph.anomalies.append(Anomaly("duplicate writes", text, "read-committed"))
-    for transaction in found:
+    for transaction in transactions:
         if transaction.outcome == "ok":
             graph.anomalies += _of_one(transaction, writers)
-    if any(name == "append" for transaction in found for name, _, _ in transaction.steps):
-        _of_lists(found, writers, graph)
+    if any(name == "append" for transaction in transactions for name, _, _ in transaction.steps):
+        _of_lists(transactions, writers, graph)
     else:
-        _of_registers(found, writers, graph)
+        _of_registers(transactions, writers, graph)
     return graph
 
 
@@ -281,7 +281,9 @@ def _of_registers(
         later = updates
         if value is None:  # every write comes after the initial state
             later = [
-                each for (at, _), each in writers.items() if at == key and each.outcome == "ok"
+                writer
+                for (at, _), writer in writers.items()
+                if at == key and writer.outcome == "ok"
             ]
         for other in later:
             if (key, value) in writers:

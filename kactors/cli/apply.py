@@ -64,7 +64,9 @@ def apply(
     async def story(client: Client) -> bool:
         unknown: list[BadManifest] = []
         manifests = [
-            each for file in files for each in read_manifests(file, namespace, unknown.append)
+            manifest
+            for file in files
+            for manifest in read_manifests(file, namespace, unknown.append)
         ]
         if not manifests and not unknown:
             raise click.ClickException("the files have no objects: give manifests with -f")

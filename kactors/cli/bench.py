@@ -187,7 +187,7 @@ def scheduler(
             if listed:
                 _list(entries)
                 return
-            chosen = [each.read() for each in entries]
+            chosen = [listing.read() for listing in entries]
         settings = Settings(
             config=None if scheduler_config is None else read_scheduler_config(scheduler_config),
             plugins=tuple(map(load_plugin, plugins)),
@@ -251,14 +251,14 @@ def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Wor
     from kactors.whatif.errors import BadDump
 
     try:
-        found = read_dump(dump).objects
+        by_kind = read_dump(dump).objects
     except BadDump as problem:
         raise BenchError(str(problem)) from problem
     objects = [
-        each
-        for kind in sorted(found, key=lambda kind: kind == "Pod")
-        for each in found[kind]
-        if field(each, "status", "phase") not in {"Succeeded", "Failed"}
+        obj
+        for kind in sorted(by_kind, key=lambda kind: kind == "Pod")
+        for obj in by_kind[kind]
+        if field(obj, "status", "phase") not in {"Succeeded", "Failed"}
     ]
     return workload_on(case, objects, pods, where=dump.stem)
 
@@ -276,10 +276,12 @@ def _choose(config: Path, name: str | None, labels: str | None, *, every: bool) 
     default = "" if name is not None or every else _UPSTREAM_FILTER
     matches = LabelFilter.parse(default if labels is None else labels)
     chosen = [
-        each for each in known if matches(each.labels) and name in {None, each.case, each.title}
+        workload
+        for workload in known
+        if matches(workload.labels) and name in {None, workload.case, workload.title}
     ]
     if not chosen:
-        titles = ", ".join(each.title for each in known)
+        titles = ", ".join(workload.title for workload in known)
         raise NoWorkload(
             f"{config}: no workload matches: choose one of these with --workload or "
             f"--label-filter: {titles}"
@@ -296,9 +298,9 @@ def _list(entries: Sequence[Entry]) -> None:
     for name in ("WORKLOAD", "LABELS"):
         table.add_column(name, overflow="fold")
     table.add_column("CI THRESHOLD", justify="right")
-    for each in entries:
-        threshold = "" if each.threshold is None else f"{each.threshold:,.0f}"
-        table.add_row(each.title, ", ".join(each.labels), threshold)
+    for workload in entries:
+        threshold = "" if workload.threshold is None else f"{workload.threshold:,.0f}"
+        table.add_row(workload.title, ", ".join(workload.labels), threshold)
     Console().print(table)
 
 
@@ -306,7 +308,7 @@ def _name_gates(chosen: Sequence[Workload]) -> None:
     """Warn of feature gates in the workloads that have no effect."""
     from kactors.bench.gates import without_effect
 
-    gates = dict.fromkeys(each for workload in chosen for each in without_effect(workload.gates))
+    gates = dict.fromkeys(gate for workload in chosen for gate in without_effect(workload.gates))
     if gates:
         click.echo(f"warning: these feature gates have no effect: {', '.join(gates)}", err=True)
 
@@ -338,10 +340,10 @@ def _run(
                         record.baseline = result.records[0].baseline
                     result.records.append(record)
                     tell = partial(_tell, shown, number * workload.pods)
-                    found = run_workload(
+                    problems = run_workload(
                         record, tell, seed=seed, masters=masters, settings=settings
                     )
-                    session.problems += [f"{workload.title}: {each}" for each in found]
+                    session.problems += [f"{workload.title}: {problem}" for problem in problems]
             if keep is not None:
                 keep(session)
     except KeyboardInterrupt:
@@ -361,9 +363,9 @@ def _table(results: Sequence[Rounds], earlier: Earlier) -> Table:
     from rich.table import Table
 
     # A row fits into 80 columns, which is what pipes and logs have.
-    meters = ", ".join(dict.fromkeys(each.typical.meter for each in results))
-    names = [each.typical.baseline.name for each in results if each.typical.baseline]
-    known = any(each.workload.threshold is not None for each in results)
+    meters = ", ".join(dict.fromkeys(result.typical.meter for result in results))
+    names = [result.typical.baseline.name for result in results if result.typical.baseline]
+    known = any(result.workload.threshold is not None for result in results)
     table = Table(
         title=f"pods scheduled per second ({meters})", box=SIMPLE_HEAD, padding=(0, 1, 0, 0)
     )
@@ -389,8 +391,8 @@ def _table(results: Sequence[Rounds], earlier: Earlier) -> Table:
     if earlier:
         table.caption_justify = "left"
         table.caption = "\n".join(
-            f"{each.workload.title}, compared with earlier: {_compared(each, earlier)}"
-            for each in results
+            f"{result.workload.title}, compared with earlier: {_compared(result, earlier)}"
+            for result in results
         )
     return table
 

@@ -36,7 +36,7 @@ def draw_report(results: Sequence[Rounds], earlier: Earlier, problems: Sequence[
     head = tag("h1", tag("span", verdict, class_="verdict") + " " + escape(held))
     facts = "Pods per second of CPU time, which other programs on the machine influence little."
     head += tag("p", facts, class_="facts")
-    wrong = "".join(tag("li", tag("b", escape(each))) for each in problems)
+    wrong = "".join(tag("li", tag("b", escape(problem))) for problem in problems)
     keys = (
         key("running", "pods scheduled"),
         key("p50", "from the 50th to the 99th percentile, on a scale of powers of ten"),
@@ -50,7 +50,7 @@ def draw_report(results: Sequence[Rounds], earlier: Earlier, problems: Sequence[
         head=tag("header", head, class_="bad" if problems else "good"),
         failures=tag("ol", wrong, class_="violations") if problems else "",
         clients="",
-        rows="".join(line for each in results for line in _workload(each, earlier)),
+        rows="".join(line for result in results for line in _workload(result, earlier)),
         legend=tag("p", "".join(keys), class_="legend"),
     )
 
@@ -93,13 +93,19 @@ def _over_time(throughput: Throughput) -> str:
 
 
 def _latency(name: str, histogram: Histogram) -> str:
-    found = histogram.milliseconds()
-    low, high = (_place(found[f"Perc{each}"]) for each in (PERCENTILES[0], PERCENTILES[-1]))
+    milliseconds = histogram.milliseconds()
+    low, high = (
+        _place(milliseconds[f"Perc{percentile}"])
+        for percentile in (PERCENTILES[0], PERCENTILES[-1])
+    )
     shapes = [rect(low, high, 3, _HEIGHT - 3, "p50")]
     shapes += [
-        rect(_place(found[f"Perc{each}"]), 0, 1, _HEIGHT - 1, "p99") for each in PERCENTILES[1:]
+        rect(_place(milliseconds[f"Perc{percentile}"]), 0, 1, _HEIGHT - 1, "p99")
+        for percentile in PERCENTILES[1:]
     ]
-    values = " · ".join(f"P{each} {found[f'Perc{each}']:,.3g}" for each in PERCENTILES)
+    values = " · ".join(
+        f"P{percentile} {milliseconds[f'Perc{percentile}']:,.3g}" for percentile in PERCENTILES
+    )
     text = f"{values} ms · {histogram.count:,} times"
     return row(name, plot(_HEIGHT, shapes, [text_at(WIDTH, 3, text, "chip", before=True)]))
 
@@ -123,10 +129,10 @@ def _compared(comparison: Comparison) -> str:
 
 
 def _plugins(times: PluginTimes) -> Iterator[str]:
-    found = list(times.rows())
-    total = sum(seconds for *_, seconds in found) or 1.0
-    most = max((seconds for *_, seconds in found), default=1.0)
-    for point, plugin, calls, seconds in found[:_PLUGINS_MAX]:
+    plugin_rows = list(times.rows())
+    total = sum(seconds for *_, seconds in plugin_rows) or 1.0
+    most = max((seconds for *_, seconds in plugin_rows), default=1.0)
+    for point, plugin, calls, seconds in plugin_rows[:_PLUGINS_MAX]:
         bar = rect(0, WIDTH * 0.7 * seconds / most, 2, _HEIGHT - 2, "served")
         text = f"{seconds:,.3f} s · {seconds / total:.0%} · {calls:,} calls"
         shown = plot(_HEIGHT, [bar], [text_at(WIDTH, 3, text, "chip", before=True)])

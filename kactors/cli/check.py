@@ -76,13 +76,13 @@ def _model_of(name: str) -> Model[Any] | None:
         raise click.UsageError(f"there is no model {name!r}: use {known}, or MODULE:CLASS")
     import_from_here()
     try:
-        found = load_named(name)
+        model_class = load_named(name)
     except CannotLoad as problem:
         raise click.UsageError(f"--model: {problem}") from problem
-    if not (isinstance(found, type) and issubclass(found, Model)):
+    if not (isinstance(model_class, type) and issubclass(model_class, Model)):
         raise click.UsageError(f"{name} is no subclass of kactors.checking.model.Model")
-    made: Model[Any] = found()
-    return made
+    model: Model[Any] = model_class()
+    return model
 
 
 def _number_or_text(value: str | None) -> int | str | None:
@@ -155,23 +155,23 @@ def check(
     began = time.perf_counter()
     end = float("inf") if time_limit is None else began + time_limit
     chosen = _model_of(model)
-    found: AnyHistory | None = None
+    loaded: AnyHistory | None = None
     try:
         with _interrupted_at(end):
-            found = read_any_history(history, model, _number_or_text(initial))
+            loaded = read_any_history(history, model, _number_or_text(initial))
         with _interrupted_at(end + _GRACE_S):
-            if found.transactions:
-                status = _check_isolation(found, isolation, report, json_file, began)
+            if loaded.transactions:
+                status = _check_isolation(loaded, isolation, report, json_file, began)
                 context.exit(status)
-            outcome = _check_order(found, chosen or _model_of(found.model), budget, end)
+            outcome = _check_order(loaded, chosen or _model_of(loaded.model), budget, end)
     except (MalformedHistory, TypeError) as problem:
         raise click.UsageError(f"{history.name}: {problem}", context) from None
     except _TimeUp:
-        operations = 0 if found is None else len(found.operations) + len(found.transactions)
-        what = "was being read" if found is None else f"of {operations:,} operations was checked"
+        operations = 0 if loaded is None else len(loaded.operations) + len(loaded.transactions)
+        stage = "was being read" if loaded is None else f"of {operations:,} operations was checked"
         write_json({"verdict": str(Verdict.UNKNOWN), "operations": operations}, json_file)
         if not is_stdout(json_file):
-            click.echo(f"unknown: the time limit ended while the history {what}")
+            click.echo(f"unknown: the time limit ended while the history {stage}")
         context.exit(EXIT_STATUS[Verdict.UNKNOWN])
     wall_s = time.perf_counter() - began
     if report is not None:
@@ -184,27 +184,27 @@ def check(
     context.exit(EXIT_STATUS[outcome.verdict])
 
 
-def _check_order(found: AnyHistory, model: Model[Any] | None, budget: int, end: float) -> Check:
+def _check_order(history: AnyHistory, model: Model[Any] | None, budget: int, end: float) -> Check:
     """Check operations for linearizability."""
     from kactors.checking.linearizability import check as check_history
 
     def stop() -> bool:
         return time.perf_counter() > end
 
-    outcome = check_history(found.operations, model, budget=budget, stop=stop)
-    if all(operation.error is not None for operation in found.operations):
+    outcome = check_history(history.operations, model, budget=budget, stop=stop)
+    if all(operation.error is not None for operation in history.operations):
         outcome = attrs.evolve(outcome, verdict=Verdict.UNKNOWN)
     return outcome
 
 
 def _check_isolation(
-    found: AnyHistory, level: str, report: IO[str] | None, json_file: IO[str] | None, began: float
+    history: AnyHistory, level: str, report: IO[str] | None, json_file: IO[str] | None, began: float
 ) -> int:
     """Check transactions; return the exit status."""
     from kactors.checking.drawing import draw_cycles
     from kactors.checking.isolation import check_isolation
 
-    answer = check_isolation(found.transactions)
+    answer = check_isolation(history.transactions)
     holds = answer.holds(level)
     verdict = ("" if holds else "not ") + level if answer.committed else str(Verdict.UNKNOWN)
     write_text(draw_cycles(answer, verdict), report)
@@ -216,9 +216,9 @@ def _check_isolation(
             "committed": answer.committed,
             "wall_s": round(time.perf_counter() - began, 6),
             "anomalies": [
-                {"name": each.name, "breaks": each.breaks, "text": each.text,
-                 "cycle": [one.number for one, _ in each.cycle]}
-                for each in answer.anomalies
+                {"name": anomaly.name, "breaks": anomaly.breaks, "text": anomaly.text,
+                 "cycle": [transaction.number for transaction, _ in anomaly.cycle]}
+                for anomaly in answer.anomalies
             ],
         },
         json_file,
@@ -232,8 +232,8 @@ def _check_isolation(
 def _isolation_lines(answer: Isolation, verdict: str) -> Iterator[str]:
     yield f"{verdict}: {answer.transactions:,} transactions, {answer.committed:,} committed"
     yield f"strongest level that holds: {answer.strongest or 'none'}"
-    for each in answer.anomalies:
-        yield f"\n{each.name} breaks {each.breaks}:\n{each.text}"
+    for anomaly in answer.anomalies:
+        yield f"\n{anomaly.name} breaks {anomaly.breaks}:\n{anomaly.text}"
 
 
 def outcome_json(outcome: Check, wall_s: float) -> dict[str, Json]:

@@ -84,19 +84,21 @@ def compare(
         raise click.UsageError("give --controllers COMMAND, --scheduler COMMAND, or both", context)
     with broken_files_end(context):
         loaded = load(scenario)
-        found: Comparison | str
+        comparison: Comparison | str
         chosen = seed if seed is not None else loaded.seed or 0
         with interrupts() as interrupted, StatusLine() as line:
 
             def look(environment: RunEnvironment) -> bool:
                 programs = environment.scenario.topology.replaced.values()
-                what = f"with {' and '.join(programs)}" if programs else "with built-in components"
-                line.show(f"{loaded.scenario.name} {what}: {environment.progress}")
+                variant = (
+                    f"with {' and '.join(programs)}" if programs else "with built-in components"
+                )
+                line.show(f"{loaded.scenario.name} {variant}: {environment.progress}")
                 return interrupted()
 
             with located(loaded.path, loaded.source):
                 try:
-                    found = compare_runs(
+                    comparison = compare_runs(
                         loaded.scenario,
                         chosen,
                         controller_manager=controllers,
@@ -105,29 +107,31 @@ def compare(
                         each_second=look,
                     )
                 except (ClusterError, ProgramError) as problem:
-                    found = str(problem)
-    if isinstance(found, str):
-        raise click.UsageError(found, context)
-    if not found.complete:
+                    comparison = str(problem)
+    if isinstance(comparison, str):
+        raise click.UsageError(comparison, context)
+    if not comparison.complete:
         say_interrupted()
-    write_json(found.as_json(), json_file)
+    write_json(comparison.as_json(), json_file)
     if not is_stdout(json_file):
-        _show(found)
-    context.exit(0 if found.alike else VIOLATED)
+        _show(comparison)
+    context.exit(0 if comparison.alike else VIOLATED)
 
 
-def _show(found: Comparison) -> None:
+def _show(comparison: Comparison) -> None:
     """Print a comparison, for people; equal differences of several objects in one place."""
-    verdict = "INTERRUPTED" if not found.complete else "alike" if found.alike else "DIFFERENT"
-    click.echo(f"{found.scenario}, seed {found.seed}: {verdict}")
-    for name, outcome in (("built-in", found.ours), ("programs", found.theirs)):
+    verdict = (
+        "INTERRUPTED" if not comparison.complete else "alike" if comparison.alike else "DIFFERENT"
+    )
+    click.echo(f"{comparison.scenario}, seed {comparison.seed}: {verdict}")
+    for name, outcome in (("built-in", comparison.ours), ("programs", comparison.theirs)):
         if outcome is not None:
             times = f"{outcome.virtual_s:.0f} virtual s in {outcome.wall_s:.1f} s"
             click.echo(f"  {name}: {outcome.verdict}, {times}")
     objects: dict[tuple[str, str, str], list[str]] = {}
-    for each in found.differences:
-        key = (each.field, _text(each.ours), _text(each.theirs))
-        objects.setdefault(key, []).append(each.what)
+    for difference in comparison.differences:
+        key = (difference.field, _text(difference.ours), _text(difference.theirs))
+        objects.setdefault(key, []).append(difference.what)
     for (field, ours, theirs), names in objects.items():
         more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
         click.echo(f"  {', '.join(names[:_NAMED])}{more}")

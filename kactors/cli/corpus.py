@@ -77,13 +77,13 @@ def corpus(
             run_of=partial(_run_of, package),
             columns=_COLUMNS,
             cells=_cells,
-            is_found=lambda each: each.caught,
+            is_found=lambda catch: catch.caught,
             as_json=partial(as_json, of=len(chosen)),
             markdown=markdown,
         )
-        groups = [Group(each.id, (package, each.id, tuple(seeds), shrink), (0,)) for each in chosen]
-        found = bugs.run(hunting, _catch, groups, len(chosen), "bugs caught")
-    context.exit(0 if found else VIOLATED)
+        groups = [Group(bug.id, (package, bug.id, tuple(seeds), shrink), (0,)) for bug in chosen]
+        all_caught = bugs.run(hunting, _catch, groups, len(chosen), "bugs caught")
+    context.exit(0 if all_caught else VIOLATED)
 
 
 def _write_replay(files: FailureFiles, result: Catch) -> None:
@@ -113,7 +113,7 @@ def _chosen(package: str, only: Sequence[str]) -> list[Planted]:
     from kactors.scenario.errors import NothingPlanted
 
     import_from_here()
-    known = {each.id: each for each in load_planted(package)}
+    known = {bug.id: bug for bug in load_planted(package)}
     for name in only:
         if name not in known:
             raise NothingPlanted(f"no bug is called {name!r}; there are {', '.join(known)}")
@@ -151,27 +151,27 @@ def as_json(catches: Sequence[Catch], of: int) -> dict[str, Any]:
     """Return the JSON object of ``--json``; ``docs/json.md`` describes it."""
     return {
         "bugs": [
-            {**attrs.asdict(each), "caught": each.caught, "cpu_s": round(each.cpu_s, 1)}
-            for each in catches
+            {**attrs.asdict(catch), "caught": catch.caught, "cpu_s": round(catch.cpu_s, 1)}
+            for catch in catches
         ],
-        "caught": sum(each.caught for each in catches),
+        "caught": sum(catch.caught for catch in catches),
         "of": of,
     }
 
 
-def _cells(each: Catch) -> tuple[str, ...]:
+def _cells(catch: Catch) -> tuple[str, ...]:
     from kactors.scenario.campaigns.planted_bugs import REPLAYS
 
     return (
-        each.id,
-        f"{each.scenario}, {each.component}" if each.component else each.scenario,
-        _or_none(each.seed),
-        str(each.runs),
-        _or_none(each.faults),
-        _or_none(each.shrunk_faults),
-        f"{each.replayed}/{REPLAYS}" + ("" if each.holds_without or each.seed is None else "!"),
-        f"{each.cpu_s:.0f}",
-        each.signature or f"not found: {each.breaks}",
+        catch.id,
+        f"{catch.scenario}, {catch.component}" if catch.component else catch.scenario,
+        _or_none(catch.seed),
+        str(catch.runs),
+        _or_none(catch.faults),
+        _or_none(catch.shrunk_faults),
+        f"{catch.replayed}/{REPLAYS}" + ("" if catch.holds_without or catch.seed is None else "!"),
+        f"{catch.cpu_s:.0f}",
+        catch.signature or f"not found: {catch.breaks}",
     )
 
 

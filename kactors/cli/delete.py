@@ -29,17 +29,18 @@ def targets_of(files: tuple[str, ...], words: tuple[str, ...], namespace: str) -
     if bool(files) == bool(words):
         raise BadName("give either -f FILE or KIND NAME...")
     if files:
-        read = [each for file in files for each in read_manifests(file, namespace)]
+        read = [manifest for file in files for manifest in read_manifests(file, namespace)]
         return [
-            (each.resource, name_of(each.obj), namespace_of(each.obj)) for each in reversed(read)
+            (manifest.resource, name_of(manifest.obj), namespace_of(manifest.obj))
+            for manifest in reversed(read)
         ]
-    found: list[Target] = []
+    targets: list[Target] = []
     for asked in parse_names(words):
         if not asked.names:
             raise BadName(f"name the {asked.resource.plural} to delete: KIND NAME...")
-        where = (namespace or "default") if asked.resource.namespaced else ""
-        found += [(asked.resource, name, where) for name in asked.names]
-    return found
+        scope = (namespace or "default") if asked.resource.namespaced else ""
+        targets += [(asked.resource, name, scope) for name in asked.names]
+    return targets
 
 
 @click.command()
@@ -92,10 +93,10 @@ def delete(
     async def story(client: Client) -> bool:
         succeeded = True
         going = []
-        for resource, name, where in targets_of(files, words, namespace):
+        for resource, name, scope in targets_of(files, words, namespace):
             objects = client_of(client, resource)
             try:
-                uid = await delete_object(objects, name, where)
+                uid = await delete_object(objects, name, scope)
             except (ApiError, ClientError) as problem:
                 if not (ignore_not_found and isinstance(problem, NotFound)):
                     click.echo(f"Error: {refusal(problem)}", err=True)
@@ -103,10 +104,10 @@ def delete(
             else:
                 kind, _, name = label_of(resource, name).partition("/")
                 click.echo(f'{kind} "{name}" deleted')
-                going.append((objects, name, where, uid))
+                going.append((objects, name, scope, uid))
         if wait:
-            for each in going:
-                await until_gone(*each)
+            for deletion in going:
+                await until_gone(*deletion)
         return succeeded
 
     run(data, timeout, story)

@@ -82,10 +82,10 @@ def member_promote(control: Control, text: str, wait: bool) -> None:
     from kactors.runtime import sleep
 
     async def story(client: EtcdClient) -> None:
-        found = await find_member(client, text)
+        member = await find_member(client, text)
         while True:
             try:
-                answer = await client.member_promote(found.id)
+                answer = await client.member_promote(member.id)
             except LearnerNotReady:
                 if not wait:
                     raise
@@ -104,8 +104,8 @@ def member_remove(control: Control, text: str) -> None:
     """Remove MEMBER from the cluster permanently."""
 
     async def story(client: EtcdClient) -> None:
-        found = await find_member(client, text)
-        answer = await client.member_remove(found.id)
+        member = await find_member(client, text)
+        answer = await client.member_remove(member.id)
         control.show(answer, "\n".join(map(_member_line, answer.members)))
 
     control.run(story)
@@ -120,9 +120,9 @@ def member_update(control: Control, text: str, endpoint: str) -> None:
     from kactors.etcd.member_url import MemberUrl
 
     async def story(client: EtcdClient) -> None:
-        found = await find_member(client, text)
-        url = str(MemberUrl(host=found.name, endpoint=endpoint))
-        answer = await client.member_update(found.id, url)
+        member = await find_member(client, text)
+        url = str(MemberUrl(host=member.name, endpoint=endpoint))
+        answer = await client.member_update(member.id, url)
         control.show(answer, "\n".join(map(_member_line, answer.members)))
 
     control.run(story)
@@ -135,8 +135,8 @@ def move_leader(control: Control, text: str) -> None:
     """Transfer leadership to MEMBER."""
 
     async def story(client: EtcdClient) -> None:
-        found = await find_member(client, text)
-        control.show(await client.move_leader(found.id), f"{found.name} is the leader")
+        member = await find_member(client, text)
+        control.show(await client.move_leader(member.id), f"{member.name} is the leader")
 
     control.run(story)
 
@@ -221,7 +221,7 @@ def alarm_list(control: Control) -> None:
 
     async def story(client: EtcdClient) -> None:
         answer = await client.session.read(Alarm(AlarmAction.GET))
-        lines = [f"{each.member_id:x} {each.alarm.name}" for each in answer.alarms]
+        lines = [f"{alarm.member_id:x} {alarm.alarm.name}" for alarm in answer.alarms]
         control.show(answer, "\n".join(lines))
 
     control.run(story)
@@ -235,7 +235,7 @@ def alarm_disarm(control: Control) -> None:
 
     async def story(client: EtcdClient) -> None:
         answer = await client.session.write(Alarm(AlarmAction.DEACTIVATE))
-        lines = [f"{each.member_id:x} {each.alarm.name}" for each in answer.alarms]
+        lines = [f"{alarm.member_id:x} {alarm.alarm.name}" for alarm in answer.alarms]
         control.show(answer, "\n".join(lines))
 
     control.run(story)

@@ -260,16 +260,16 @@ def condition(words: tuple[str, str, str, str]) -> Compare:
     from kactors.etcd.client.client import Subject
     from kactors.etcd.messages import Compare, CompareTarget
 
-    what, key, sign, operand = words
-    if what not in TARGETS or sign not in _OPERATORS:
+    target, key, sign, operand = words
+    if target not in TARGETS or sign not in _OPERATORS:
         raise click.UsageError(
             f"--if {' '.join(words)}: the first word is one of {', '.join(TARGETS)}, the third "
             f"one of {' '.join(_OPERATORS)}"
         )
-    subject = Subject(CompareTarget[what.upper()], key.encode())
-    if what != "value" and not operand.lstrip("-").isdigit():
-        raise click.UsageError(f"--if {' '.join(words)}: {what} is compared with a number")
-    value: bytes | int = operand.encode() if what == "value" else int(operand)
+    subject = Subject(CompareTarget[target.upper()], key.encode())
+    if target != "value" and not operand.lstrip("-").isdigit():
+        raise click.UsageError(f"--if {' '.join(words)}: {target} is compared with a number")
+    value: bytes | int = operand.encode() if target == "value" else int(operand)
     compare = getattr(subject, _OPERATORS[sign])(value)
     assert isinstance(compare, Compare), "every operator makes a comparison"
     return compare

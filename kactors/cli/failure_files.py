@@ -20,10 +20,10 @@ _LONGEST: Final = 60
 
 def file_name(scenario: str, seed: int, signature: str) -> str:
     """Return the name of a failure's files, without a suffix."""
-    what = _words(signature.lower())
-    if len(what) > _LONGEST:  # the end may be all that tells two failures apart
-        what = f"{what[:_LONGEST]}_{sha256(signature.encode()).hexdigest()[:6]}"
-    return f"{_words(scenario)}_{seed}_{what}"
+    slug = _words(signature.lower())
+    if len(slug) > _LONGEST:  # the end may be all that tells two failures apart
+        slug = f"{slug[:_LONGEST]}_{sha256(signature.encode()).hexdigest()[:6]}"
+    return f"{_words(scenario)}_{seed}_{slug}"
 
 
 def _words(text: str) -> str:

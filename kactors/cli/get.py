@@ -63,13 +63,13 @@ async def read(
             query.where(asked), label_selector=query.labels, field_selector=query.fields
         )
         return [_complete(obj, asked) for obj in listed.items], listed.revision, True
-    found: list[Object] = []
+    fetched: list[Object] = []
     for name in asked.names:
         try:
-            found.append(_complete(await objects.get(name, query.where(asked)), asked))
+            fetched.append(_complete(await objects.get(name, query.where(asked)), asked))
         except NotFound as problem:
             click.echo(f"Error: {refusal(problem)}", err=True)
-    return found, 0, len(found) == len(asked.names)
+    return fetched, 0, len(fetched) == len(asked.names)
 
 
 def _complete(obj: Object, asked: ObjectArguments) -> Object:
@@ -78,29 +78,31 @@ def _complete(obj: Object, asked: ObjectArguments) -> Object:
     return {"apiVersion": resource.api_version, "kind": resource.kind, **obj}
 
 
-def show_tables(query: Query, found: list[tuple[ObjectArguments, list[Object]]]) -> None:
+def show_tables(query: Query, listings: list[tuple[ObjectArguments, list[Object]]]) -> None:
     """Print a table for each resource with objects."""
-    shown = [(asked, objects) for asked, objects in found if objects]
-    for place, (asked, objects) in enumerate(shown):
-        printer = query.printer(asked, prefix=len(found) > 1)
-        if place:
+    shown = [(asked, objects) for asked, objects in listings if objects]
+    for index, (asked, objects) in enumerate(shown):
+        printer = query.printer(asked, prefix=len(listings) > 1)
+        if index:
             click.echo()
         click.echo("\n".join(printer.lines(objects, time.time_ns())))
     if not shown:
-        where = "" if query.namespace is None else f" in {query.namespace} namespace"
-        if not any(asked.resource.namespaced for asked, _ in found):
-            where = ""
-        click.echo(f"No resources found{where}.", err=True)
+        scope = "" if query.namespace is None else f" in {query.namespace} namespace"
+        if not any(asked.resource.namespaced for asked, _ in listings):
+            scope = ""
+        click.echo(f"No resources found{scope}.", err=True)
 
 
-def show(query: Query, found: list[tuple[ObjectArguments, list[Object]]], *, single: bool) -> None:
+def show(
+    query: Query, listings: list[tuple[ObjectArguments, list[Object]]], *, single: bool
+) -> None:
     """Print the objects: a single one directly, several as a List."""
     from kactors.cluster.live.kubectl.output import Printer, document
 
-    objects = [obj for _, each in found for obj in each]
+    objects = [obj for _, listed in listings for obj in listed]
     if query.form is OutputFormat.NAME:
-        for asked, each in found:
-            for obj in each:
+        for asked, of_resource in listings:
+            for obj in of_resource:
                 click.echo(Printer(asked.resource).name(obj))
     elif not query.form.tabular:
         if single and objects:
@@ -108,8 +110,8 @@ def show(query: Query, found: list[tuple[ObjectArguments, list[Object]]], *, sin
         elif not single:
             whole = {"apiVersion": "v1", "kind": "List", "items": objects}
             click.echo(document(whole, query.form), nl=False)
-    elif objects or not any(asked.names for asked, _ in found):
-        show_tables(query, found)
+    elif objects or not any(asked.names for asked, _ in listings):
+        show_tables(query, listings)
 
 
 async def watch(client: Client, query: Query, asked: ObjectArguments) -> None:
@@ -121,21 +123,21 @@ async def watch(client: Client, query: Query, asked: ObjectArguments) -> None:
     if asked.names:
         fields = ",".join(filter(None, (fields, f"metadata.name={asked.names[0]}")))
     objects = client_of(client, asked.resource)
-    where = query.where(asked)
-    listed = await objects.list(where, label_selector=query.labels, field_selector=fields)
+    scope = query.where(asked)
+    listed = await objects.list(scope, label_selector=query.labels, field_selector=fields)
     printer = query.printer(asked, prefix=False)
 
-    def show_some(some: list[Object]) -> None:
+    def show_some(batch: list[Object]) -> None:
         if query.form.tabular:
-            click.echo("\n".join(printer.lines(some, time.time_ns())))
+            click.echo("\n".join(printer.lines(batch, time.time_ns())))
             return
-        for obj in some:
+        for obj in batch:
             named = query.form is OutputFormat.NAME
             click.echo(printer.name(obj) if named else document(obj, query.form), nl=named)
 
     show_some([_complete(obj, asked) for obj in listed.items])
     async for event in follow(
-        objects, where, revision=listed.revision, label_selector=query.labels, field_selector=fields
+        objects, scope, revision=listed.revision, label_selector=query.labels, field_selector=fields
     ):
         show_some([_complete(event.object, asked)])
 
@@ -205,7 +207,7 @@ def get(
 
     async def story(client: Client) -> bool:
         asked = parse_names(words)
-        named = any(each.names for each in asked)
+        named = any(arguments.names for arguments in asked)
         if named and all_namespaces:
             raise BadName("an object has its name in one namespace: say which, instead of -A")
         if named and (labels or fields):
@@ -214,13 +216,13 @@ def get(
             if len(asked) != 1 or len(asked[0].names) > 1:
                 raise BadName("only one kind, or one object, can be watched")
             await watch(client, query, asked[0])
-        found, complete = [], True
-        for each in asked:
-            objects, _, all_there = await read(client, query, each)
-            found.append((each, objects))
+        listings, complete = [], True
+        for requested in asked:
+            objects, _, all_there = await read(client, query, requested)
+            listings.append((requested, objects))
             complete = complete and all_there
         single = len(asked) == 1 and len(asked[0].names) == 1
-        show(query, found, single=single)
+        show(query, listings, single=single)
         return complete
 
     run(data, timeout, story)

@@ -155,8 +155,8 @@ def _tell(run: Run, path: Path, files: FailureFiles, images: Sequence[str]) -> N
     file = files.found[run.scenario, run.signature][1]
     saved = "" if file is None else f"  saved: {file}\n"
     again = replay_command(run.replay, run.scenario, path, images)
-    told = f"violated by {run.scenario}, seed {run.seed}: {run.text}"
-    click.echo(f"{told}\n{saved}  {again}", err=True)
+    headline = f"violated by {run.scenario}, seed {run.seed}: {run.text}"
+    click.echo(f"{headline}\n{saved}  {again}", err=True)
 
 
 def _shrink(

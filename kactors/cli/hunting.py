@@ -64,16 +64,16 @@ def hunting_options(*time_limit: str) -> Callable[[CommandT], CommandT]:
         @wraps(command)
         def call(*arguments: Any, limit_s: float | None, **options: Any) -> Any:
             until = inf if limit_s is None else monotonic() + limit_s
-            given = {name: options.pop(name) for name in _GIVEN}
-            return command(*arguments, hunting=Hunting(until=until, **given), **options)
+            settings = {name: options.pop(name) for name in _GIVEN}
+            return command(*arguments, hunting=Hunting(until=until, **settings), **options)
 
-        found: Any = call
+        decorated: Any = call
         for option in (
             report_option, junit_option, json_option, resume_option,
             time_limit_option(*time_limit, parameter="limit_s"), jobs_option,
         ):  # fmt: skip
-            found = option(found)
-        return found  # type: ignore[no-any-return]  # the command, with more options
+            decorated = option(decorated)
+        return decorated  # type: ignore[no-any-return]  # the command, with more options
 
     return decorate
 
@@ -284,7 +284,7 @@ class _Runs(Generic[T]):
         Return how many runs are done since the last time.
         """
         run, step = divmod(done.number, self._results)
-        place, group, number = self._begun[run]
+        index, group, number = self._begun[run]
         is_last = step == self._results - 1
         known, self._known = self._known, 0
         if done.result is not None:
@@ -298,7 +298,7 @@ class _Runs(Generic[T]):
             click.echo(f"{worker} {done.death}, {then}", err=True)
         if is_last:
             del self._begun[run]
-            self._early[place] = done.result
+            self._early[index] = done.result
             self._add_ready()
         return known + is_last
 
@@ -310,6 +310,6 @@ class _Runs(Generic[T]):
 
     def add_rest(self) -> None:
         """Add the results that still wait for earlier ones, which will not come."""
-        for place in sorted(self._early):
-            self._expected = place
+        for index in sorted(self._early):
+            self._expected = index
             self._add_ready()

@@ -88,16 +88,16 @@ def _show_overview(context: click.Context, folder: Path | None, json_file: IO[st
 
     with broken_files_end(context):
         scenarios = {name: load(path).summary for name, path in _scenarios(folder).items()}
-    found = {
+    overview = {
         "scenarios": scenarios,
         "faults": {fault.__name__: _first_line(fault) for fault in FAULTS},
         "oracles": {oracle.name: _first_line(oracle) for oracle in ORACLES},
     }
-    write_json(found, json_file)
+    write_json(overview, json_file)
     if is_stdout(json_file):
         return
-    for what, lines in found.items():
-        click.echo(f"{what.capitalize()}:")
+    for heading, lines in overview.items():
+        click.echo(f"{heading.capitalize()}:")
         for name, line in lines.items():
             click.echo(f"  {name:<40} {line}")
     click.echo(f"More with `kactors list TOPIC`: {', '.join(TOPICS)}")
@@ -113,7 +113,7 @@ def _show_topic(topic: str, names: Sequence[str], json_file: IO[str] | None) -> 
             near = get_close_matches(name, known, n=1) or known
             raise click.UsageError(f"no {name!r} among the {topic}: there is {', '.join(near)}")
     chosen = [known[name] for name in names or known]
-    write_json({"topic": topic, "entries": [each.as_json() for each in chosen]}, json_file)
+    write_json({"topic": topic, "entries": [entry.as_json() for entry in chosen]}, json_file)
     if is_stdout(json_file):
         return
     for entry in chosen:

@@ -84,10 +84,10 @@ def _share(context: click.Context, parameter: click.Parameter, value: str | None
 
 def _concurrency(value: str, nodes: int) -> int:
     """Parse a number of clients: ``10``, or ``2n`` for two clients per node."""
-    found = re.fullmatch(r"(\d*)(n?)", value)
+    match = re.fullmatch(r"(\d*)(n?)", value)
     count = 0
-    if found is not None and value:
-        count = int(found[1] or 1) * (nodes if found[2] else 1)
+    if match is not None and value:
+        count = int(match[1] or 1) * (nodes if match[2] else 1)
     if not count:
         raise click.UsageError(f"--concurrency {value} is no number: write 10, or 2n for each node")
     return count
@@ -309,7 +309,7 @@ def maelstrom(
     def see(run: Run) -> None:
         last[:] = [run.outcome or last[0]] if run.outcome or last else []
 
-    campaign, found = hunt_subject(
+    campaign, failure = hunt_subject(
         hunting,
         ProgramSubject,
         (first,),
@@ -322,7 +322,7 @@ def maelstrom(
         preload=["kactors.testing.maelstrom.run"],
         see=see,
     )
-    outcome = found.outcome if found is not None else last[0] if last else None
+    outcome = failure.outcome if failure is not None else last[0] if last else None
     if outcome is not None:
         save(outcome)
         if outcome.real_time:
@@ -338,13 +338,13 @@ def maelstrom(
         click.echo(_as_text(outcome, campaign.runs))
         if folder == store:
             click.echo(f"History, results and logs: {outcome.settings.folder}")
-            if found is not None:
-                click.echo(f"Again: {found.command}")
-        if found is not None and log_stderr:
+            if failure is not None:
+                click.echo(f"Again: {failure.command}")
+        if failure is not None and log_stderr:
             click.echo(_logs(outcome.settings))
 
     hunting.write(campaign, as_json(campaign, outcome, hunting.wall_s), show)
-    context.exit(0 if found is None and campaign.runs == test_count else 1)
+    context.exit(0 if failure is None and campaign.runs == test_count else 1)
 
 
 def as_json(campaign: Campaign, outcome: MaelstromOutcome | None, wall_s: float) -> dict[str, Any]:
@@ -390,12 +390,14 @@ def _read_plan(text: str, node_count: int, time_limit: float) -> FaultPlan:
     from kactors.testing.chaos_manifests import read_fault_file
 
     try:
-        found = read_fault_file(text, [f"n{number}" for number in range(node_count)], time_limit)
+        fault_file = read_fault_file(
+            text, [f"n{number}" for number in range(node_count)], time_limit
+        )
     except KactorsError as problem:
         raise click.UsageError(f"--faults: {problem}") from problem
-    for each in found.ignored:
-        click.echo(f"left out: {each}", err=True)
-    return found.plan
+    for note in fault_file.ignored:
+        click.echo(f"left out: {note}", err=True)
+    return fault_file.plan
 
 
 def _as_text(outcome: MaelstromOutcome, count: int) -> str:
@@ -417,7 +419,7 @@ def _as_text(outcome: MaelstromOutcome, count: int) -> str:
 def _command_of(settings: Settings, args: tuple[str, ...]) -> str:
     """Return the command that repeats a test."""
     context = click.get_current_context()
-    parameters = {each.name: each for each in context.command.params}
+    parameters = {param.name: param for param in context.command.params}
     words = ["kactors", "maelstrom"]
     for name, value in context.params.items():
         option = parameters[name]

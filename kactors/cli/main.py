@@ -45,7 +45,9 @@ class _Formatter(click.HelpFormatter):
         """Write paragraphs, preserving lists."""
         paragraphs = text.split("\n\n")
         super().write_text(
-            "\n\n".join(f"\b\n{each}" if "\n  " in each else each for each in paragraphs)
+            "\n\n".join(
+                f"\b\n{paragraph}" if "\n  " in paragraph else paragraph for paragraph in paragraphs
+            )
         )
 
 
@@ -57,8 +59,8 @@ def keep_lists(command: click.Command) -> click.Command:
     """Make a command and its subcommands preserve lists in their help texts."""
     command.context_class = _Context
     if isinstance(command, click.Group):
-        for each in command.commands.values():
-            keep_lists(each)
+        for subcommand in command.commands.values():
+            keep_lists(subcommand)
     return command
 
 
@@ -73,16 +75,16 @@ class LazyGroup(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Import a command; None if there is no such command."""
         del ctx
-        place = COMMANDS.get(cmd_name)
-        if place is None:
+        reference = COMMANDS.get(cmd_name)
+        if reference is None:
             return None
         keep_compiled(cmd_name)
         gc.set_threshold(_ALLOCATIONS)
-        module, _, name = place.partition(":")
+        module, _, name = reference.partition(":")
         with loading_modules():
-            found = getattr(import_module(module), name)
-        assert isinstance(found, click.Command), f"{place} is no command"
-        return keep_lists(found)
+            command = getattr(import_module(module), name)
+        assert isinstance(command, click.Command), f"{reference} is no command"
+        return keep_lists(command)
 
     def invoke(self, ctx: click.Context) -> Any:
         """Call a command; SIGTERM ends it as Ctrl-C does."""
@@ -104,14 +106,15 @@ class LazyGroup(click.Group):
                 )
 
 
-def _help_of(place: str) -> click.Command:
+def _help_of(reference: str) -> click.Command:
     """Return a placeholder for a command, which only has its help text."""
-    module, _, name = place.partition(":")
+    module, _, name = reference.partition(":")
     package, _, file = module.rpartition(".")
     tree = ast.parse(resources.files(package).joinpath(f"{file}.py").read_text(encoding="utf-8"))
-    functions = (each for each in tree.body if isinstance(each, ast.FunctionDef))
+    functions = (node for node in tree.body if isinstance(node, ast.FunctionDef))
     return click.Command(
-        name, help=next(ast.get_docstring(each) for each in functions if each.name == name)
+        name,
+        help=next(ast.get_docstring(function) for function in functions if function.name == name),
     )
 
 

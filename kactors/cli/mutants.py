@@ -108,8 +108,8 @@ def mutants(
         for count in range(tries)
         for mutant in chosen
     ]
-    found = bugs.run(hunting, try_mutant, groups, len(chosen), "mutants found")
-    context.exit(0 if found else 1)
+    all_found = bugs.run(hunting, try_mutant, groups, len(chosen), "mutants found")
+    context.exit(0 if all_found else 1)
 
 
 def _grades(chosen: Sequence[Mutant], results: list[Try]) -> list[Grade]:
@@ -147,12 +147,12 @@ def _write_schedule(result: Try, files: FailureFiles, package: str) -> None:
     """Write the schedule that revealed a bug, and print the command that repeats it."""
     if result.found is None:
         return
-    found = result.found
+    failure = result.found
     text = (
-        f"{result.mutant}: {found.text}\n"
+        f"{result.mutant}: {failure.text}\n"
         f"Found by schedule {result.trials - 1} of seed {result.seed}; to find it again:\n"
         f"{_command_of(result, package)}\n\n"
-        f"{result.shrunk or found.schedule}\n"
+        f"{result.shrunk or failure.schedule}\n"
     )
     files.write_text(f"mutant_{result.mutant}_{result.seed}.txt", text)
 
@@ -180,36 +180,36 @@ def as_json(grades: Sequence[Grade], of: int) -> dict[str, Any]:
     return {
         "mutants": [
             {
-                "name": each.name,
-                "number": each.number,
-                "found": is_found(each),
-                "tries": each.tries,
-                "tries_found": each.found,
-                "schedules_median": each.schedules_median,
-                "schedules_p95": each.schedules_p95,
-                "cpu_s_median": round(each.cpu_s_median, 3),
-                "cpu_s_p95": round(each.cpu_s_p95, 3),
-                "shrunk_faults": each.shrunk_faults,
-                "shrunk": each.shrunk,
-                "invariants": list(each.invariants),
-                "source": each.source,
+                "name": grade.name,
+                "number": grade.number,
+                "found": is_found(grade),
+                "tries": grade.tries,
+                "tries_found": grade.found,
+                "schedules_median": grade.schedules_median,
+                "schedules_p95": grade.schedules_p95,
+                "cpu_s_median": round(grade.cpu_s_median, 3),
+                "cpu_s_p95": round(grade.cpu_s_p95, 3),
+                "shrunk_faults": grade.shrunk_faults,
+                "shrunk": grade.shrunk,
+                "invariants": list(grade.invariants),
+                "source": grade.source,
             }
-            for each in grades
+            for grade in grades
         ],
         "found": sum(map(is_found, grades)),
         "of": of,
     }
 
 
-def _cells(each: Grade) -> tuple[str, ...]:
+def _cells(grade: Grade) -> tuple[str, ...]:
     return (
-        str(each.number),
-        each.name,
-        f"{each.found}/{each.tries}",
-        f"{each.schedules_median:.0f}",
-        f"{each.schedules_p95:.0f}",
-        f"{each.cpu_s_median:.1f}",
-        f"{each.cpu_s_p95:.1f}",
-        "-" if each.shrunk_faults is None else str(each.shrunk_faults),
-        "; ".join(dict.fromkeys(text.partition(":")[0] for text in each.invariants)) or "-",
+        str(grade.number),
+        grade.name,
+        f"{grade.found}/{grade.tries}",
+        f"{grade.schedules_median:.0f}",
+        f"{grade.schedules_p95:.0f}",
+        f"{grade.cpu_s_median:.1f}",
+        f"{grade.cpu_s_p95:.1f}",
+        "-" if grade.shrunk_faults is None else str(grade.shrunk_faults),
+        "; ".join(dict.fromkeys(text.partition(":")[0] for text in grade.invariants)) or "-",
     )

@@ -68,11 +68,11 @@ def parse_seeds(context: click.Context, parameter: click.Parameter, value: str) 
     """
     from kactors.scenario.campaigns.seed_runs import spread_seeds
 
-    found = re.fullmatch(r"(\d+)(?::(\d+))?", value)
-    if found is not None and found[2] and int(found[1]) < int(found[2]):
-        return range(int(found[1]), int(found[2]))
-    if found is not None and not found[2] and int(found[1]):
-        return spread_seeds(int(found[1]))
+    match = re.fullmatch(r"(\d+)(?::(\d+))?", value)
+    if match is not None and match[2] and int(match[1]) < int(match[2]):
+        return range(int(match[1]), int(match[2]))
+    if match is not None and not match[2] and int(match[1]):
+        return spread_seeds(int(match[1]))
     raise click.BadParameter(
         f"{value!r} is neither a number of seeds, such as 20, nor a range A:B with A below B, such "
         "as 0:100",
@@ -137,13 +137,13 @@ def time_limit_option(*names: str, parameter: str = "time_limit") -> Callable[[C
     )
 
 
-def json_file_option(what: str) -> Callable[[CommandT], CommandT]:
+def json_file_option(subject: str) -> Callable[[CommandT], CommandT]:
     """Return the option ``--json FILE``, given to the command as ``json_file``.
 
     Args:
-        what: the help text.
+        subject: the help text.
     """
-    return click.option("--json", "json_file", type=OutputPath(), metavar="FILE", help=what)
+    return click.option("--json", "json_file", type=OutputPath(), metavar="FILE", help=subject)
 
 
 #: ``json_file``: the result for programs.
@@ -260,11 +260,11 @@ def parse_endpoints(
     """
     from kactors.transport.endpoint import split_endpoint
 
-    found: dict[str, str] = {}
+    endpoints: dict[str, str] = {}
     for part in value.split(","):
         name, equals, endpoint = part.strip().partition("=")
         problem = None if name and equals else f"{part!r} is not NAME=ADDRESS:PORT"
-        if name in found:
+        if name in endpoints:
             problem = f"{name!r} is given twice"
         try:
             split_endpoint(endpoint)
@@ -272,8 +272,8 @@ def parse_endpoints(
             problem = problem or str(wrong)
         if problem is not None:
             raise click.BadParameter(problem, context, parameter)
-        found[name] = endpoint
-    return found
+        endpoints[name] = endpoint
+    return endpoints
 
 
 def tls_for(host: str, certs: Path | None, *, insecure: bool) -> TlsConfig | None:

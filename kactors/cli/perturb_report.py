@@ -66,7 +66,11 @@ def _failure(finding: Found, file: Path | None) -> dict[str, Any]:
 def _between(finding: Found) -> list[Line]:
     """Return the two writes around a crash; the first alone if its attempt had no further one."""
     crashed = finding.perturbed.pattern == "crash"
-    return [(round(one.at_s, 3), str(one)) for one in finding.perturbed.between] if crashed else []
+    return (
+        [(round(event.at_s, 3), str(event)) for event in finding.perturbed.between]
+        if crashed
+        else []
+    )
 
 
 def _command(file: Path) -> str:
@@ -78,9 +82,9 @@ def show(result: Perturbation, files: Sequence[Path | None]) -> None:
     planned = sum(result.plans.values())
     counts = ", ".join(f"{name} {count}" for name, count in result.plans.items() if count)
     runs = f"{planned - result.untried} of {planned}" if result.untried else planned
-    where = f" in {len(result.workloads)} workloads" if len(result.workloads) > 1 else ""
+    scope = f" in {len(result.workloads)} workloads" if len(result.workloads) > 1 else ""
     click.echo(
-        f"{result.component}: {runs} runs with faults{where} ({counts or 'it has written nothing'})"
+        f"{result.component}: {runs} runs with faults{scope} ({counts or 'it has written nothing'})"
     )
     for finding, file in zip(result.found, files, strict=True):
         _show_finding(finding, file)

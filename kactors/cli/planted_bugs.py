@@ -107,7 +107,7 @@ class BugHunt(Generic[T, RowT]):
         function: Callable[..., Iterable[T]],
         groups: Sequence[Group],
         total: int,
-        what: str,
+        label: str,
     ) -> bool:
         """Hunt each bug in the workers, and write the results; return whether all were found.
 
@@ -117,14 +117,14 @@ class BugHunt(Generic[T, RowT]):
             hunting: the command's options.
             function: yields two results for each hunt: after the search, and after shrinking.
             total: the number of bugs.
-            what: describes the bugs that were found, such as "mutants found".
+            label: describes the bugs that were found, such as "mutants found".
         """
-        places = {group: place for place, group in enumerate(groups)}
+        places = {group: index for index, group in enumerate(groups)}
         results: dict[int, T] = {}
         problem: Exception | None = None
 
         def rows() -> list[RowT]:
-            return self.rows([results[place] for place in sorted(results)])
+            return self.rows([results[index] for index in sorted(results)])
 
         def take(group: Group, result: T) -> None:
             results[places[group]] = result
@@ -144,9 +144,9 @@ class BugHunt(Generic[T, RowT]):
             raise
         except Exception as bug:  # noqa: BLE001 - raised again once the results are written
             problem = bug
-        found = rows()
-        count = sum(map(self.is_found, found))
-        self._write(hunting, found, list(results.values()), f"{count} of {total} {what}")
+        table_rows = rows()
+        count = sum(map(self.is_found, table_rows))
+        self._write(hunting, table_rows, list(results.values()), f"{count} of {total} {label}")
         if problem is not None:
             raise problem
         return hunting.complete and count == total
@@ -197,4 +197,4 @@ class BugHunt(Generic[T, RowT]):
             ]
             for row in rows
         ]
-        return "".join(f"| {' | '.join(each)} |\n" for each in (head, rule, *cells))
+        return "".join(f"| {' | '.join(row)} |\n" for row in (head, rule, *cells))

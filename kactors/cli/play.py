@@ -72,7 +72,7 @@ def play() -> None:
 
 
 @play.command(name=_START, hidden=True)
-@click.argument("what", required=False)
+@click.argument("source", metavar="[SCENARIO|DUMP]", required=False)
 @click.option(
     "--masters", type=click.IntRange(1, 7), default=3, show_default=True,
     help="Number of control plane nodes.",
@@ -117,7 +117,7 @@ def play() -> None:
 @click.pass_context
 def start(
     context: click.Context,
-    what: str | None,
+    source: str | None,
     masters: int,
     nodes: int,
     kubernetes: str | None,
@@ -140,14 +140,14 @@ def start(
     from kactors.play.pace import IDLE
     from kactors.play.world_process import Settings
 
-    if what is not None and incident is not None:
+    if source is not None and incident is not None:
         raise click.UsageError("--incident brings its own cluster: leave out the scenario")
     try:
         opening: Opening
         if incident is not None:
             opening = rehearsal(incident)
-        elif what is not None:
-            opening = opened(what)
+        elif source is not None:
+            opening = opened(source)
         else:
             opening = plain_cluster(masters, nodes)
         if kubernetes is not None:
@@ -158,15 +158,15 @@ def start(
             opening = with_images(opening, images)
     except (KactorsError, OSError) as problem:
         raise click.ClickException(str(problem)) from problem
-    given = context.get_parameter_source("speed") is click.core.ParameterSource.COMMANDLINE
+    is_explicit = context.get_parameter_source("speed") is click.core.ParameterSource.COMMANDLINE
     settings = Settings(
         opening,
         seed,
-        speed=speed if given or command is None else IDLE,
+        speed=speed if is_explicit or command is None else IDLE,
         stopped=stopped,
     )
     raise SystemExit(Session(data, settings, command, report).run())
 
 
-for _each in COMMANDS:
-    play.add_command(_each)
+for _command in COMMANDS:
+    play.add_command(_command)

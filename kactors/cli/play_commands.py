@@ -32,12 +32,12 @@ def speed_of(text: str) -> float:
     if text == "idle":
         return 0.0
     try:
-        found = float(text.removesuffix("x"))
+        factor = float(text.removesuffix("x"))
     except ValueError:
-        found = 0.0
-    if not 0.001 <= found <= 100_000:
+        factor = 0.0
+    if not 0.001 <= factor <= 100_000:
         raise ValueError(f"{text!r} is no speed: write a number such as 10, or idle")
-    return found
+    return factor
 
 
 def ask(data: Path, name: str, /, **arguments: Any) -> Any:
@@ -124,19 +124,19 @@ def step(data: Path) -> None:
     Prints who changed which object, and what: a way to follow a pod from `kubectl apply` until it
     runs.
     """
-    found = ask(data, "step")
-    for each in found["changes"]:
-        click.echo(_change(each))
-    click.echo(line_of(found) if found["changes"] else "nothing has changed for 10 minutes")
+    reply = ask(data, "step")
+    for change in reply["changes"]:
+        click.echo(_change(change))
+    click.echo(line_of(reply) if reply["changes"] else "nothing has changed for 10 minutes")
 
 
 def _change(change: dict[str, Any]) -> str:
     """Return a change as one line."""
     name = f"{change['namespace']}/{change['name']}".lstrip("/")
     by = f" by {change['who']}" if change["who"] else ""
-    what: Iterable[str] = change["paths"]
+    paths: Iterable[str] = change["paths"]
     return f"{change['at_s']:.3f} s  {change['resource']} {name} {change['what']}{by}" + "".join(
-        f"\n    {each}" for each in what
+        f"\n    {path}" for path in paths
     )
 
 
@@ -150,28 +150,28 @@ def speed(factor: str, data: Path) -> None:
     all clients wait, as fast as possible.
     """
     try:
-        found = speed_of(factor)
+        new_speed = speed_of(factor)
     except ValueError as problem:
         raise click.UsageError(str(problem)) from problem
-    click.echo(line_of(ask(data, "speed", speed=found)))
+    click.echo(line_of(ask(data, "speed", speed=new_speed)))
 
 
 @click.command()
 @play_data_option
 def status(data: Path) -> None:
     """Show the time, the speed, the leaders and the active faults."""
-    found = ask(data, "status")
-    click.echo(line_of(found))
-    for text, _, begun_s in found["faults"]:
+    reply = ask(data, "status")
+    click.echo(line_of(reply))
+    for text, _, begun_s in reply["faults"]:
         click.echo(f"  since {clock_of(begun_s)}  {text}")
-    for text in found["violations"]:
+    for text in reply["violations"]:
         click.echo(f"  violated: {text}")
-    if found.get("incident"):
-        told = ask(data, "incident")
-        felt = f"users have felt it for {told['felt_s']} s"
-        click.echo(f"  {'mended' if told['mended'] else 'not mended yet'}; {felt}")
-        if told["mended"]:
-            click.echo(f"  {told['cause']}\n  Fastest remedy: {told['remedy']}")
+    if reply.get("incident"):
+        report = ask(data, "incident")
+        felt = f"users have felt it for {report['felt_s']} s"
+        click.echo(f"  {'mended' if report['mended'] else 'not mended yet'}; {felt}")
+        if report["mended"]:
+            click.echo(f"  {report['cause']}\n  Fastest remedy: {report['remedy']}")
 
 
 @click.command()
@@ -191,10 +191,10 @@ def why(pod: str, namespace: str, data: Path) -> None:
     from kactors.cli.scenarios import show_explanations
     from kactors.scenario.why.pods import explanation_of
 
-    found = ask(data, "why", name=pod, namespace=namespace or "default")
-    show_explanations(map(explanation_of, found["pods"]))
-    if found["conclusion"]:
-        click.echo(f"The scheduler: {found['conclusion']}")
+    reply = ask(data, "why", name=pod, namespace=namespace or "default")
+    show_explanations(map(explanation_of, reply["pods"]))
+    if reply["conclusion"]:
+        click.echo(f"The scheduler: {reply['conclusion']}")
 
 
 @click.command()

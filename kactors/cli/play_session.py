@@ -37,7 +37,7 @@ class Session:
     def __init__(
         self, data: Path, settings: Settings, command: str | None, report: Path | None
     ) -> None:
-        self._place = PlayDirectory(data)
+        self._directory = PlayDirectory(data)
         self._settings = settings
         self._command = command
         self._report = report
@@ -52,7 +52,7 @@ class Session:
         self._tell(f"starting {masters} control plane nodes and {nodes} nodes ...")
         try:
             play(
-                self._place,
+                self._directory,
                 self._settings,
                 log=self._tell,
                 opened=self._set_opened,
@@ -132,7 +132,7 @@ class Session:
         environment = {
             **os.environ,
             "KUBECONFIG": self._opened.kubeconfig,
-            "KACTORS_PLAY": str(self._place.root),
+            "KACTORS_PLAY": str(self._directory.root),
         }
         process = await trio.lowlevel.open_process(
             ["/bin/sh", "-c", command], env=environment, start_new_session=True
@@ -153,8 +153,8 @@ class Session:
             _end_session(process)
         self._status = status if status >= 0 else 128 - status
         now: dict[str, Any] = server.worlds.now
-        what = f"exit status {self._status}"
-        self._tell(f"{command}: {what} after {clock_of(now['now_s'])} of virtual time")
+        ending = f"exit status {self._status}"
+        self._tell(f"{command}: {ending} after {clock_of(now['now_s'])} of virtual time")
 
 
 def _end_session(process: trio.Process) -> None:

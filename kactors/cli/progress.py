@@ -75,19 +75,19 @@ class Progress:
 
 
 @contextmanager
-def progress(what: str, total: int | None = None) -> Iterator[Progress]:
+def progress(label: str, total: int | None = None) -> Iterator[Progress]:
     """Display the progress of a command while the context lasts.
 
     Args:
-        what: the activity, beginning with a verb in -ing.
+        label: the activity, beginning with a verb in -ing.
         total: the number of steps, if it is known.
     """
     bar = counting_progress()
     if not bar.console.is_terminal:
-        yield Progress(what, total)
+        yield Progress(label, total)
         return
     with bar:
-        yield Progress(what, total, bar=bar, task=bar.add_task(what, total=total))
+        yield Progress(label, total, bar=bar, task=bar.add_task(label, total=total))
 
 
 def counting_progress() -> Bar:

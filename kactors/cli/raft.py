@@ -161,7 +161,7 @@ def hunt_command(
 
     module = sys.modules.get(implementation.partition(":")[0])
     source = getattr(module, "__file__", None)
-    campaign, found = hunt_subject(
+    campaign, failure = hunt_subject(
         hunting,
         RaftSubject,
         (implementation, scope),
@@ -175,7 +175,7 @@ def hunt_command(
     body = as_json(campaign, hunting, schedules, explanation, tests_all=not implementation)
     hunting.write(campaign, body, lambda: click.echo(as_text(body, explanation)))
     tested_all = bool(implementation) or not body["never_felt"]
-    context.exit(0 if hunting.complete and found is None and tested_all else 1)
+    context.exit(0 if hunting.complete and failure is None and tested_all else 1)
 
 
 def _replay_command(implementation: str, seed: int, number: int, scope: Scope) -> str:
@@ -232,7 +232,7 @@ def _check(implementation: str, members: tuple[int, ...]) -> tuple[int, ...]:
         raise click.UsageError(problem)
     if 1 not in (members or (1,)) or elects_alone(tested):
         return members
-    left = tuple(each for each in members or range(1, _MEMBERS_MAX + 1) if each > 1)
+    left = tuple(member for member in members or range(1, _MEMBERS_MAX + 1) if member > 1)
     if not left:
         raise click.UsageError(f"{tested.name} does not work as a cluster of one member")
     click.echo(f"{tested.name} does not work as a cluster of one member: tested from 2", err=True)

@@ -33,7 +33,7 @@ __all__ = ["replay"]
 
 
 @click.command()
-@click.argument("what", metavar="FILE|TOKEN")
+@click.argument("source", metavar="FILE|TOKEN")
 @click.option(
     "--scenarios",
     "folder",
@@ -50,7 +50,7 @@ __all__ = ["replay"]
 @click.pass_context
 def replay(
     context: click.Context,
-    what: str,
+    source: str,
     folder: Path,
     images: tuple[str, ...],
     json_file: IO[str] | None,
@@ -79,13 +79,13 @@ def replay(
     from kactors.scenario.token import Token
 
     with broken_files_end(context):
-        if Path(what).is_file():
-            loaded, seed, expected = load(Path(what), images), 0, None
+        if Path(source).is_file():
+            loaded, seed, expected = load(Path(source), images), 0, None
             warn_of_other_images(loaded)
             _warn(loaded.build)
             seed = loaded.seed or 0
         else:
-            token = Token.parse(what)
+            token = Token.parse(source)
             loaded, seed, expected = _named(folder, token.scenario, images), token.seed, token
             scenario = attrs.evolve(loaded.scenario, later_seeds=token.later_seeds)
             loaded = attrs.evolve(loaded, scenario=scenario)

@@ -180,7 +180,9 @@ def _has_struck(outcome: Outcome) -> bool:
     # These begin without any pod, too.
     on_pods = {"DeletePods", "KillContainers", "KillProcess", "OutOfMemory"}
     counts = outcome.faults.items()
-    return not counts or any(each.felt if kind in on_pods else each.fired for kind, each in counts)
+    return not counts or any(
+        count.felt if kind in on_pods else count.fired for kind, count in counts
+    )
 
 
 def _with_faults(loaded: LoadedScenario, text: str) -> LoadedScenario:
@@ -194,12 +196,12 @@ def _with_faults(loaded: LoadedScenario, text: str) -> LoadedScenario:
 
     scenario = loaded.scenario
     try:
-        found = read_fault_file(text, scenario.hosts, scenario.chaos_s)
-        changed = attrs.evolve(scenario, faults=found.plan)
+        fault_file = read_fault_file(text, scenario.hosts, scenario.chaos_s)
+        changed = attrs.evolve(scenario, faults=fault_file.plan)
     except KactorsError as problem:
         raise click.UsageError(f"--faults: {problem}") from problem
-    for each in found.ignored:
-        click.echo(f"left out: {each}", err=True)
+    for note in fault_file.ignored:
+        click.echo(f"left out: {note}", err=True)
     return attrs.evolve(loaded, scenario=changed)
 
 
@@ -232,7 +234,7 @@ def _run_live(loaded: LoadedScenario, seed: int, runtime: str, *, keep_going: bo
     from kactors.scenario.live.run import LiveOptions, run_live
 
     real = runtime == "containerd"
-    with interrupts() as interrupted, StatusLine() as line, TemporaryDirectory() as place:
+    with interrupts() as interrupted, StatusLine() as line, TemporaryDirectory() as directory:
 
         def look(progress: str) -> bool:
             line.show(f"{loaded.scenario.name}, live: {progress}")
@@ -241,11 +243,11 @@ def _run_live(loaded: LoadedScenario, seed: int, runtime: str, *, keep_going: bo
         try:
             if real:
                 check_tools()
-            given = LiveOptions(
-                data=Path(place), runtime=runtime if real else "", keep_going=keep_going,
-                progress=look, without=lambda each: click.echo(f"no live form: {each}", err=True),
+            live_options = LiveOptions(
+                data=Path(directory), runtime=runtime if real else "", keep_going=keep_going,
+                progress=look, without=lambda part: click.echo(f"no live form: {part}", err=True),
             )  # fmt: skip
-            return run_live(loaded.scenario, seed, given)
+            return run_live(loaded.scenario, seed, live_options)
         except (LiveClusterError, ImageError) as problem:
             raise click.ClickException(str(problem)) from problem
 

@@ -171,7 +171,7 @@ def show_explanations(explanations: Iterable[Explanation], *, indent: int = 0) -
 def fault_line(faults: dict[str, Counts]) -> str:
     """Return the number of faults of each kind, as one line."""
     counts = ", ".join(
-        f"{kind} {each.felt}/{each.fired}/{each.armed}" for kind, each in sorted(faults.items())
+        f"{kind} {count.felt}/{count.fired}/{count.armed}" for kind, count in sorted(faults.items())
     )
     return f"faults with effect/started/planned: {counts}" if counts else "faults: none"
 

@@ -80,11 +80,11 @@ def shrink(
             saved = _write(path, smaller.source, first=smaller.runs == 1)
             if smaller.runs == 1:
                 line.clear()
-                where = f"\n  saved: {path}" if saved else ""
-                click.echo(f"the run fails: {smaller.text}{where}", err=True)
+                saved_line = f"\n  saved: {path}" if saved else ""
+                click.echo(f"the run fails: {smaller.text}{saved_line}", err=True)
 
         try:
-            found = shrink_file(
+            smallest = shrink_file(
                 str(scenario),
                 seed,
                 runs_max,
@@ -96,17 +96,19 @@ def shrink(
             line.clear()
             click.echo("Interrupted before the first run had ended: nothing is known.", err=True)
             context.exit(VIOLATED)
-    if found is None:
+    if smallest is None:
         click.echo("nothing to shrink: the run holds", err=True)
         context.exit(0)
-    if not found.complete:
+    if not smallest.complete:
         say_interrupted()
-    saved = _write(path, found.source)
-    write_json({**attrs.asdict(found), "file": str(path) if saved else None}, json_file)
+    saved = _write(path, smallest.source)
+    write_json({**attrs.asdict(smallest), "file": str(path) if saved else None}, json_file)
     if not is_stdout(json_file):
-        click.echo(f"{found.signature}: after {found.runs} runs, faults left: {found.faults}")
-        click.echo(f"  {found.text}")
-        click.echo(f"  kactors replay {quote(str(path))}" if saved else f"\n{found.source}")
+        click.echo(
+            f"{smallest.signature}: after {smallest.runs} runs, faults left: {smallest.faults}"
+        )
+        click.echo(f"  {smallest.text}")
+        click.echo(f"  kactors replay {quote(str(path))}" if saved else f"\n{smallest.source}")
     context.exit(VIOLATED)
 
 

@@ -98,11 +98,13 @@ def shrink_file(
         scenario = loaded.scenario
         if later_seeds:
             scenario = attrs.evolve(scenario, later_seeds=later_seeds)
-        found = shrink(scenario, chosen, ddmin, runs_max=runs_max, attempt=attempt, on_smaller=told)
-    if found is None:
+        shrunk = shrink(
+            scenario, chosen, ddmin, runs_max=runs_max, attempt=attempt, on_smaller=told
+        )
+    if shrunk is None:
         return None
-    smallest = _smaller(loaded, chosen, found.outcome, found.runs)
-    return attrs.evolve(smallest, complete=found.complete)
+    smallest = _smaller(loaded, chosen, shrunk.outcome, shrunk.runs)
+    return attrs.evolve(smallest, complete=shrunk.complete)
 
 
 def shrink_seeds(
@@ -114,8 +116,10 @@ def shrink_seeds(
 ) -> Iterator[Smaller | Death]:
     """Shrink runs of a scenario file, in a worker."""
     for seed in seeds:
-        found = shrink_file(path, seed, reference=reference, later_seeds=later_seeds, images=images)
-        yield found or Death("did not fail again")
+        shrunk = shrink_file(
+            path, seed, reference=reference, later_seeds=later_seeds, images=images
+        )
+        yield shrunk or Death("did not fail again")
 
 
 def _smaller(loaded: LoadedScenario, chosen: int, outcome: Outcome, runs: int) -> Smaller:

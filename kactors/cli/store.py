@@ -113,7 +113,7 @@ def store(
         if not is_single:
             with progress("running the store without faults"):
                 check_store(subject.store)
-            campaign, found = hunt_subject(
+            campaign, failure = hunt_subject(
                 hunting,
                 named_subject,
                 (name,),
@@ -124,7 +124,7 @@ def store(
                 shrinking_runs=_SHRINKING_RUNS,
                 preload=["kactors.testing.stores.run"],
             )
-            outcome = None if found is None else found.outcome
+            outcome = None if failure is None else failure.outcome
             if outcome is None and history is not None:
                 outcome = subject.run(subject.draw(seed, 0))
         else:
@@ -150,8 +150,8 @@ def store(
     def show() -> None:
         click.echo(_as_text(body))
         if logs and outcome is not None:
-            for member, said in outcome.logs.items():
-                click.echo(f"--- {member}\n{said}")
+            for member, log in outcome.logs.items():
+                click.echo(f"--- {member}\n{log}")
 
     hunting.write(campaign, body, show)
     context.exit(0 if campaign.complete and failed is None and body["enough_answers"] else 1)
@@ -198,13 +198,13 @@ def _find(name: str) -> Store:
 
 
 def as_json(
-    campaign: Campaign, found: StoreOutcome | None, wall_s: float, *, is_hunt: bool = True
+    campaign: Campaign, failure: StoreOutcome | None, wall_s: float, *, is_hunt: bool = True
 ) -> dict[str, Any]:
     """Return the JSON object of ``--json``.
 
     Args:
         campaign: the runs until the first failure.
-        found: the outcome of the smallest schedule that fails; None if none does.
+        failure: the outcome of the smallest schedule that fails; None if none does.
         wall_s: its duration in real seconds.
         is_hunt: whether the schedules were random ones, in which enough requests must be answered.
     """
@@ -214,10 +214,10 @@ def as_json(
     again = next((failure.again for failure in campaign.failures.values()), None)
     return {
         "schedules": campaign.runs,
-        "violation": None if found is None else found.violation,
-        "promise": None if found is None else found.kind,
-        "faults": [] if found is None else [repr(fault) for fault in found.schedule.plan],
-        "clients": None if found is None else found.schedule.clients,
+        "violation": None if failure is None else failure.violation,
+        "promise": None if failure is None else failure.kind,
+        "faults": [] if failure is None else [repr(fault) for fault in failure.schedule.plan],
+        "clients": None if failure is None else failure.schedule.clients,
         "replay": again,
         "answered": answered,
         "enough_answers": not is_hunt or answered >= ANSWERS_MIN * campaign.runs,

@@ -202,13 +202,13 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
             python = "python " if context.command_path.endswith(".py") else ""
             return f"{python}{context.command_path} --seed {seed} --replay {number}"
 
-        campaign, found = hunt_subject(
+        campaign, failure = hunt_subject(
             hunting, make, (), seed=seed, schedules=schedules, save=save, shrinks=shrink
         )
         text = f"No violation in {campaign.runs} runs."
-        if found is not None:
-            text = f"{found.outcome.violation}\n{found.schedule}\nAgain: {found.command}"
+        if failure is not None:
+            text = f"{failure.outcome.violation}\n{failure.schedule}\nAgain: {failure.command}"
         hunting.write(campaign, campaign.as_json(hunting.wall_s), lambda: click.echo(text))
-        context.exit(0 if found is None and hunting.complete else 1)
+        context.exit(0 if failure is None and hunting.complete else 1)
 
     return hunt

@@ -22,23 +22,23 @@ if TYPE_CHECKING:
 
 
 def parse_knobs(
-    context: click.Context, parameter: click.Parameter, given: tuple[str, ...]
+    context: click.Context, parameter: click.Parameter, assignments: tuple[str, ...]
 ) -> dict[str, Any]:
     """Parse ``COMPONENT.NAME=VALUE``; the value is JSON or a string.
 
     Raises:
         BadParameter: one has another form.
     """
-    found: dict[str, Any] = {}
-    for text in given:
+    knobs: dict[str, Any] = {}
+    for text in assignments:
         name, equals, value = text.partition("=")
         if not equals or "." not in name:
             raise click.BadParameter(f"{text!r} is not COMPONENT.NAME=VALUE", context, parameter)
         try:
-            found[name] = json.loads(value)
+            knobs[name] = json.loads(value)
         except ValueError:
-            found[name] = value
-    return found
+            knobs[name] = value
+    return knobs
 
 
 def images_of(runtime: str | None, images: Path | None) -> str | None:

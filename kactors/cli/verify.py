@@ -77,7 +77,7 @@ def verify(
             saved = "" if path is None else f"\n  saved: {path}"
             click.echo(f"{why}: looking for the first one{saved}", err=True)
 
-        found = verify_scenario(
+        verification = verify_scenario(
             scenario,
             chosen,
             paranoid=paranoid,
@@ -86,24 +86,24 @@ def verify(
             again=bool(loaded.scenario.programs or loaded.scenario.clients),
             on_difference=differs,
         )
-        if found.difference is not None:
-            _save(loaded, chosen, str(found.difference), replays)
-    said = None if found.difference is None else str(found.difference)
-    compared = found.complete or said is not None
+        if verification.difference is not None:
+            _save(loaded, chosen, str(verification.difference), replays)
+    difference = None if verification.difference is None else str(verification.difference)
+    compared = verification.complete or difference is not None
     answer = {
-        "same": found.same if compared else None,
-        "digest": found.digest or None,
-        "first_difference": said,
+        "same": verification.same if compared else None,
+        "digest": verification.digest or None,
+        "first_difference": difference,
     }
     write_json(answer, json_file)
     if not compared:
         click.echo("Interrupted: no two runs were compared.", err=True)
     elif not is_stdout(json_file):
-        if found.same:
-            click.echo(f"the same: {found.events} events, digest {found.digest}")
+        if verification.same:
+            click.echo(f"the same: {verification.events} events, digest {verification.digest}")
         else:
-            click.echo(said)
-    context.exit(0 if found.same else VIOLATED)
+            click.echo(difference)
+    context.exit(0 if verification.same else VIOLATED)
 
 
 def _save(loaded: LoadedScenario, seed: int, why: str, folder: Path) -> Path | None:

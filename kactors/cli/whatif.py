@@ -39,13 +39,13 @@ def open_dump(
 
     files = (files,) if isinstance(files, str) else files
     with progress(f"reading objects of {', '.join(files)}") as shown:
-        found = read_dump(*files, on_progress=lambda count: shown.advance(count - shown.done))
-    nodes, pods = len(found.of("Node")), len(found.of("Pod"))
-    pending = sum(not pod["spec"].get("nodeName") for pod in found.of("Pod"))
+        dump = read_dump(*files, on_progress=lambda count: shown.advance(count - shown.done))
+    nodes, pods = len(dump.of("Node")), len(dump.of("Pod"))
+    pending = sum(not pod["spec"].get("nodeName") for pod in dump.of("Pod"))
     waiting = f", {pending:,} of them pending" if pending else ""
     click.echo(f"{nodes:,} nodes, {pods:,} pods{waiting}", err=True)
-    show_notes(found.summary())
-    return DumpedCluster(found, config, seed=seed)
+    show_notes(dump.summary())
+    return DumpedCluster(dump, config, seed=seed)
 
 
 def show_notes(notes: Iterator[str] | Sequence[str]) -> None:
@@ -62,7 +62,9 @@ def read_config(file: Path | None) -> SchedulerConfig | None:
     if file is None:
         return None
     try:
-        documents = [each.value for each in read_documents(file.read_bytes()) if each.value]
+        documents = [
+            document.value for document in read_documents(file.read_bytes()) if document.value
+        ]
         if len(documents) != 1 or not isinstance(documents[0], dict):
             raise click.ClickException(f"{file}: write one KubeSchedulerConfiguration in this file")
         config = SchedulerConfig.from_object(documents[0])
@@ -71,7 +73,7 @@ def read_config(file: Path | None) -> SchedulerConfig | None:
     except KactorsError as problem:
         raise click.ClickException(f"{file}: {problem}") from problem
     if config.extenders:
-        urls = ", ".join(each.url_prefix for each in config.extenders)
+        urls = ", ".join(extender.url_prefix for extender in config.extenders)
         show_notes([f"the scheduler's extenders are not asked: {urls}"])
     return config
 
@@ -96,7 +98,7 @@ class _ManyFiles(click.Command):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Insert the option before each further file."""
-        found: list[str] = []
+        expanded: list[str] = []
         named = adding = False
         taken = False  # the next word is the value of an option
         flags = {"--removable", "--load", "--help"}
@@ -107,11 +109,11 @@ class _ManyFiles(click.Command):
                 adding = arg == "--add" and named
                 taken = "=" not in arg and arg not in flags
             elif adding:
-                found.append("--add")
+                expanded.append("--add")
             else:
                 named = True
-            found.append(arg)
-        return super().parse_args(ctx, found)
+            expanded.append(arg)
+        return super().parse_args(ctx, expanded)
 
 
 _FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
@@ -229,7 +231,7 @@ def whatif(
       kactors whatif prod.json --fit shop/web-7
       kactors whatif prod.json --load --metrics metrics.txt
     """
-    questions = [bool(add), *(bool(asked[each]) for each in _QUESTIONS)]
+    questions = [bool(add), *(bool(asked[question]) for question in _QUESTIONS)]
     comparing = config is not None and not any(questions)
     if sum(questions) + comparing != 1:
         raise click.UsageError(

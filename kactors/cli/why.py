@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@click.argument("what", metavar="SCENARIO|FILE|TOKEN")
+@click.argument("source", metavar="SCENARIO|FILE|TOKEN")
 @click.argument("pods", metavar="POD...", nargs=-1, required=True)
 @replay_seed_option
 @images_option
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 @click.pass_context
 def why(
     context: click.Context,
-    what: str,
+    source: str,
     pods: tuple[str, ...],
     seed: int | None,
     images: tuple[str, ...],
@@ -62,7 +62,7 @@ def why(
     from kactors.scenario.runner.run import Options, run
 
     with broken_files_end(context):
-        loaded, chosen = _loaded(what, seed, images)
+        loaded, chosen = _loaded(source, seed, images)
         warn_of_other_images(loaded)
         with (
             located(loaded.path, loaded.source),
@@ -76,28 +76,28 @@ def why(
 
             options = Options(keep_going=keep_going, each_second=look, why=pods)
             outcome, _ = run(loaded.scenario, chosen, options)
-    told = {
+    document = {
         "scenario": outcome.scenario.name,
         "seed": outcome.seed,
-        "pods": [each.as_json() for each in outcome.explanations],
+        "pods": [explanation.as_json() for explanation in outcome.explanations],
     }
-    write_json(told, json_file)
+    write_json(document, json_file)
     if not is_stdout(json_file):
         show_explanations(outcome.explanations)
     if outcome.interrupted:
         context.exit(1)
-    context.exit(0 if all(each.known for each in outcome.explanations) else BROKEN)
+    context.exit(0 if all(explanation.known for explanation in outcome.explanations) else BROKEN)
 
 
-def _loaded(what: str, seed: int | None, images: tuple[str, ...]) -> tuple[LoadedScenario, int]:
+def _loaded(source: str, seed: int | None, images: tuple[str, ...]) -> tuple[LoadedScenario, int]:
     """Return the scenario for a token, file or name, with the seed of the run."""
     from kactors.scenario.loader import load
     from kactors.scenario.shipped import find_scenario
     from kactors.scenario.token import Token
 
-    if what.startswith("kactors-") and not Path(what).exists():
-        token = Token.parse(what)
+    if source.startswith("kactors-") and not Path(source).exists():
+        token = Token.parse(source)
         loaded = load(find_scenario(Path(token.scenario)), images)
         return loaded, token.seed if seed is None else seed
-    loaded = load(find_scenario(Path(what)), images)
+    loaded = load(find_scenario(Path(source)), images)
     return loaded, (loaded.seed or 0) if seed is None else seed

@@ -72,8 +72,8 @@ class Binder:
         finally:
             if not problems:  # this task was cancelled
                 problems = [OutcomeUnknown("the request was given up")] * (1 + len(others))
-            for each, problem in zip(others, problems[1:], strict=True):
-                each.outcome.wake(problem)
+            for binding, problem in zip(others, problems[1:], strict=True):
+                binding.outcome.wake(problem)
         return problems[0]
 
     async def _outcomes(self, bindings: Sequence[Object]) -> list[_Problem]:

@@ -337,7 +337,7 @@ class SharedInformerFactory:
         for informer in tuple(self._informers.values()):
             await informer.wait_for_sync()
 
-    def each(self) -> Iterator[tuple[GroupVersionResource, Selection, SharedInformer]]:
+    def entries(self) -> Iterator[tuple[GroupVersionResource, Selection, SharedInformer]]:
         """Yield the informers requested so far, each with its resource and selection."""
         for (resource, selection), informer in self._informers.items():
             yield resource, selection, informer

@@ -313,10 +313,10 @@ class LeaderElector:
         config = self.config
         try:
             # The last renewal may have been stored without an answer.
-            found = await self._leases.get(config.name, config.namespace)
-            if field(found, "spec", "holderIdentity") != self.identity:
+            current = await self._leases.get(config.name, config.namespace)
+            if field(current, "spec", "holderIdentity") != self.identity:
                 return
-            lease = self._renewal(found)
+            lease = self._renewal(current)
             lease["spec"] |= {"holderIdentity": "", "leaseDurationSeconds": 1}
             self._observe(await self._leases.update(lease))
         except (ApiError, ClientError):

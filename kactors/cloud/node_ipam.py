@@ -70,7 +70,7 @@ class NodeIpamController(Controller):
         super().__init__(context)
         self._cluster_cidr = cluster_cidr
         self._prefix = prefix
-        self._given: dict[str, list[str]] = {}  # by Node; what the cache may not show yet
+        self._assigned: dict[str, list[str]] = {}  # by Node; what the cache may not show yet
 
     def setup(self) -> None:
         """Watch Nodes without a pod CIDR."""
@@ -78,20 +78,20 @@ class NodeIpamController(Controller):
 
     def on_leading(self) -> None:
         """Discard the ranges allocated in an earlier term, which the Nodes contain by now."""
-        self._given.clear()
+        self._assigned.clear()
 
     async def reconcile(self, key: str) -> float | None:
         """Allocate a range to a Node, unless it has one."""
         node = self._nodes.get_by_key(key)
         if node is None or not _if_without_range(node):
-            self._given.pop(key, None)
+            self._assigned.pop(key, None)
             return None
-        cidrs = self._given.get(key) or self._free_ranges()
+        cidrs = self._assigned.get(key) or self._free_ranges()
         if not cidrs:
             message = f"no range of addresses is free in {self._cluster_cidr}"
             self.recorder.event(node, WARNING, "CIDRNotAvailable", message)
             raise TerminalError(message)
-        self._given[key] = cidrs
+        self._assigned[key] = cidrs
         updated: Object = deep_copy(node)
         spec = updated.setdefault("spec", {})
         spec["podCIDR"], spec["podCIDRs"] = cidrs[0], cidrs
@@ -101,7 +101,7 @@ class NodeIpamController(Controller):
     def _free_ranges(self) -> list[str]:
         """Return a free range for each IP family; empty if one family is exhausted."""
         taken = [cidr for node in self._nodes.list() for cidr in pod_cidrs_of(node)]
-        taken += [cidr for node_cidrs in self._given.values() for cidr in node_cidrs]
+        taken += [cidr for node_cidrs in self._assigned.values() for cidr in node_cidrs]
         candidates = [
             free_range(cidr, _IPV6_PREFIX if ":" in cidr else self._prefix, taken)
             for cidr in self._cluster_cidr.split(",")

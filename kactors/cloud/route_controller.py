@@ -110,7 +110,7 @@ class RouteController(Controller):
         if condition is not None and condition.get("status") == "False":
             return
         now = format_time(self.host.clock.wall_ns())
-        said = {
+        new_condition = {
             "type": "NetworkUnavailable",
             "status": "False",
             "reason": "RouteCreated",
@@ -118,7 +118,7 @@ class RouteController(Controller):
             "lastHeartbeatTime": now,
             "lastTransitionTime": now,
         }
-        patch = {"status": {"conditions": [said]}}
+        patch = {"status": {"conditions": [new_condition]}}
         await self.client.resource("nodes").patch(name, patch, subresource="status")
 
 

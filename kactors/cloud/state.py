@@ -253,12 +253,12 @@ class CloudState:
             for listener in balancer.ports
             if (listener.port, listener.protocol) == (port, protocol)
         )
-        found, node = next(ports, None), self._next_node(balancer)
-        if found is None or node is None or not found.node_port:
+        service_port, node = next(ports, None), self._next_node(balancer)
+        if service_port is None or node is None or not service_port.node_port:
             return None
         addresses = self.find("", node).internal_ip.split(",")
         own = (address for address in addresses if family_of(address) == family_of(ip))
-        return next(own, addresses[0]), found.node_port
+        return next(own, addresses[0]), service_port.node_port
 
     def _next_node(self, balancer: LoadBalancer) -> str | None:
         """Return the next running and healthy node of a load balancer."""

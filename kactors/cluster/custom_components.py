@@ -53,14 +53,14 @@ class CustomPlugin:
         return factory(args, handle) if inspect.signature(factory).parameters else factory()
 
 
-def custom_plugins(given: Iterable[Any]) -> tuple[CustomPlugin, ...]:
+def custom_plugins(plugins: Iterable[Any]) -> tuple[CustomPlugin, ...]:
     """Convert plugin classes to `CustomPlugin` objects; return others unchanged.
 
     Raises:
         InvalidTopology: a value is not a plugin.
     """
     return tuple(
-        plugin if isinstance(plugin, CustomPlugin) else CustomPlugin(plugin) for plugin in given
+        plugin if isinstance(plugin, CustomPlugin) else CustomPlugin(plugin) for plugin in plugins
     )
 
 
@@ -136,11 +136,11 @@ class CustomProgram:
         return f"CustomProgram({shown}, {', '.join(options)})"
 
 
-def custom_programs(given: Iterable[Any]) -> tuple[CustomProgram, ...]:
+def custom_programs(programs: Iterable[Any]) -> tuple[CustomProgram, ...]:
     """Convert programs to `CustomProgram` objects; return existing ones unchanged."""
-    if isinstance(given, str):
-        given = (given,)
+    if isinstance(programs, str):
+        programs = (programs,)
     return tuple(
         program if isinstance(program, CustomProgram) else CustomProgram(program)
-        for program in given
+        for program in programs
     )

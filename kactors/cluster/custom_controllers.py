@@ -94,7 +94,7 @@ class CustomController:
         )
 
 
-def custom_controllers(given: Iterable[Any]) -> tuple[CustomController, ...]:
+def custom_controllers(definitions: Iterable[Any]) -> tuple[CustomController, ...]:
     """Convert controller classes to `CustomController` objects; return others unchanged.
 
     Raises:
@@ -102,7 +102,7 @@ def custom_controllers(given: Iterable[Any]) -> tuple[CustomController, ...]:
     """
     controllers = tuple(
         controller if isinstance(controller, CustomController) else CustomController(controller)
-        for controller in given
+        for controller in definitions
     )
     hosts = controller_hosts(controllers)
     twice = next((name for name in hosts if hosts.count(name) > 1), None)

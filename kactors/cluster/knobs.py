@@ -142,7 +142,7 @@ def configured(
     component: str,
     knobs: Mapping[str, Any],
     config: type[ConfigT],
-    **given: Any,
+    **fixed: Any,
 ) -> ConfigT:
     """Return a component's configuration with the knobs of a topology.
 
@@ -150,12 +150,12 @@ def configured(
         component: the name of the component.
         knobs: the knobs by field; a dot separates the field of a nested configuration.
         config: the configuration class.
-        given: the fields that knobs cannot change.
+        fixed: the fields that knobs cannot change.
 
     Raises:
         InvalidTopology: the component has no such knob, or refuses its value.
     """
-    free = [field.name for field in attrs.fields(config) if field.name not in given]
+    free = [field.name for field in attrs.fields(config) if field.name not in fixed]
     for name, value in knobs.items():
         if name.partition(".")[0] not in free:
             raise InvalidTopology(
@@ -165,12 +165,12 @@ def configured(
         _check(f"{component}.{name}", value)
     plain = {name: value for name, value in knobs.items() if "." not in name}
     try:
-        configured = config(**given, **plain)
+        configured = config(**fixed, **plain)
         inner = {
             outer: attrs.evolve(getattr(configured, outer), **_below(knobs, outer))
             for outer in dict.fromkeys(name.partition(".")[0] for name in knobs if "." in name)
         }
-        return config(**given, **plain, **inner) if inner else configured
+        return config(**fixed, **plain, **inner) if inner else configured
     except (KactorsError, TypeError, ValueError) as problem:
         settings = ", ".join(f"{component}.{name} = {value!r}" for name, value in knobs.items())
         raise InvalidTopology(f"{settings} is refused: {problem}") from problem

@@ -192,16 +192,16 @@ class Observer:
         kv = self.store().mvcc.get(key)
         return None if kv is None else decode(kv.value, kv.mod_revision)
 
-    def is_behind(self, made: Connection) -> bool:
+    def is_behind(self, connection: Connection) -> bool:
         """Return whether the pod that has answered is selected by the Service, as stored now.
 
         Without a Service the endpoint must exist. If the stored objects are unknown, the result is
         true.
         """
-        end = made.end
+        end = connection.end
         try:
             pod = self._shared_object("pods", end.pod, end.namespace)
-            namespace, _, name = made.service.rpartition("/")
+            namespace, _, name = connection.service.rpartition("/")
             service = self._shared_object("services", name, namespace) if name else None
         except NotReady:
             return True

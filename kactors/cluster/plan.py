@@ -140,9 +140,9 @@ class Blueprint:
             config = attrs.evolve(config, release_on_cancel=False)
         return config
 
-    def configured(self, component: str, config: type[ConfigT], **given: Any) -> ConfigT:
+    def configured(self, component: str, config: type[ConfigT], **fixed: Any) -> ConfigT:
         """Return a component's configuration; see `kactors.cluster.knobs.configured`."""
-        return configured(component, self.topology.knobs_of(component), config, **given)
+        return configured(component, self.topology.knobs_of(component), config, **fixed)
 
     def check_knobs(self) -> None:
         """Raise an error if a knob belongs to no component.

@@ -250,8 +250,8 @@ def pack(backends: Iterable[ServicePod]) -> list[Object]:
         backends, key=lambda member: (member.address["ip"], member.address["targetRef"]["uid"])
     )
     serving: dict[PortKey | None, list[int]] = {}
-    for index, each in enumerate(ordered):
-        for port in dict.fromkeys(each.ports) or (None,):
+    for index, address in enumerate(ordered):
+        for port in dict.fromkeys(address.ports) or (None,):
             serving.setdefault(port, []).append(index)
     ports_of: dict[tuple[int, ...], list[PortKey]] = {}
     for port, indexes in serving.items():

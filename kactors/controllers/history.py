@@ -206,12 +206,12 @@ def safe_encode(text: str) -> str:
     return "".join(_ALPHABET[ord(letter) % len(_ALPHABET)] for letter in text)
 
 
-def same_template(one: Object, other: Object) -> bool:
+def same_template(template: Object, other: Object) -> bool:
     """Return whether two pod templates are equivalent, apart from missing defaults.
 
     Another release may have stored one of them, with empty values or without a newer default.
     """
-    return one == other or _as_stored_now(one) == _as_stored_now(other)
+    return template == other or _as_stored_now(template) == _as_stored_now(other)
 
 
 def _as_stored_now(template: Object) -> Object:

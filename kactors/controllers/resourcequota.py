@@ -105,11 +105,11 @@ class ResourceQuotaController(ObjectController):
 
     def _count_custom(self, definition: Object) -> None:
         """Watch the objects of a custom kind; source: ``Sync``."""
-        found = defined(definition)
-        if found is None or not found.namespaced:
+        resource = defined(definition)
+        if resource is None or not resource.namespaced:
             return
-        kind = (found.names.group, found.names.resource)
-        informer = self.informers.informer(found.names)
+        kind = (resource.names.group, resource.names.resource)
+        informer = self.informers.informer(resource.names)
         if self._informers.get(kind) is not informer:
             self._informers[kind] = informer
             self.listen(informer, self._replenisher(kind))

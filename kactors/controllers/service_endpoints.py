@@ -184,8 +184,8 @@ def container_port(pod: Object, service_port: Object) -> int | None:
     for container in (*(spec.get("containers") or ()), *sidecars):
         for port in container.get("ports") or ():
             if port.get("name") == target and (port.get("protocol") or "TCP") == protocol:
-                found: int = port["containerPort"]
-                return found
+                port_number: int = port["containerPort"]
+                return port_number
     return None
 
 

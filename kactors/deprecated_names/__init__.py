@@ -101,8 +101,8 @@ def _alias_of(module: ModuleType, names: Mapping[str, str]) -> Callable[[str], A
 
     def find(name: str) -> Any:
         if name in names:
-            place, _, today = names[name].rpartition(":")
-            return getattr(import_module(_ROOT + place) if place else module, today)
+            module_name, _, today = names[name].rpartition(":")
+            return getattr(import_module(_ROOT + module_name) if module_name else module, today)
         path = f"{module.__name__.removeprefix(_ROOT)}.{name}"
         if path in MODULES:
             return import_module(_ROOT + MODULES[path])
@@ -122,9 +122,9 @@ def _accept(module: ModuleType, qualname: str, arguments: Mapping[str, str]) -> 
     owner: Any = module
     for part in path:
         owner = getattr(owner, part)
-    found = vars(owner)[name]
-    kind = type(found) if isinstance(found, classmethod | staticmethod) else None
-    function = found.__func__ if kind else found
+    member = vars(owner)[name]
+    kind = type(member) if isinstance(member, classmethod | staticmethod) else None
+    function = member.__func__ if kind else member
 
     @wraps(function)
     def call(*args: Any, **kwargs: Any) -> Any:

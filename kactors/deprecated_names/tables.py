@@ -45,6 +45,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
 #: Attributes of classes: ``module:Class``.
 ATTRIBUTES: Final[Mapping[str, Mapping[str, str]]] = {
     "actors.system:System": {"asking": "outgoing"},
+    "client.informer:SharedInformerFactory": {"each": "entries"},
     "faults.network:NetworkFault": {"settings": "rules"},
     "raft.core:Raft": {"outbox": "ready_builder"},
     "scenario.runner.view:View": {"clockwork": "clock"},

@@ -62,12 +62,11 @@ def describe(event: DigestEvent | Record) -> str:
             f"{_shown(event.payload)}"
         )
     host = f"{event.host}#{event.incarnation}" if event.host else "the world"
-    who = f"{host}/{event.actor}" if event.actor else host
+    origin = f"{host}/{event.actor}" if event.actor else host
     fields = "".join(f", {name}={value!r}" for name, value in event.fields.items())
     local = f" (local {event.local_ns / _NS:.9f} s)" if event.local_ns != event.true_ns else ""
-    return (
-        f"{event.true_ns / _NS:.9f} s{local}, record {event.sequence}: {who} {event.what}{fields}"
-    )
+    time = f"{event.true_ns / _NS:.9f} s{local}"
+    return f"{time}, record {event.sequence}: {origin} {event.what}{fields}"
 
 
 def _shown(payload: bytes) -> str:
@@ -91,19 +90,19 @@ def first_difference(left: Iterable[E], right: Iterable[E], *, first: int = 0) -
     lefts, rights = iter(left), iter(right)
     index = first
     while True:
-        one, other = next(lefts, None), next(rights, None)
-        if one != other:
-            one, other = _differing_lines(one, other)
+        left_event, other = next(lefts, None), next(rights, None)
+        if left_event != other:
+            left_event, other = _differing_lines(left_event, other)
             return Difference(
                 index,
-                None if one is None else describe(one),
+                None if left_event is None else describe(left_event),
                 None if other is None else describe(other),
-                _differing(one, other),
+                _differing(left_event, other),
                 tuple(map(describe, before)),
             )
-        if one is None:
+        if left_event is None:
             return None
-        before.append(one)
+        before.append(left_event)
         index += 1
 
 

@@ -58,10 +58,10 @@ class Search(Generic[CaseT, FoundT]):
     """
 
     def __init__(
-        self, best: CaseT, found: FoundT, attempt: Callable[[CaseT], FoundT | None], runs: int
+        self, best: CaseT, failure: FoundT, attempt: Callable[[CaseT], FoundT | None], runs: int
     ) -> None:
         self.best = best
-        self.found = found
+        self.found = failure
         self.left = runs
         self._attempt = attempt
 

@@ -17,15 +17,15 @@ def planting_modules(
         error: the exception to raise if the package does not exist, or no module has the constant.
     """
     try:
-        found = importlib.import_module(package)
+        imported = importlib.import_module(package)
     except ModuleNotFoundError as problem:
         raise error(
             f"{package} cannot be imported ({problem}): run from the root of a checkout, where "
             "the tests are, or name another package"
         ) from None
-    if not hasattr(found, "__path__"):
+    if not hasattr(imported, "__path__"):
         raise error(f"{package} is a module, not a package of modules with {constant}")
-    names = sorted(module.name for module in pkgutil.iter_modules(found.__path__))
+    names = sorted(module.name for module in pkgutil.iter_modules(imported.__path__))
     modules = tuple(
         importlib.import_module(f"{package}.{name}")
         for name in names

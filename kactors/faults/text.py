@@ -51,14 +51,14 @@ def from_plain(value: object) -> FaultPlan:
     faults = value["faults"]
     if not isinstance(faults, list):
         raise SchemaError(f"found {faults!r}: give a list of faults", path="faults")
-    made = []
+    parsed = []
     for index, item in enumerate(faults):
         path = f"faults[{index}]"
         fault = _build(item, path)
         if not isinstance(fault, Fault):
             raise SchemaError(f"found {fault!r}: give a fault, a mapping with its kind", path=path)
-        made.append(fault)
-    return FaultPlan(tuple(made))
+        parsed.append(fault)
+    return FaultPlan(tuple(parsed))
 
 
 def _json_value(value: Any) -> Any:

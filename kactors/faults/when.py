@@ -146,9 +146,9 @@ def matches_address(pattern: str, host: str, name: str) -> bool:
     return matches(pattern, host)
 
 
-def has_fields(message: object, where: tuple[tuple[str, FieldValue], ...]) -> bool:
+def has_fields(message: object, fields: tuple[tuple[str, FieldValue], ...]) -> bool:
     """Return whether a message's fields have the values that are asked for."""
-    return all(_equal(_read(message, name), wanted) for name, wanted in where)
+    return all(_equal(_read(message, name), wanted) for name, wanted in fields)
 
 
 _NOTHING = object()

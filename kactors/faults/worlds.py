@@ -108,11 +108,11 @@ class SimTarget(WorldTarget):
         The text after a colon, as in ``@pod:default/app=web``, is passed to the function of the
         role.
         """
-        name, colon, which = symbol.partition(":")
+        name, colon, argument = symbol.partition(":")
         role = self._world.roles.get(name)
         if role is None:
             return None
-        return role(which) if colon else role()
+        return role(argument) if colon else role()
 
     def now_ns(self) -> int:
         """Return true time."""

@@ -225,8 +225,8 @@ def _for_this_machine(descriptors: list[Any]) -> list[dict[str, Any]]:
     by_platform: dict[str, list[dict[str, Any]]] = {}
     for descriptor in descriptors:
         descriptor = _typed(descriptor, dict, "a descriptor")
-        given = _typed(descriptor.get("platform"), dict, "platform")
-        platform = f"{given.get('os')}/{given.get('architecture')}" if given else _PLATFORM
+        declared = _typed(descriptor.get("platform"), dict, "platform")
+        platform = f"{declared.get('os')}/{declared.get('architecture')}" if declared else _PLATFORM
         by_platform.setdefault(platform, []).append(descriptor)
     if by_platform and _PLATFORM not in by_platform:
         raise ImageError(

@@ -213,8 +213,8 @@ class ContainerStarter:
     async def _secrets(self, pod: Object) -> list[Object]:
         """Return the existing image pull secrets of a pod."""
         secrets, volumes, namespace = [], self._node.volumes, namespace_of(pod)
-        for each in pod["spec"].get("imagePullSecrets") or ():
-            reference = Reference("secrets", each.get("name") or "", optional=True)
+        for pull_secret in pod["spec"].get("imagePullSecrets") or ():
+            reference = Reference("secrets", pull_secret.get("name") or "", optional=True)
             with suppress(VolumeNotReady):
                 await volumes.read(namespace, reference)
                 secret = volumes.known(namespace, reference)

@@ -83,8 +83,8 @@ class EvictionManager:
         """
         shortages = map(self._shortage, _UNITS) if self._short_at_most() else ()
         short = [shortage for shortage in shortages if shortage is not None]
-        for each in short:
-            self._observed[CONDITIONS[each.resource]] = current_time()
+        for shortage in short:
+            self._observed[CONDITIONS[shortage.resource]] = current_time()
         if (self._runtime.writes and self._evict_over_limits()) or not short:
             return
         self._warn("EvictionThresholdMet", f"Attempting to reclaim {short[0].resource}")

@@ -39,8 +39,8 @@ class Disk(Protocol):
         """Return the number of bytes that a container has written."""
         ...
 
-    def remove_unused_images(self, kept: Iterable[str] = ()) -> None:
-        """Remove unused images, except for ``kept``."""
+    def remove_unused_images(self, in_use: Iterable[str] = ()) -> None:
+        """Remove unused images, except for ``in_use``."""
         ...
 
 

@@ -205,9 +205,9 @@ class Kubelet(Actor):
         await self._streams.forward(asked, out)
 
     @serves
-    async def on_input(self, given: Input) -> Taken:
+    async def on_input(self, chunk: Input) -> Taken:
         """Forward input to a command or a port."""
-        return await self._streams.take(given)
+        return await self._streams.take(chunk)
 
     @serves
     def on_get_answer(self, asked: GetAnswer) -> Answer:

@@ -86,7 +86,7 @@ class PodWorker:
         self._rejection: Rejection | None = None
         self._over_since: float | None = None
         self._redefined: dict[str, None] = {}
-        self._told: dict[str, None] = {}
+        self._reported: dict[str, None] = {}
         self._stopper = ContainerStopper(node.runtime, self._begin_hook)
         self._grace_at_most = inf
         self._resizer = PodResizer(node, self._stop)
@@ -221,8 +221,10 @@ class PodWorker:
         for kill in actions.kill:
             self._stop(kill)
         killed = self._killed(view) if self._redefined else []
-        for each in killed:
-            del self._redefined[each.id]  # this is its restart; after it, the exit code decides
+        for killed_container in killed:
+            del self._redefined[
+                killed_container.id
+            ]  # this is its restart; after it, the exit code decides
         pause = inf
         if not self._mounts.ready or (actions.start and not self._mounts.volumes):
             pause = await self._mounts.mount(self.pod)
@@ -347,8 +349,8 @@ class PodWorker:
             self._finish(view)
             return 0.0
         for container in running:
-            if container.id not in self._told:
-                self._told[container.id] = None
+            if container.id not in self._reported:
+                self._reported[container.id] = None
                 self._node.tell(self.pod, NORMAL, "Killing", f"Stopping container {container.name}")
             if not self._stopper.stops(container):
                 after = self._ends_before(container.name)

@@ -119,17 +119,17 @@ class ContainerStreams:
         self._awaited: dict[str, Event] = {}
         self._ended: dict[str, None] = {}  # the latest
 
-    async def take(self, given: Input) -> Taken:
+    async def take(self, chunk: Input) -> Taken:
         """Forward input to a command or a port."""
-        session = self._sessions.get(given.session)
-        if session is None and given.session not in self._ended:
-            session = await self._arrival(given.session)
+        session = self._sessions.get(chunk.session)
+        if session is None and chunk.session not in self._ended:
+            session = await self._arrival(chunk.session)
         if session is None:
             return Taken(open=False)
-        if given.resize:
-            session.resize(given.data)
+        if chunk.resize:
+            session.resize(chunk.data)
         else:
-            await session.take(given.data)
+            await session.take(chunk.data)
         return Taken(open=True)
 
     async def _arrival(self, name: str) -> _Session | None:

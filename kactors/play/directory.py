@@ -91,7 +91,7 @@ def connected(path: Path) -> socket.socket:
     return link
 
 
-def command(place: PlayDirectory, name: str, /, **arguments: Any) -> Any:
+def command(directory: PlayDirectory, name: str, /, **arguments: Any) -> Any:
     """Send a command to a played cluster; return the answer.
 
     Raises:
@@ -99,11 +99,11 @@ def command(place: PlayDirectory, name: str, /, **arguments: Any) -> Any:
         CannotPlay: the command cannot be executed.
     """
     try:
-        link = connected(place.control)
+        link = connected(directory.control)
     except OSError as problem:
         raise NoPlayedCluster(
-            f"no cluster is played in {str(place.root)!r}: start one with `kactors play`, or say "
-            "where it is with --data"
+            f"no cluster is played in {str(directory.root)!r}: start one with `kactors play`, or "
+            "say where it is with --data"
         ) from problem
     with link, link.makefile("rb") as answers:
         link.sendall(json.dumps({"name": name, "arguments": arguments}).encode() + b"\n")

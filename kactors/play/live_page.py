@@ -110,8 +110,8 @@ class _Store:
         for key, obj in list(self._objects.objects(self._resource).items()):
             if key not in there:
                 self._objects.change(self._resource, obj, deleted=True)
-        for each in objects:
-            self._objects.change(self._resource, each)
+        for listed in objects:
+            self._objects.change(self._resource, listed)
 
     def apply(self, event: WatchEvent) -> None:
         """Apply one event of a watch."""

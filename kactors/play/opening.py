@@ -67,16 +67,16 @@ def plain_cluster(masters: int, nodes: int, replicas: int = 3) -> Opening:
     )
 
 
-def opened(what: str) -> Opening:
+def opened(source: str) -> Opening:
     """Load a built-in scenario, or a file with a scenario or a dump.
 
     Raises:
         BrokenFile, BadDump: the file does not exist, or is invalid.
         OSError: the file cannot be read.
     """
-    if what.endswith(_DUMPS):
-        return _of_dump(Path(what))
-    loaded = load(find_scenario(Path(what)))
+    if source.endswith(_DUMPS):
+        return _of_dump(Path(source))
+    loaded = load(find_scenario(Path(source)))
     return Opening(loaded.scenario, loaded)
 
 

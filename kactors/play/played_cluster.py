@@ -323,10 +323,10 @@ class PlayedCluster:
         environment, digest = self.environment, self.messages
         counts: dict[str, Counts] = {}
         for injector in self.environment.injectors:
-            for kind, each in injector.counts().items():
+            for kind, count in injector.counts().items():
                 before = counts.get(kind, Counts(0, 0, 0))
                 counts[kind] = Counts(
-                    before.armed + each.armed, before.fired + each.fired, before.felt + each.felt
+                    before.armed + count.armed, before.fired + count.fired, before.felt + count.felt
                 )
         steps, _ = steps_of(self.requests.writes)
         by_hand = [

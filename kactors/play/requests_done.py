@@ -130,9 +130,9 @@ def _drains(steps: list[Step], drain: Drain) -> bool:
 def _without_cordons(steps: list[Step]) -> Iterator[Step]:
     """Yield steps without the cordons that belong to drains."""
     drained = {step.node: step.at_s for step in steps if isinstance(step, Drain)}
-    for each in steps:
-        if not (isinstance(each, Cordon) and drained.get(each.node, -1.0) >= each.at_s):
-            yield each
+    for step in steps:
+        if not (isinstance(step, Cordon) and drained.get(step.node, -1.0) >= step.at_s):
+            yield step
 
 
 def _step(done: Done, target: Place) -> Step | None:

@@ -64,29 +64,29 @@ class PlayServer:
         log: called with each log message.
     """
 
-    def __init__(self, place: PlayDirectory, seed: int, log: Callable[[str], None]) -> None:
-        self._place = place
+    def __init__(self, directory: PlayDirectory, seed: int, log: Callable[[str], None]) -> None:
+        self._directory = directory
         self._seed = seed
         self._log = log
         self._clients: dict[int, trio.MemorySendChannel[bytes]] = {}
         self._opened = 0
-        self._said = ""
+        self._last_message = ""
         self._token = TokenAuthority.from_seed(beginning_of(seed)).for_user(admin_user())
         self.worlds = Worlds(self._take)
         self._page = PageServer(self.command)
-        place.make()
+        directory.make()
         self._check_free()
-        self._sockets = [self._listening(path) for path in (place.world, place.control)]
+        self._sockets = [self._listening(path) for path in (directory.world, directory.control)]
 
     def _check_free(self) -> None:
         """Raise an error if another server uses the directory."""
         try:
-            connected(self._place.control).close()
+            connected(self._directory.control).close()
         except OSError:
             return
         raise CannotPlay(
-            f"a cluster is played in {str(self._place.root)!r} already: end it, or give another "
-            "directory with --data"
+            f"a cluster is played in {str(self._directory.root)!r} already: end it, or give "
+            "another directory with --data"
         )
 
     @staticmethod
@@ -108,7 +108,7 @@ class PlayServer:
         self, opened: Callable[[Opened], None], until: Callable[[], Awaitable[Any]]
     ) -> None:
         """Serve until ``until`` returns."""
-        directory = self._place
+        directory = self._directory
         api, page = free_endpoints(2, str(directory.root))
         identities.ensure(directory.pki, (), now=datetime.now(UTC))  # noqa: TID251 - live only
         authority = (directory.pki / CA_CERTIFICATE).read_bytes()
@@ -192,9 +192,9 @@ class PlayServer:
             case "end":
                 self._end(frame["connection"])
             case "starting":
-                if frame["text"] != self._said:
-                    self._said = frame["text"]
-                    self._log(self._said)
+                if frame["text"] != self._last_message:
+                    self._last_message = frame["text"]
+                    self._log(self._last_message)
             case "tick" | "ready":
                 self._page.tell(frame["kind"], frame["picture"])
 

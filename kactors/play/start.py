@@ -13,7 +13,7 @@ from kactors.runtime.live import run
 
 
 def play(
-    place: PlayDirectory,
+    directory: PlayDirectory,
     settings: Settings,
     *,
     log: Callable[[str], None],
@@ -23,7 +23,7 @@ def play(
     """Play a cluster until ``until`` returns.
 
     Args:
-        place: the directory for the kubeconfig.
+        directory: the directory for the kubeconfig.
         log: called with each log message.
         opened: called with the addresses when the server is ready.
         until: called with the server; the cluster ends when it returns.
@@ -32,11 +32,11 @@ def play(
         CannotPlay: another played cluster uses the directory.
         OSError, TlsError: the directory or the ports cannot be used.
     """
-    server = PlayServer(place, settings.seed, log)
+    server = PlayServer(directory, settings.seed, log)
 
     def simulate() -> None:
         server.leave_to_parent()
-        run_world(place.world, settings)
+        run_world(directory.world, settings)
 
     world = multiprocessing.get_context("fork").Process(target=simulate, daemon=True)
     world.start()  # before there is a second thread, which would not be copied

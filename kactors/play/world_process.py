@@ -68,18 +68,18 @@ class Settings:
     snapshots: bool = True
 
 
-def run_world(place: Path, settings: Settings) -> None:
+def run_world(socket_path: Path, settings: Settings) -> None:
     """Simulate a cluster for the server at a Unix socket, until the server ends."""
     leave_signals_to_parent()
     with suppress(BrokenPipeError, ConnectionError):
-        _World(place, settings).run()
+        _World(socket_path, settings).run()
 
 
 class _World:
-    def __init__(self, place: Path, settings: Settings) -> None:
-        self._place = place
+    def __init__(self, socket_path: Path, settings: Settings) -> None:
+        self._socket_path = socket_path
         self._settings = settings
-        self._link = connected(place)
+        self._link = connected(socket_path)
         self._frames, self._waiting = Frames(), list[Frame]()
         self._out = bytearray()
         self._pace = Pace(speed=settings.speed, stopped=settings.stopped)
@@ -362,7 +362,7 @@ class _World:
         """Wait until the server resumes this snapshot, then return."""
         while True:
             self._link.close()
-            self._link = connected(self._place)
+            self._link = connected(self._socket_path)
             self._frames, self._waiting, self._copies = Frames(), [], []
             now = {"at_ns": self.played.now_ns, "at_s": self.played.now_s, "inputs": self._taken}
             send_frame(self._link, {"kind": "point", "pid": os.getpid(), **now})

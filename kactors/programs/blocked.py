@@ -91,13 +91,13 @@ def _interrupt(_: int, frame: FrameType | None) -> None:
     thread: Any = current.thread
     if thread is None or current.turn != _WATCH.blocked:
         return
-    where = "an unknown line"
+    location = "an unknown line"
     if frame is not None:
-        where = f"{Path(frame.f_code.co_filename).name}:{frame.f_lineno}"
+        location = f"{Path(frame.f_code.co_filename).name}:{frame.f_lineno}"
     raise NotSimulated(
-        f"{thread.process!r} has waited for five real seconds in {where}, for something outside of "
-        "the simulated world, in which nothing else can happen meanwhile: wait with asyncio, or "
-        "with threading's locks, conditions and queues, which take virtual time"
+        f"{thread.process!r} has waited for five real seconds in {location}, for something "
+        "outside of the simulated world, in which nothing else can happen meanwhile: wait with "
+        "asyncio, or with threading's locks, conditions and queues, which take virtual time"
     )
 
 

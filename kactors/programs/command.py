@@ -83,13 +83,13 @@ def parse(line: str) -> Command:
         if not Path(name).is_file():
             raise ProgramError(f"there is no file {name!r}: give its path")
         return Command(tuple(words), lambda: _run_script(name))
-    found = _entry_points(name)
-    if not found:
+    entry_points = _entry_points(name)
+    if not entry_points:
         raise ProgramError(
             f"{name!r} is neither a command of an installed Python package nor an executable: "
             "give its path, or install it"
         )
-    command = next(iter(found))
+    command = next(iter(entry_points))
     warm(command.load)
     return Command(tuple(words), lambda: sys.exit(command.load()()))
 

@@ -37,8 +37,8 @@ def ends_at_every_start(program: Program | NativeProgram, since: int = 0) -> str
     statuses = [end.status for end in program.exits[since:][-needed:]]
     if len(statuses) < needed or len(set(statuses)) > 1 or not statuses[0]:
         return ""
-    how = "ends at every start" if program.restarts else "has failed"
-    return f"{program.name} {how}: {last_words(program) or f'exit status {statuses[0]}'}"
+    verdict = "ends at every start" if program.restarts else "has failed"
+    return f"{program.name} {verdict}: {last_words(program) or f'exit status {statuses[0]}'}"
 
 
 def last_output(text: str) -> str:

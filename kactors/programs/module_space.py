@@ -121,12 +121,12 @@ _TABLE: Final = _Table()
 
 
 @cache
-def _in_c(place: str) -> bool:
+def _in_c(location: str) -> bool:
     """Return whether a package contains C extensions."""
     endings = tuple(EXTENSION_SUFFIXES)
-    if not Path(place).is_dir():
-        return place.endswith(endings)
-    return any(file.endswith(endings) for _, _, files in os.walk(place) for file in files)
+    if not Path(location).is_dir():
+        return location.endswith(endings)
+    return any(file.endswith(endings) for _, _, files in os.walk(location) for file in files)
 
 
 def _is_installed(top: str) -> bool:
@@ -138,10 +138,10 @@ def _is_installed(top: str) -> bool:
 
 
 def _place_of(module: Any) -> str:
-    found = getattr(module, "__path__", None)
+    search_path = getattr(module, "__path__", None)
     with suppress(Exception):
-        if found:
-            return str(next(iter(found)))
+        if search_path:
+            return str(next(iter(search_path)))
     return getattr(module, "__file__", None) or ""
 
 
@@ -152,10 +152,10 @@ def is_private(name: str) -> bool:
         return True
     if top in sys.stdlib_module_names or top in _OURS or top in _LARGE or top in _TABLE.needed:
         return False
-    place = _place_of(sys.modules.get(top) or sys.modules.get(name))
-    if not place or (top.startswith("_") and _LIBRARY.search(place) is not None):
+    location = _place_of(sys.modules.get(top) or sys.modules.get(name))
+    if not location or (top.startswith("_") and _LIBRARY.search(location) is not None):
         return False  # made by Python itself, or by a package in C
-    return not _in_c(place)
+    return not _in_c(location)
 
 
 def _look_for_needed() -> None:
@@ -163,19 +163,19 @@ def _look_for_needed() -> None:
     scanned = _TABLE.scanned
     todo = [name for name in sys.modules if name not in scanned and not is_private(name)]
     while todo:
-        found: dict[str, None] = {}
+        needed: dict[str, None] = {}
         for name in todo:
             scanned.add(name)
             top = name.partition(".")[0]
             if top not in sys.stdlib_module_names and top not in _AROUND:
-                found.update(_used_by(sys.modules[name]))
-        _TABLE.needed |= found.keys()
+                needed.update(_used_by(sys.modules[name]))
+        _TABLE.needed |= needed.keys()
         todo = [name for name in sys.modules if name not in scanned and not is_private(name)]
 
 
 def _used_by(module: Any) -> dict[str, None]:
     """Return the private packages that a module uses."""
-    found: dict[str, None] = {}
+    packages: dict[str, None] = {}
     other: Any
     for value in tuple(getattr(module, "__dict__", {}).values()):
         if isinstance(value, ModuleType):
@@ -185,22 +185,22 @@ def _used_by(module: Any) -> dict[str, None]:
         else:
             continue
         if isinstance(other, str) and other != _MAIN and is_private(other):
-            found[other.partition(".")[0]] = None
-    return found
+            packages[other.partition(".")[0]] = None
+    return packages
 
 
 def private_names() -> list[str]:
     """Return the names of the private modules in the table."""
     tops: dict[str, bool] = {}
-    found = []
+    names = []
     for name in sys.modules:
         top = name.partition(".")[0]
         private = tops.get(top)
         if private is None:
             private = tops[top] = is_private(name)
         if private:
-            found.append(name)
-    return found
+            names.append(name)
+    return names
 
 
 def _take_out(last: Collection[str] = ()) -> Names:
@@ -413,9 +413,9 @@ def _import_sets(load: Callable[[], object], sets: int) -> None:
                 sys.modules.update({_MAIN: ModuleType(_MAIN), **stand_ins()})
                 load()
                 _look_for_needed()
-                made = _take_out()
-                if made:
-                    _TABLE.stocked.append(made)
+                modules = _take_out()
+                if modules:
+                    _TABLE.stocked.append(modules)
     finally:
         _take_out()
         sys.modules.update(outside)

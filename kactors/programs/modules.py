@@ -38,9 +38,9 @@ def _none(_: Mapping[str, str]) -> None:
 
 
 _OWN: Final = tuple(
-    each
+    own
     for client in ("kubernetes", "kubernetes_asyncio")
-    for each in (
+    for own in (
         Own(f"{client}.config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig),
         Own(f"{client}.config.kube_config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig),
         Own(f"{client}.client.configuration", "Configuration._default", _none),
@@ -63,14 +63,14 @@ class ModuleGlobals:
     def __init__(self, environment: Mapping[str, str], *, script: bool) -> None:
         self._places: list[tuple[Any, str]] = []
         self._values: list[Any] = []
-        for each in _OWN:
-            owner: Any = sys.modules.get(each.module)
-            *path, name = each.name.split(".")
+        for own in _OWN:
+            owner: Any = sys.modules.get(own.module)
+            *path, name = own.name.split(".")
             for part in path:
                 owner = getattr(owner, part, None)
             if owner is not None and name in vars(owner):
                 self._places.append((owner, name))
-                self._values.append(each.value(environment))
+                self._values.append(own.value(environment))
         # Scripts have the stand-ins among their own modules.
         self._hidden: dict[str, Any] = {} if script else stand_ins()
 

@@ -362,9 +362,9 @@ class OpenFiles:
         self._files.clear()
 
     def _in_order(self) -> list[Any]:
-        found = []
+        numbered = []
         for file in self._files:
             if not file.closed:
                 with suppress(OSError, ValueError):
-                    found.append((file.fileno(), file))
-        return [file for _, file in sorted(found, key=lambda each: each[0])]
+                    numbered.append((file.fileno(), file))
+        return [file for _, file in sorted(numbered, key=lambda pair: pair[0])]

@@ -192,10 +192,10 @@ def run_program(
     Raises:
         ProgramError: the host is not simulated, or the command line names no program.
     """
-    made: Program = host.run_program(
+    started: Program = host.run_program(
         program, name=name, environment=environment, restart_after=restart_after, files=files
     )
-    return made
+    return started
 
 
 def make_program(

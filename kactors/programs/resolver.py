@@ -28,10 +28,10 @@ def addresses_of(process: Process, host: str) -> list[str]:
     if host in LOOPBACK:
         return ["127.0.0.1"]
     try:
-        found = process.stack.addresses_of(host)
+        addresses = process.stack.addresses_of(host)
     except HostNotFound as error:
         raise socket.gaierror(socket.EAI_NONAME, str(error)) from error
-    return process.random.sample(found, len(found)) if len(found) > 1 else found
+    return process.random.sample(addresses, len(addresses)) if len(addresses) > 1 else addresses
 
 
 def resolve(
@@ -57,15 +57,15 @@ def resolve(
     if not host:
         any_of_mine, mine = _OWN[family == socket.AF_INET6]
         host = any_of_mine if flags & socket.AI_PASSIVE else mine
-    found = [
+    infos = [
         (kind, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", socket_address(address, port or 0))
         for address in addresses_of(process, host)
         for kind in (family_of(address),)
         if family in {socket.AF_UNSPEC, kind}
     ]
-    if not found:
+    if not infos:
         raise socket.gaierror(socket.EAI_ADDRFAMILY, f"{host} has no address of that family")
-    return found
+    return infos
 
 
 def family_of(address: str) -> socket.AddressFamily:

@@ -193,18 +193,18 @@ class Wires:
 
     def find(self, descriptor: int) -> Any:
         """Return the simulated socket of a descriptor, or ``None``."""
-        found = self._wires.get(descriptor)
-        if found is not None and os.fstat(descriptor).st_ino != found.inode:
+        wire = self._wires.get(descriptor)
+        if wire is not None and os.fstat(descriptor).st_ino != wire.inode:
             del self._wires[descriptor]
-            found.close()
+            wire.close()
             return None
-        return found
+        return wire
 
     def closed(self, descriptor: int) -> None:
         """Close our side of a socket that the program has closed."""
-        found = self._wires.pop(descriptor, None)
-        if found is not None:
-            found.close()
+        wire = self._wires.pop(descriptor, None)
+        if wire is not None:
+            wire.close()
 
     def changed(self) -> None:
         """Wake the threads that wait for a socket."""

@@ -162,13 +162,13 @@ class Cluster:
     def delete(self, resource: str, name: str, namespace: str = "default") -> None:
         """Delete an object, as an administrator, without waiting until it is gone."""
         plural = self._plural(resource)
-        found = next(
+        served = next(
             candidate
             for candidate in self._environment.truth.resources()
             if candidate.plural == plural
         )
-        objects = GroupVersionResource.of(found)
-        scope = namespace if found.namespaced else ""
+        objects = GroupVersionResource.of(served)
+        scope = namespace if served.namespaced else ""
         self._wait_a_while()
         self.timeline.add(f"deleted: {resource}/{name}")
 

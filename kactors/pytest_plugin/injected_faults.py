@@ -110,12 +110,12 @@ class InjectedFaults:
             if not (missed.began and isinstance(missed.fault, _OF_HOSTS))
         ]
         if ineffective:
-            which = "A fault" if len(ineffective) == 1 else f"{len(ineffective)} faults"
+            subject = "A fault" if len(ineffective) == 1 else f"{len(ineffective)} faults"
             texts = [
                 f"{fault!r}\n    injected at {line or 'an unknown line'}\n    {reason}"
                 for fault, line, reason in ineffective
             ]
-            headline = f"{which} of this test never had an effect, so the test proves nothing:"
+            headline = f"{subject} of this test never had an effect, so the test proves nothing:"
             raise FaultWithoutEffect("\n".join([headline, *texts]))
 
     @property

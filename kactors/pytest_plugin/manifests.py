@@ -8,24 +8,24 @@ from kactors.errors import KactorsError
 from kactors.wire.documents import MalformedDocument, read_documents
 
 
-def read_manifests(given: str | Path | Object, folder: Path) -> Iterator[Object]:
+def read_manifests(source: str | Path | Object, folder: Path) -> Iterator[Object]:
     """Yield the objects of a YAML or JSON file, or the given object itself.
 
     Args:
-        given: a path, relative to the test's directory or the working directory; or an object.
+        source: a path, relative to the test's directory or the working directory; or an object.
         folder: the test's directory, which is searched first.
 
     Raises:
         KactorsError: the file does not exist, or is malformed.
     """
-    if not isinstance(given, str | Path):
-        yield given
+    if not isinstance(source, str | Path):
+        yield source
         return
-    path = folder / given
+    path = folder / source
     if not path.is_file():
-        path = Path(given)
+        path = Path(source)
     if not path.is_file():
-        raise KactorsError(f"there is no file {given} in {folder} or {Path.cwd()}")
+        raise KactorsError(f"there is no file {source} in {folder} or {Path.cwd()}")
     try:
         documents = [document.value for document in read_documents(path.read_bytes())]
     except MalformedDocument as problem:

@@ -289,10 +289,10 @@ def _defined(node: ast.stmt) -> dict[str, str]:
             *(str(value.value) for value in named if isinstance(value, ast.Constant)),
         ]
         return dict.fromkeys(names, node.name)
-    found = {}
+    definitions = {}
     for child in ast.walk(node):
         if isinstance(child, ast.Name) and isinstance(child.ctx, ast.Store):
-            found[child.id] = child.id
+            definitions[child.id] = child.id
         elif isinstance(child, ast.alias):
-            found[_bound(child)] = _bound(child)
-    return found
+            definitions[_bound(child)] = _bound(child)
+    return definitions

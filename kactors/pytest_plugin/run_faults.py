@@ -121,15 +121,15 @@ class RunFaults:
         ready = [later for later in self._later if self._is_ready(later.fault)]
         self._later = [later for later in self._later if later not in ready]
         faults = []
-        for each in ready:
-            fault = each.fault
-            if isinstance(fault.start, At) and now_s > each.injected_s:
-                start = At(round(max(0.0, fault.start.seconds - now_s + each.injected_s), 6))
+        for pending in ready:
+            fault = pending.fault
+            if isinstance(fault.start, At) and now_s > pending.injected_s:
+                start = At(round(max(0.0, fault.start.seconds - now_s + pending.injected_s), 6))
                 fault = attrs.evolve(fault, start=start)
-            if each.place is None:
-                self.inject(FaultPlan((fault,)), each.line)
+            if pending.place is None:
+                self.inject(FaultPlan((fault,)), pending.line)
             else:
-                self._armed[each.place] = repr(fault)
+                self._armed[pending.place] = repr(fault)
                 faults.append(fault)
         if faults:
             injector = self._environment.world.inject(FaultPlan(tuple(faults)))

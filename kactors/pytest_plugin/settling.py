@@ -80,9 +80,9 @@ class Delays:
         self._awaited.clear()
         self._passed.clear()
 
-    def waits_for(self, found: Iterator[Delay]) -> str:
+    def waits_for(self, delays: Iterator[Delay]) -> str:
         """Return which of the present delays takes the longest; an empty text if there is none."""
-        now = {id(wait.identity): wait for wait in found}
+        now = {id(wait.identity): wait for wait in delays}
         for key, before in self._awaited.items():
             if key not in now:
                 self._passed[before.site] = None

@@ -36,32 +36,32 @@ class TextTimeline:
         if not self._entries or not self._entries[-1][1].startswith(text):
             self.add(text)
 
-    def host_changed(self, host: str, what: str) -> None:
+    def host_changed(self, host: str, event: str) -> None:
         """Record what happens to a program's host."""
-        self.add(f"{host}: {what}")
+        self.add(f"{host}: {event}")
 
     def follow(self, program: Any) -> None:
         """Record each exit of a program that no fault has caused."""
         known = self._exits.get(id(program), 0)
-        for each in program.exits[known:]:
-            self.add(f"{program.name} ended with status {each.status}")
+        for ending in program.exits[known:]:
+            self.add(f"{program.name} ended with status {ending.status}")
         self._exits[id(program)] = len(program.exits)
 
     def _changed(self, change: Change) -> None:
         if change.resource in _LEFT_OUT:
             return
         if change.before is None:
-            what = "created"
+            verb = "created"
         elif change.after is None:
-            what = "gone"
+            verb = "gone"
         elif is_being_deleted(change.after) and not is_being_deleted(change.before):
-            what = "being deleted"
+            verb = "being deleted"
         elif _content(change.before) != _content(change.after):
-            what = "changed"
+            verb = "changed"
         else:
             return
-        where = f"{change.namespace}/" if change.namespace else ""
-        text = f"{change.resource} {where}{change.name} {what}"
+        prefix = f"{change.namespace}/" if change.namespace else ""
+        text = f"{change.resource} {prefix}{change.name} {verb}"
         self._entries.append((change.at_ns, text))
         self._writes.append((change.at_ns, text))
 
@@ -84,9 +84,9 @@ class TextTimeline:
     def text(self, injectors: Sequence[Injector]) -> str:
         """Return the timeline as lines, ordered by time."""
         entries = list(self._entries)
-        for span in (each for injector in injectors for each in injector.spans()):
-            where = ", ".join(span.fault.hosts())
-            entries.append((span.began_ns, f"FAULT {span.fault.kind} {where}".rstrip()))
+        for span in (span for injector in injectors for span in injector.spans()):
+            hosts = ", ".join(span.fault.hosts())
+            entries.append((span.began_ns, f"FAULT {span.fault.kind} {hosts}".rstrip()))
             if span.ended_ns not in (None, span.began_ns):
                 assert span.ended_ns is not None, span
                 entries.append((span.ended_ns, f"end of {span.fault.kind}"))

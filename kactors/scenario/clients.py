@@ -33,8 +33,8 @@ _READS: Final = 5
 _PUTS: Final = 3
 
 
-def _names(given: Iterable[str]) -> tuple[str, ...]:
-    return tuple(given)
+def _names(names: Iterable[str]) -> tuple[str, ...]:
+    return tuple(names)
 
 
 @attrs.frozen(repr=False)
@@ -183,8 +183,8 @@ class _Client:
     async def _get(self, key: str) -> None:
         begun = current_time_ns()
         try:
-            found = await self._maps.get(key, _NAMESPACE)
-            read = (field(found, "data", "value"), found["metadata"]["resourceVersion"])
+            config_map = await self._maps.get(key, _NAMESPACE)
+            read = (field(config_map, "data", "value"), config_map["metadata"]["resourceVersion"])
         except ApiError as refused:
             if refused.code != 404:
                 self._note(Get(key), begun, error=str(refused))

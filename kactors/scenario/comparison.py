@@ -163,10 +163,10 @@ class EndObserver(Oracle):
 
     def _changed(self, change: Change) -> None:
         if change.before is None and change.after is not None:
-            place = self._place(change.resource, change.after)
-            self._places[uid_of(change.after)] = place
+            label = self._place(change.resource, change.after)
+            self._places[uid_of(change.after)] = label
             namespace, name = namespace_of(change.after), name_of(change.after)
-            self._named[thing(change.resource, namespace, name)] = place
+            self._named[thing(change.resource, namespace, name)] = label
 
     def _place(self, plural: str, obj: Object) -> str:
         """Return what stands for an object: itself, or what controls it."""
@@ -174,11 +174,11 @@ class EndObserver(Oracle):
         owner = owner_of_controller(obj)
         if plural == "persistentvolumes":
             claim = field(obj, "spec", "claimRef", "uid", default="")
-            place = thing(plural, "", name)
+            label = thing(plural, "", name)
             if claim and claim in name:
-                place = f"PersistentVolume of {self._places.get(claim, 'a claim')}"
-            self._volumes[name] = place
-            return place
+                label = f"PersistentVolume of {self._places.get(claim, 'a claim')}"
+            self._volumes[name] = label
+            return label
         if plural == "volumeattachments":
             volume = field(obj, "spec", "source", "persistentVolumeName", default="")
             return f"VolumeAttachment of {self._volumes.get(volume, volume)}"
@@ -208,10 +208,10 @@ class EndObserver(Oracle):
                     continue
                 if resource.plural == "configmaps" and name_of(obj).startswith(HISTORIES):
                     continue
-                place = self._places[uid_of(obj)]
-                group = objects.get(place) or Group(resource.plural)
+                label = self._places[uid_of(obj)]
+                group = objects.get(label) or Group(resource.plural)
                 group.fields.update(_facts(resource.plural, obj))
-                objects[place] = attrs.evolve(group, count=group.count + 1)
+                objects[label] = attrs.evolve(group, count=group.count + 1)
         self.end = End(objects, *self._events())
 
     def _is_for_pods(self, account: Object) -> bool:
@@ -228,7 +228,7 @@ class EndObserver(Oracle):
 
     def _events(self) -> tuple[frozenset[tuple[str, str]], frozenset[str]]:
         """Return objects with the reasons of their Events, and those with too many."""
-        found = set()
+        reasons = set()
         counts: Counter[tuple[str, str, str]] = Counter()
         for event in self.scene.truth.objects("events").values():
             source = field(event, "source", "component") or event.get("reportingComponent", "")
@@ -236,14 +236,14 @@ class EndObserver(Oracle):
                 continue
             about = event.get("involvedObject") or {}
             named = thing("", about.get("namespace", ""), about.get("name", ""), about)
-            place = self._places.get(about.get("uid", "")) or self._named.get(named, named)
+            label = self._places.get(about.get("uid", "")) or self._named.get(named, named)
             if source in _OF_NODES and about.get("kind") == "Pod":
-                place = "pods"
-            counts[place, named, source] += event.get("count") or 1
+                label = "pods"
+            counts[label, named, source] += event.get("count") or 1
             if self._warnings or event.get("type") != WARNING:
-                found.add((place, event.get("reason", "")))
-        crowded = {place for (place, _, _), count in counts.items() if count >= SPAM_BURST}
-        return frozenset(found), frozenset(crowded)
+                reasons.add((label, event.get("reason", "")))
+        crowded = {subject for (subject, _, _), count in counts.items() if count >= SPAM_BURST}
+        return frozenset(reasons), frozenset(crowded)
 
 
 def _facts(plural: str, obj: Object) -> Iterator[tuple[str, str]]:
@@ -251,7 +251,7 @@ def _facts(plural: str, obj: Object) -> Iterator[tuple[str, str]]:
     yield "is being deleted", json.dumps(is_being_deleted(obj))
     for name, value in obj.items():
         if name == "metadata":
-            value = {each: value.get(each) for each in ("annotations", "finalizers", "labels")}
+            value = {name: value.get(name) for name in ("annotations", "finalizers", "labels")}
         elif plural == "nodes" and name == "status":
             value = {"conditions": value.get("conditions")}
         yield from _leaves(name, value)
@@ -259,13 +259,13 @@ def _facts(plural: str, obj: Object) -> Iterator[tuple[str, str]]:
 
 def _leaves(path: str, value: Any) -> Iterator[tuple[str, str]]:
     if isinstance(value, dict) and value:
-        for name, each in value.items():
+        for name, child in value.items():
             if name not in _MASKED and not name.endswith(_MASKED_ENDS):
-                yield from _leaves(f"{path}.{name}", each)
+                yield from _leaves(f"{path}.{name}", child)
     elif isinstance(value, list | tuple) and value and isinstance(value[0], dict):
-        for each in value:
-            key = next((str(each[name]) for name in _KEYS if name in each), "")
-            yield from _leaves(f"{path}[{_MADE_UP.sub('*', key)}]", each)
+        for child in value:
+            key = next((str(child[name]) for name in _KEYS if name in child), "")
+            yield from _leaves(f"{path}[{_MADE_UP.sub('*', key)}]", child)
     elif value not in (None, "", [], {}, ()):
         yield path, _MADE_UP.sub("*", json.dumps(value, sort_keys=True))
 
@@ -278,34 +278,34 @@ def differences(ours: End, theirs: End, kinds: Collection[str] = ()) -> Iterator
         theirs: the end with the given programs.
         kinds: plural names of the kinds that count, without Events; all there are unless given.
     """
-    for place in sorted({*ours.objects, *theirs.objects}):
-        mine, other = ours.objects.get(place), theirs.objects.get(place)
+    for label in sorted({*ours.objects, *theirs.objects}):
+        mine, other = ours.objects.get(label), theirs.objects.get(label)
         if kinds and (mine or other or Group("")).resource not in kinds:
             continue
         if mine is None or other is None or mine.count != other.count:
-            yield Difference(place, "", mine and mine.count, other and other.count)
+            yield Difference(label, "", mine and mine.count, other and other.count)
             continue
         here, there = mine.fields - other.fields, other.fields - mine.fields
         for path in sorted({path for path, _ in (*here, *there)}):
-            values = (_values(each, path, mine.count) for each in (here, there))
-            yield Difference(place, path, *values)
+            values = (_values(fields, path, mine.count) for fields in (here, there))
+            yield Difference(label, path, *values)
     if kinds:
         return
-    for what, reason in sorted(ours.events ^ theirs.events):
-        if what in ours.crowded | theirs.crowded:
+    for subject, reason in sorted(ours.events ^ theirs.events):
+        if subject in ours.crowded | theirs.crowded:
             continue
-        found = (what, reason) in ours.events
-        yield Difference(what, f"Event {reason}", found, not found)
+        in_ours = (subject, reason) in ours.events
+        yield Difference(subject, f"Event {reason}", in_ours, not in_ours)
 
 
 def _values(fields: Counter[tuple[str, str]], path: str, count: int) -> Any:
     """Return the values of a field, with their numbers if several objects have it."""
-    found = {value: number for (where, value), number in fields.items() if where == path}
-    if not found:
+    counts = {value: number for (field_path, value), number in fields.items() if field_path == path}
+    if not counts:
         return None
-    if count == 1 and len(found) == 1:
-        return json.loads(next(iter(found)))
-    return ", ".join(f"{value} ({number})" for value, number in sorted(found.items()))
+    if count == 1 and len(counts) == 1:
+        return json.loads(next(iter(counts)))
+    return ", ".join(f"{value} ({number})" for value, number in sorted(counts.items()))
 
 
 @attrs.frozen
@@ -345,13 +345,13 @@ class Comparison:
             "seed": self.seed,
             "programs": self.programs,
             "alike": self.alike if self.complete else None,
-            "differences": [attrs.asdict(each) for each in self.differences],
+            "differences": [attrs.asdict(difference) for difference in self.differences],
             "runs": {
                 name: None
                 if outcome is None
                 else {
                     "verdict": outcome.verdict,
-                    "violations": [each.text for each in outcome.violations],
+                    "violations": [violation.text for violation in outcome.violations],
                     "virtual_s": round(outcome.virtual_s, 3),
                     "wall_s": round(outcome.wall_s, 3),
                     "digest": outcome.digest,
@@ -385,8 +385,8 @@ def compare(
         InvalidTopology, InvalidScenario: the scenario is impossible.
         GoalRaised: a goal's predicate raised.
     """
-    given = {"controller_manager": controller_manager, "scheduler": scheduler}
-    chosen: dict[str, Any] = {name: line for name, line in given.items() if line}
+    commands = {"controller_manager": controller_manager, "scheduler": scheduler}
+    chosen: dict[str, Any] = {name: line for name, line in commands.items() if line}
     changed = attrs.evolve(scenario, topology=attrs.evolve(scenario.topology, **chosen))
     replaced = changed.topology.replaced
     # The programs come first: one that cannot take the place is named at once.
@@ -396,10 +396,10 @@ def compare(
     ours, our_end = _run(scenario, seed, each_second)
     if ours.interrupted:
         return Comparison(scenario.name, seed, replaced, theirs, ours)
-    found = list(_judgements(ours, theirs))
+    all_differences = list(_judgements(ours, theirs))
     if our_end is not None and their_end is not None:  # both have come up
-        found += differences(our_end, their_end, kinds)
-    return Comparison(scenario.name, seed, replaced, theirs, ours, tuple(found))
+        all_differences += differences(our_end, their_end, kinds)
+    return Comparison(scenario.name, seed, replaced, theirs, ours, tuple(all_differences))
 
 
 def _run(
@@ -423,9 +423,13 @@ def _judgements(ours: Outcome, theirs: Outcome) -> Iterator[Difference]:
         if mine.standing != other.standing:
             yield Difference(f"goal {mine.name!r}", "met", mine.standing, other.standing)
     signatures = [
-        {each.signature: each.text for each in outcome.violations if each.by != "goal"}
+        {
+            violation.signature: violation.text
+            for violation in outcome.violations
+            if violation.by != "goal"
+        }
         for outcome in (ours, theirs)
     ]
     for signature in sorted({*signatures[0], *signatures[1]}):
-        if not all(signature in each for each in signatures):
-            yield Difference(signature, "violated", *(each.get(signature) for each in signatures))
+        if not all(signature in texts for texts in signatures):
+            yield Difference(signature, "violated", *(texts.get(signature) for texts in signatures))

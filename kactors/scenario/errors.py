@@ -35,8 +35,8 @@ class BrokenFile(ScenarioError):
     """
 
     def __init__(self, path: Path, line: int, problem: str) -> None:
-        where = f"{path}:{line}" if line else str(path)
-        super().__init__(f"{where}: {problem}")
+        location = f"{path}:{line}" if line else str(path)
+        super().__init__(f"{location}: {problem}")
         self.path = path
         self.line = line
         self.problem = problem

@@ -21,8 +21,8 @@ def cut_zone(topology: Topology, zone: str, *, start: Start, end: End) -> Partit
         InvalidScenario: the zone is unknown, or is the only one.
     """
     inside = topology.hosts_in(zone)
-    outside = tuple(each for other in topology.zones for each in topology.hosts_in(other))
-    outside = tuple(each for each in outside if each not in inside)
+    outside = tuple(host for other in topology.zones for host in topology.hosts_in(other))
+    outside = tuple(host for host in outside if host not in inside)
     if not inside or not outside:
         zones = ", ".join(map(repr, topology.zones))
         raise InvalidScenario(

@@ -61,18 +61,18 @@ def find_files(paths: Iterable[Path]) -> list[Path]:
     Raises:
         BrokenFile: a path does not exist, or a folder contains no scenarios.
     """
-    found: list[Path] = []
+    files: list[Path] = []
     for path in paths:
         if path.is_dir():
-            inside = sorted(each for each in path.glob("*.py") if not each.name.startswith("_"))
+            inside = sorted(file for file in path.glob("*.py") if not file.name.startswith("_"))
             if not inside:
                 raise BrokenFile(path, 0, "this folder has no scenarios: give one with .py files")
-            found += inside
+            files += inside
         elif path.is_file():
-            found.append(path)
+            files.append(path)
         else:
-            found.append(find_scenario(path))
-    return found
+            files.append(find_scenario(path))
+    return files
 
 
 def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> LoadedScenario:
@@ -104,14 +104,14 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
     _allow_imports_from(path.resolve().parent)
     with located(path, source):
         exec(code, vars(module))  # noqa: S102 - scenario files are programs, and their users' own
-    found = getattr(module, "SCENARIO", None)
-    if not isinstance(found, Scenario):
-        have = "SCENARIO is no Scenario" if found is not None else "there is no SCENARIO"
+    declared = getattr(module, "SCENARIO", None)
+    if not isinstance(declared, Scenario):
+        have = "SCENARIO is no Scenario" if declared is not None else "there is no SCENARIO"
         raise BrokenFile(path, 0, f"{have}: end the file with SCENARIO = Scenario(...)")
     seed = getattr(module, "SEED", None)
     if seed is not None and not isinstance(seed, int):
         raise BrokenFile(path, _line_of(source, "SEED"), f"SEED is {seed!r}: give a number")
-    scenario = attrs.evolve(found, images=images) if images else found
+    scenario = attrs.evolve(declared, images=images) if images else declared
     build, images_digest = (str(getattr(module, name, "")) for name in ("BUILD", "IMAGES_DIGEST"))
     # A scenario may use the name REFERENCE for something else.
     compared = getattr(module, "REFERENCE", None) is True or bool(build and _DIFFERS.search(source))
@@ -167,16 +167,16 @@ def located(path: Path, source: str) -> Iterator[None]:
 
 def _line_in(problem: BaseException, path: Path) -> int:
     """Return the last line of the file in the traceback of an exception or its cause; 0 if none."""
-    each: BaseException | None = problem
-    while each is not None:
+    cause: BaseException | None = problem
+    while cause is not None:
         lines = [
             frame.lineno or 0
-            for frame in traceback.extract_tb(each.__traceback__)
+            for frame in traceback.extract_tb(cause.__traceback__)
             if frame.filename == str(path)
         ]
         if lines:
             return lines[-1]
-        each = each.__cause__
+        cause = cause.__cause__
     return 0
 
 

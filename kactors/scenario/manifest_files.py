@@ -59,7 +59,12 @@ def objects_in(file: Path) -> tuple[Object, ...]:
 @lru_cache(maxsize=256)  # each workload of an operator reads its definitions, which take seconds
 def _parsed(data: bytes) -> tuple[Object, ...]:
     documents = read_documents(data, repeated=[])  # older kubectl took duplicate keys, too
-    return tuple(obj for one in documents if one.value for obj in _objects(one.value, one.line))
+    return tuple(
+        obj
+        for document in documents
+        if document.value
+        for obj in _objects(document.value, document.line)
+    )
 
 
 def _objects(value: Any, line: int) -> Iterator[Object]:

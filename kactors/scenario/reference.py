@@ -99,11 +99,11 @@ def _named(*wanted: str) -> Iterator[tuple[str, Any]]:
     return ((name, getattr(names, name)) for name in wanted)
 
 
-def _written(found: Iterator[tuple[str, Any]]) -> tuple[Entry, ...]:
+def _written(definitions: Iterator[tuple[str, Any]]) -> tuple[Entry, ...]:
     """Return the entries for classes and functions."""
     return tuple(
         Entry(name, _summary(value), tuple(_parameters(value)), EXAMPLES.get(name, ""))
-        for name, value in found
+        for name, value in definitions
     )
 
 
@@ -149,20 +149,20 @@ def _unit(name: str) -> str:
 @cache
 def _texts(written: Any) -> Mapping[str, str]:
     """Return the descriptions of all documented parameters, including those of base classes."""
-    found: dict[str, str] = {}
+    texts: dict[str, str] = {}
     if other := _AS_FOR.search(written.__doc__ or ""):
-        found |= _texts(getattr(names, other[1]))
-    for each in reversed(written.__mro__ if isinstance(written, type) else (written,)):
-        docstring = inspect.cleandoc(each.__doc__ or "")
+        texts |= _texts(getattr(names, other[1]))
+    for owner in reversed(written.__mro__ if isinstance(written, type) else (written,)):
+        docstring = inspect.cleandoc(owner.__doc__ or "")
         for section in _SECTION.findall(docstring):
             for name, text in _PARAMETER.findall(section):
                 meaning = _markdown_literals(" ".join(text.split())).rstrip(".")
-                found |= dict.fromkeys(re.split(r",\s*", name), meaning)
-    for name, text in found.items():  # such as "image: see `pod_template`."
+                texts |= dict.fromkeys(re.split(r",\s*", name), meaning)
+    for name, text in texts.items():  # such as "image: see `pod_template`."
         other = _SEE.fullmatch(text)
         if other and hasattr(names, other[1]):
-            found[name] = _texts(getattr(names, other[1])).get(name, text)
-    return found
+            texts[name] = _texts(getattr(names, other[1])).get(name, text)
+    return texts
 
 
 _DEFAULT_LONGEST: Final = 60
@@ -201,13 +201,13 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[Entry, ...]]]]] = {
     "steps": ("Steps of an administrator", lambda: _written(_below(ScriptStep))),
     "faults": (
         "Faults",
-        lambda: _written((each.__name__, each) for each in FAULTS)
+        lambda: _written((fault.__name__, fault) for fault in FAULTS)
         + _written(_named("cut_zone", "expired_certificate")),
     ),
     "times": (
         "When faults begin and end, and how long messages take",
         lambda: _written(_named("At", "For", "Until", "When"))
-        + _written((each.__name__, each) for each in (*TRIGGERS, *LATENCIES)),
+        + _written((kind.__name__, kind) for kind in (*TRIGGERS, *LATENCIES)),
     ),
     "workloads": (
         "Workloads",
@@ -235,7 +235,7 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[Entry, ...]]]]] = {
     "knobs": ("Knobs: settings of components", lambda: tuple(map(_knob, KNOBS.values()))),
     "oracles": (
         "Oracles, which check every run",
-        lambda: tuple(Entry(each.name, _summary(each)) for each in ORACLES),
+        lambda: tuple(Entry(oracle.name, _summary(oracle)) for oracle in ORACLES),
     ),
     "words": ("Words", lambda: tuple(Entry(word, text) for word, text in WORDS.items())),
 }  # fmt: skip
@@ -249,12 +249,16 @@ def entries(topic: str) -> tuple[Entry, ...]:
 def shared(topic: str) -> tuple[Parameter, ...]:
     """Return the parameters that all entries of a topic have in common."""
     wanted = _SHARED.get(topic, ())
-    return tuple(each for each in entries(topic)[0].parameters if each.name in wanted)
+    return tuple(
+        parameter for parameter in entries(topic)[0].parameters if parameter.name in wanted
+    )
 
 
 def own(topic: str, entry: Entry) -> tuple[Parameter, ...]:
     """Return the parameters of an entry that other entries lack."""
-    return tuple(each for each in entry.parameters if each.name not in _SHARED.get(topic, ()))
+    return tuple(
+        parameter for parameter in entry.parameters if parameter.name not in _SHARED.get(topic, ())
+    )
 
 
 def phrase(parameter: Parameter) -> str:
@@ -275,14 +279,19 @@ def as_markdown() -> str:
     lines = []
     for topic, (title, _) in TOPICS.items():
         lines += [f"## {title}", ""]
-        found = entries(topic)
+        topic_entries = entries(topic)
         if common := shared(topic):
-            lines += ["All of them have", "", *(f"- {phrase(each)}" for each in common), ""]
-        if any(entry.example for entry in found):
+            lines += [
+                "All of them have",
+                "",
+                *(f"- {phrase(parameter)}" for parameter in common),
+                "",
+            ]
+        if any(entry.example for entry in topic_entries):
             lines += ["| | parameters | example |", "|---|---|---|"]
         else:
             lines += ["| | |", "|---|---|"]
-        for entry in found:
+        for entry in topic_entries:
             cells = [f"**{entry.name}**: {entry.text}" if entry.example else entry.name]
             if entry.example:
                 cells += ["<br>".join(map(phrase, own(topic, entry))), f"`{entry.example}`"]

@@ -127,9 +127,9 @@ def _without_defaults(value: Any) -> str:
     usual = cls()
     values = {field.name: getattr(value, field.name) for field in attrs.fields(cls)}
     arguments = [
-        f"{name}={_without_defaults(each)}"
-        for name, each in values.items()
-        if each != getattr(usual, name)
+        f"{name}={_without_defaults(value)}"
+        for name, value in values.items()
+        if value != getattr(usual, name)
     ]
     return f"{cls.__name__}({', '.join(arguments)})"
 

@@ -53,46 +53,46 @@ ROLES: Final = ("@controllers", "@leader", "@scheduler")
 POD: Final = "@pod:"
 
 
-def _objects(given: Iterable[Object]) -> tuple[Object, ...]:
-    return tuple(given)
+def _objects(objects: Iterable[Object]) -> tuple[Object, ...]:
+    return tuple(objects)
 
 
-def _steps(given: Iterable[AnyStep]) -> tuple[AnyStep, ...]:
-    return tuple(given)
+def _steps(steps: Iterable[AnyStep]) -> tuple[AnyStep, ...]:
+    return tuple(steps)
 
 
-def _goals(given: Iterable[Goal]) -> tuple[Goal, ...]:
-    return tuple(given)
+def _goals(goals: Iterable[Goal]) -> tuple[Goal, ...]:
+    return tuple(goals)
 
 
-def _calls(given: Iterable[Calls]) -> tuple[Calls, ...]:
-    return tuple(given)
+def _calls(calls: Iterable[Calls]) -> tuple[Calls, ...]:
+    return tuple(calls)
 
 
-def _clients(given: Iterable[Clients]) -> tuple[Clients, ...]:
-    return (given,) if isinstance(given, Clients) else tuple(given)
+def _clients(clients: Iterable[Clients]) -> tuple[Clients, ...]:
+    return (clients,) if isinstance(clients, Clients) else tuple(clients)
 
 
-def _paths(given: Any) -> tuple[str, ...]:
+def _paths(images: Any) -> tuple[str, ...]:
     try:
-        paths = (given,) if isinstance(given, str | os.PathLike) else given
+        paths = (images,) if isinstance(images, str | os.PathLike) else images
         return tuple(os.fsdecode(path) for path in paths)
     except TypeError:
         raise InvalidScenario(
-            f"images is {given!r}: give paths of archives or folders, such as ('images.tar',)"
+            f"images is {images!r}: give paths of archives or folders, such as ('images.tar',)"
         ) from None
 
 
-def _loads(given: Iterable[Load]) -> tuple[Load, ...]:
-    return (given,) if isinstance(given, Load) else tuple(given)
+def _loads(loads: Iterable[Load]) -> tuple[Load, ...]:
+    return (loads,) if isinstance(loads, Load) else tuple(loads)
 
 
-def _pairs(given: Iterable[Iterable[int]]) -> tuple[tuple[int, int], ...]:
+def _pairs(pairs: Iterable[Iterable[int]]) -> tuple[tuple[int, int], ...]:
     try:
-        return tuple((int(at_s), int(seed)) for at_s, seed in given)
+        return tuple((int(at_s), int(seed)) for at_s, seed in pairs)
     except (TypeError, ValueError):
         raise InvalidScenario(
-            f"later_seeds is {given!r}: give pairs of a second and a seed, such as ((12, 7),)"
+            f"later_seeds is {pairs!r}: give pairs of a second and a seed, such as ((12, 7),)"
         ) from None
 
 
@@ -203,7 +203,7 @@ class Scenario:
     @property
     def hosts(self) -> tuple[str, ...]:
         """The hosts that faults can affect."""
-        own = (*controller_hosts(self.controllers), *(each.name for each in self.programs))
+        own = (*controller_hosts(self.controllers), *(program.name for program in self.programs))
         return (*self.topology.master_names, *self.topology.node_names, *own)
 
     def run(
@@ -276,7 +276,7 @@ class Scenario:
     def _check_later_seeds(self) -> None:
         times = [0, *(at_s for at_s, _ in self.later_seeds)]
         if self.later_seeds and (
-            times[-1] >= self.chaos_s or any(one >= other for one, other in pairwise(times))
+            times[-1] >= self.chaos_s or any(earlier >= other for earlier, other in pairwise(times))
         ):
             raise InvalidScenario(
                 f"later_seeds is {self.later_seeds!r}: give times in ascending order, above 0 and "
@@ -294,7 +294,7 @@ class Scenario:
 
     def _check_controllers(self) -> None:
         taken = (*self.topology.master_names, *self.topology.node_names, ADMIN_HOST)
-        own = (*controller_hosts(self.controllers), *(each.name for each in self.programs))
+        own = (*controller_hosts(self.controllers), *(program.name for program in self.programs))
         for name in own:
             if own.count(name) > 1:
                 raise InvalidScenario(

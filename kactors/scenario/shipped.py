@@ -41,13 +41,13 @@ def _installed() -> list[Path]:
     Some installers also compile them.
     """
     try:
-        found = distribution("kactors").files or ()
+        files = distribution("kactors").files or ()
     except PackageNotFoundError:
         return []
     return [
-        Path(str(each.locate())).resolve()
-        for each in found
-        if _DATA in each.as_posix() and each.suffix == ".py"
+        Path(str(file.locate())).resolve()
+        for file in files
+        if _DATA in file.as_posix() and file.suffix == ".py"
     ]
 
 
@@ -59,20 +59,20 @@ def named_in(folder: Path, name: str) -> Path | None:
     return shipped_scenarios().get(name.replace("_", "-"))
 
 
-def find_scenario(given: Path) -> Path:
+def find_scenario(path: Path) -> Path:
     """Return an existing path unchanged, or the file of the scenario with that name.
 
     Raises:
         BrokenFile: neither exists; the message contains similar names.
     """
-    if given.exists():
-        return given
-    found = named_in(Path("scenarios"), str(given))
-    if found is not None:
-        return found
-    near = get_close_matches(given.stem.replace("_", "-"), shipped_scenarios(), n=1)
+    if path.exists():
+        return path
+    local = named_in(Path("scenarios"), str(path))
+    if local is not None:
+        return local
+    near = get_close_matches(path.stem.replace("_", "-"), shipped_scenarios(), n=1)
     hint = f"did you mean {near[0]!r}? " if near else ""
-    raise BrokenFile(given, 0, f"there is no such file or scenario: {hint}`kactors list` has all")
+    raise BrokenFile(path, 0, f"there is no such file or scenario: {hint}`kactors list` has all")
 
 
 def replay_command(token: str, name: str, file: Path | None, images: Iterable[str] = ()) -> str:
@@ -83,10 +83,10 @@ def replay_command(token: str, name: str, file: Path | None, images: Iterable[st
         file: the scenario file; None if it is unknown.
         images: the paths of the run's images.
     """
-    where = ""
+    option = ""
     if file is not None:
         known = named_in(Path("scenarios"), name)
         if known is None or known.resolve() != file.resolve():
-            where = f" --scenarios={shlex.quote(str(file))}"
-    where += "".join(f" --images={shlex.quote(path)}" for path in images)
-    return f"kactors replay {shlex.quote(token)}{where}"
+            option = f" --scenarios={shlex.quote(str(file))}"
+    option += "".join(f" --images={shlex.quote(path)}" for path in images)
+    return f"kactors replay {shlex.quote(token)}{option}"

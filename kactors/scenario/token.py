@@ -62,7 +62,7 @@ class Token:
         first, *later = parts[3].split("+")
         try:
             seed = int(first)
-            pairs = [(int(at_s), int(other)) for at_s, other in (each.split(".") for each in later)]
+            pairs = [(int(at_s), int(other)) for at_s, other in (pair.split(".") for pair in later)]
         except ValueError:
             raise UnknownToken(f"{text!r} has the seed {parts[3]!r}: give a number") from None
         return cls(parts[1], parts[2], seed, parts[4], tuple(pairs))

@@ -39,11 +39,14 @@ def pod_template(
         container: further fields of the container, such as its probes and resources.
         spec: further fields of the pods.
     """
-    made = {"name": name, "image": image or f"{name}:1", "ports": [{"containerPort": _PORT}]}
+    defaults = {"name": name, "image": image or f"{name}:1", "ports": [{"containerPort": _PORT}]}
     metadata: Object = {"labels": {"app": name}}
     if annotations or behaviour:
         metadata["annotations"] = {**(annotations or {}), **behaviour_annotations(behaviour or {})}
-    return {"metadata": metadata, "spec": {"containers": [{**made, **(container or {})}], **spec}}
+    return {
+        "metadata": metadata,
+        "spec": {"containers": [{**defaults, **(container or {})}], **spec},
+    }
 
 
 def deployment(

@@ -132,7 +132,7 @@ def schedule_group(
     if len(bindings) + there >= wanted:
         return [
             *(cycles.finish(binding, now_ns) for binding in bindings),
-            *(cycles.refuse(each, why, now_ns) for each, why in refused),
+            *(cycles.refuse(member, why, now_ns) for member, why in refused),
         ]
     for binding in reversed(bindings):
         cycles.take_back(binding)
@@ -142,6 +142,6 @@ def schedule_group(
     )
     status = Status(Code.UNSCHEDULABLE, (text,), GangScheduling.name)
     return [
-        *(cycles.refuse(each, why, now_ns) for each, why in refused),
+        *(cycles.refuse(member, why, now_ns) for member, why in refused),
         *(cycles.refuse(binding.queued, status, now_ns) for binding in bindings),
     ]

@@ -31,7 +31,7 @@ class PodsByLabel:
     """The pods on some nodes, by namespace and label."""
 
     def __init__(self, nodes: Iterable[NodeInfo]) -> None:
-        self._found: dict[Key, dict[str, NodeInfo]] = {}
+        self._nodes_by_key: dict[Key, dict[str, NodeInfo]] = {}
         self._namespaces: dict[str, None] = {}
         for node in nodes:
             for pod in node.pods.values():
@@ -41,15 +41,15 @@ class PodsByLabel:
         """Add a pod on a node."""
         self._namespaces[pod.namespace] = None
         for key in _keys(pod):
-            self._found.setdefault(key, {})[pod.uid] = node
+            self._nodes_by_key.setdefault(key, {})[pod.uid] = node
 
     def remove(self, pod: PodInfo) -> None:
         """Remove a pod."""
         for key in _keys(pod):
-            pods = self._found[key]
+            pods = self._nodes_by_key[key]
             del pods[pod.uid]
             if not pods:
-                del self._found[key]
+                del self._nodes_by_key[key]
 
     def candidates(
         self, namespaces: Iterable[str] | None, selector: LabelSelector
@@ -65,11 +65,11 @@ class PodsByLabel:
         for namespace in self._namespaces if namespaces is None else dict.fromkeys(namespaces):
             options = [[(namespace, *pair) for pair in group] for group in groups]
             for key in min(options, key=self._count, default=[(namespace,)]):
-                for uid, node in self._found.get(key, {}).items():
+                for uid, node in self._nodes_by_key.get(key, {}).items():
                     yield node.pods[uid], node
 
     def _count(self, keys: Iterable[Key]) -> int:
-        return sum(len(self._found.get(key, ())) for key in keys)
+        return sum(len(self._nodes_by_key.get(key, ())) for key in keys)
 
 
 def _keys(pod: PodInfo) -> Iterator[Key]:
@@ -87,7 +87,7 @@ class SelectorIndex(Generic[T]):
 
     def __init__(self) -> None:
         self._all: list[T] = []
-        self._found: dict[Key, list[T]] = {}
+        self._nodes_by_key: dict[Key, list[T]] = {}
 
     def __len__(self) -> int:
         return len(self._all)
@@ -107,19 +107,19 @@ class SelectorIndex(Generic[T]):
                    for group in _wanted(selector)]  # fmt: skip
         # Labels that many selectors want say little: the least wanted ones are taken.
         for key in min(options, key=self._count, default=[(scope,) for scope in places]):
-            self._found.setdefault(key, []).append(item)
+            self._nodes_by_key.setdefault(key, []).append(item)
 
     def _count(self, keys: Iterable[Key]) -> int:
-        return sum(len(self._found.get(key, ())) for key in keys)
+        return sum(len(self._nodes_by_key.get(key, ())) for key in keys)
 
     def matching(self, namespace: str, labels: Mapping[str, str]) -> list[T]:
         """Return all items whose selectors match a pod, and maybe others: callers check each."""
         matches: list[T] = []
         for scope in ("", namespace) if namespace else ("",):
-            if (scope,) in self._found:
-                matches += self._found[scope,]
+            if (scope,) in self._nodes_by_key:
+                matches += self._nodes_by_key[scope,]
             for key, value in labels.items():
-                wanted = self._found.get((scope, key, value))
+                wanted = self._nodes_by_key.get((scope, key, value))
                 if wanted is not None:
                     matches += wanted
         return matches
@@ -133,14 +133,14 @@ class LabelledNumbers:
     """An index of numbered pods by label, for selectors."""
 
     def __init__(self) -> None:
-        self._found: dict[Key, list[int]] = {}
+        self._nodes_by_key: dict[Key, list[int]] = {}
         self._namespaces: dict[str, None] = {}
 
     def add(self, pod: PodInfo, number: int) -> None:
         """Add the number of a pod, or of all pods with the same labels."""
         self._namespaces[pod.namespace] = None
         for key in _keys(pod):
-            self._found.setdefault(key, []).append(number)
+            self._nodes_by_key.setdefault(key, []).append(number)
 
     def candidates(self, namespaces: Iterable[str] | None, selector: LabelSelector) -> list[int]:
         """Return the numbers of the pods that a selector may match.
@@ -150,7 +150,7 @@ class LabelledNumbers:
         """
         if selector.nothing:
             return []
-        groups, index = list(_wanted(selector)), self._found
+        groups, index = list(_wanted(selector)), self._nodes_by_key
         result: list[int] = []
         for namespace in self._namespaces if namespaces is None else dict.fromkeys(namespaces):
             options = [[(namespace, *pair) for pair in group] for group in groups]
@@ -159,4 +159,4 @@ class LabelledNumbers:
         return result
 
     def _count(self, keys: Iterable[Key]) -> int:
-        return sum(len(self._found.get(key, ())) for key in keys)
+        return sum(len(self._nodes_by_key.get(key, ())) for key in keys)

@@ -34,7 +34,7 @@ class SegmentSupply:
         self._disk = disk
         self._directory = directory
         self._filled_bytes = filled_bytes
-        self._made = 0
+        self._files_made = 0
         self._ready: str | None = None
         self._taken = Event()
         self._turn = Turn()
@@ -96,8 +96,8 @@ class SegmentSupply:
         return await self._disk.open(path), seed
 
     async def _make(self) -> str:
-        self._made += 1
-        path = join(self._directory, f"next-{self._made}{TEMPORARY_SUFFIX}")
+        self._files_made += 1
+        path = join(self._directory, f"next-{self._files_made}{TEMPORARY_SUFFIX}")
         async with await self._disk.open(path, create=True) as file:
             offset = 0
             while offset < self._filled_bytes:
@@ -189,7 +189,7 @@ class LogEnd:
         disk: Disk,
         directory: str,
         supply: SegmentSupply,
-        found: FoundLog,
+        log: FoundLog,
         carried_types: Collection[int],
         *,
         ahead_bytes: int = 0,
@@ -199,26 +199,26 @@ class LogEnd:
         Raises:
             OSError: the disk failed.
         """
-        tail, framer = found.tail, found.tail.framer
-        file = await disk.open(join(directory, found.segments[-1].name))
+        tail, framer = log.tail, log.tail.framer
+        file = await disk.open(join(directory, log.segments[-1].name))
         try:
-            await _mend_tail(file, found)
+            await _mend_tail(file, log)
         except BaseException:
             await file.close()
             raise
         proven_end, framer.durable = framer.durable, framer.end
         end = cls(
             supply,
-            found.segments,
+            log.segments,
             file,
             framer,
             records_end=tail.records_end,
             proven_end=proven_end,
-            last=found.segments[0].first + len(found.records) - 1,
+            last=log.segments[0].first + len(log.records) - 1,
             carried_types=carried_types,
             ahead_bytes=ahead_bytes,
         )
-        end._carry(found.records)
+        end._carry(log.records)
         return end
 
     @property

@@ -90,34 +90,34 @@ def scan(data: bytes, header: SegmentHeader, seed: int, upto: int) -> Scan:
 
 
 def check_closed(
-    path: str, data: bytes, header: SegmentHeader, found: Scan, following: SegmentHeader
+    path: str, data: bytes, header: SegmentHeader, scanned: Scan, following: SegmentHeader
 ) -> None:
     """Check that a closed segment leads to the one that follows it.
 
     Raises:
         WalCorruptError: the segment does not end as a closed one.
     """
-    number = header.first + len(found.records)
-    end = found.framer.end
+    number = header.first + len(scanned.records)
+    end = scanned.framer.end
     if end != following.previous:
         raise WalCorruptError(
             path,
             end,
             number=number,
             expected=f"records up to offset {following.previous}",
-            found=describe(data, end, found.framer.seed),
+            found=describe(data, end, scanned.framer.seed),
         )
-    if (number, found.framer.chain) != (following.first, following.chain):
+    if (number, scanned.framer.chain) != (following.first, following.chain):
         raise WalCorruptError(
             path,
             end,
             number=min(number, following.first),
             expected=f"the end before record {following.first}, CRC {following.chain:#010x}",
-            found=f"the end before record {number}, CRC {found.framer.chain:#010x}",
+            found=f"the end before record {number}, CRC {scanned.framer.chain:#010x}",
         )
 
 
-def judge_tail(path: str, data: bytes, header: SegmentHeader, found: Scan) -> int:
+def judge_tail(path: str, data: bytes, header: SegmentHeader, scanned: Scan) -> int:
     """Return the offset at which the debris behind the last frame of a log ends.
 
     If there is none, that is the end of the last frame.
@@ -125,8 +125,8 @@ def judge_tail(path: str, data: bytes, header: SegmentHeader, found: Scan) -> in
     Raises:
         WalCorruptError: the data after the last valid frame was synced before.
     """
-    end = found.framer.end
-    seed = found.framer.seed
+    end = scanned.framer.end
+    seed = scanned.framer.seed
     debris_end = len(data.rstrip(b"\0"))
     if debris_end <= end:
         return end
@@ -135,15 +135,15 @@ def judge_tail(path: str, data: bytes, header: SegmentHeader, found: Scan) -> in
         return WalCorruptError(
             path,
             end,
-            number=header.first + len(found.records),
+            number=header.first + len(scanned.records),
             expected=expected,
             found=describe(data, end, seed),
         )
 
     if end + HEADER_BYTES > len(data):
         return debris_end
-    if found.cut_end:
-        return max(found.cut_end, debris_end)  # it was judged before the cutting began
+    if scanned.cut_end:
+        return max(scanned.cut_end, debris_end)  # it was judged before the cutting began
     frame = read_header(data, end, seed)
     if frame is None:
         if any(data[end : end + HEADER_BYTES]):

@@ -305,8 +305,8 @@ def decode_header(path: str, data: bytes) -> tuple[SegmentHeader, int]:
     named = parse_name(path.rpartition("/")[2])
     assert named is not None, f"{path!r} was taken for a segment"
 
-    def corrupt(offset: int, expected: str, found: str) -> WalCorruptError:
-        return WalCorruptError(path, offset, number=named[1], expected=expected, found=found)
+    def corrupt(offset: int, expected: str, actual: str) -> WalCorruptError:
+        return WalCorruptError(path, offset, number=named[1], expected=expected, found=actual)
 
     if len(data) < _HEAD.size:
         raise corrupt(len(data), f"a header of at least {_HEAD.size} bytes", "the end of the file")

@@ -93,13 +93,13 @@ class SendQueue:
             self._taken += len(frames)
             frames.clear()
         else:
-            some: list[bytes] = []
+            taken: list[bytes] = []
             size = 0
-            while frames and (not some or size + len(frames[0]) <= BATCH_BYTES):
+            while frames and (not taken or size + len(frames[0]) <= BATCH_BYTES):
                 size += len(frames[0])
-                some.append(frames.popleft())
-            batch = b"".join(some)
-            self._taken += len(some)
+                taken.append(frames.popleft())
+            batch = b"".join(taken)
+            self._taken += len(taken)
         self._bytes -= len(batch)
         return batch
 

@@ -125,9 +125,9 @@ def _scalar_fault(fields: Sequence[Any]) -> str:
         return f"kind is 0 to {_KIND_MAX}, not {kind!r:.80}"
     if type(payload) is not bytes:
         return f"payload is bytes, not {payload!r:.80}"
-    for place in (2, 4, 5, 6):
-        if not (type(fields[place]) is int and 0 <= fields[place] <= _INTEGER_MAX):
-            return f"{names[place]} is 0 to {_INTEGER_MAX}, not {fields[place]!r:.80}"
+    for index in (2, 4, 5, 6):
+        if not (type(fields[index]) is int and 0 <= fields[index] <= _INTEGER_MAX):
+            return f"{names[index]} is 0 to {_INTEGER_MAX}, not {fields[index]!r:.80}"
     return f"deadline_ns is -1 to {_INTEGER_MAX}, not {fields[7]!r:.80}"
 
 

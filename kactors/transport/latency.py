@@ -199,7 +199,7 @@ class LogNormal(Distribution):
         minimum = round(self.minimum * _NS)
         median = self.median * _NS
         # A number may be 0, where the quantile is infinite; it is never 1.
-        return [minimum + int(median * exp(quantile(each or _SMALLEST))) for each in numbers]
+        return [minimum + int(median * exp(quantile(number or _SMALLEST))) for number in numbers]
 
 
 _SMALLEST = 2.0**-54

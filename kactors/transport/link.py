@@ -150,12 +150,12 @@ class _Fate:
 class AppliedRule:
     """A setting on one link, with its streams of chance and its queue there."""
 
-    __slots__ = ("_free_ns", "_samplers", "_seed", "_streams", "_where", "setting")
+    __slots__ = ("_free_ns", "_samplers", "_seed", "_stream_key", "_streams", "setting")
 
     def __init__(self, seed: int, setting: OwnedRule, source: str, target: str) -> None:
         self.setting = setting
         self._seed = seed
-        self._where = (source, target, *setting.key)
+        self._stream_key = (source, target, *setting.key)
         self._streams: dict[tuple[str, int], Random] = {}
         self._samplers: dict[int, Sampler] = {}
         self._free_ns = 0
@@ -199,11 +199,13 @@ class AppliedRule:
             fate.echoes += (echo_ns,)
         return bool(echo_ns)
 
-    def _chance(self, what: str, kind: int) -> Random:
-        found = self._streams.get((what, kind))
-        if found is None:
-            found = self._streams[what, kind] = stream(self._seed, what, kind, *self._where)
-        return found
+    def _chance(self, purpose: str, kind: int) -> Random:
+        chance = self._streams.get((purpose, kind))
+        if chance is None:
+            chance = self._streams[purpose, kind] = stream(
+                self._seed, purpose, kind, *self._stream_key
+            )
+        return chance
 
     def _latency_ns(self, latency: Latency, kind: int) -> int:
         sampler = self._samplers.get(kind)
@@ -219,11 +221,11 @@ class AppliedRule:
         self._free_ns = begin_ns + round((size + OVERHEAD_BYTES) * _NS / throughput)
         return self._free_ns - now_ns
 
-    def _later_ns(self, what: str, kind: int, probability: float) -> int:
+    def _later_ns(self, purpose: str, kind: int, probability: float) -> int:
         """Decide by chance whether a message or its copy is delayed; return the delay, or 0."""
         if not probability:
             return 0
-        chance = self._chance(what, kind)
+        chance = self._chance(purpose, kind)
         hit = chance.chance(probability)
         later_ns = 1 + int(chance.random() * self.setting.rule.spread * _NS)
         return later_ns if hit else 0
@@ -399,12 +401,12 @@ class LinkRules:
 
     def link(self, source: str, target: str) -> Link:
         """Return the link from one host to another; always the same object."""
-        found = self._links.get((source, target))
-        if found is None:
-            found = Link(self._seed, source, target, self._latency_of(source, target))
-            self._links[source, target] = found
-            self._refresh(found)
-        return found
+        link = self._links.get((source, target))
+        if link is None:
+            link = Link(self._seed, source, target, self._latency_of(source, target))
+            self._links[source, target] = link
+            self._refresh(link)
+        return link
 
     def reseed(self, seed: int) -> None:
         """Let chance follow from another seed; rules in force keep what they have drawn from."""

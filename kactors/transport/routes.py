@@ -194,11 +194,11 @@ class Routes:
     def connections(self) -> list[Connection]:
         """Return the connections that are open, dialled and accepted."""
         dialled = (peer.connection for peer in self._peers.values())
-        return [each for each in (*dialled, *self._guests) if each is not None]
+        return [connection for connection in (*dialled, *self._guests) if connection is not None]
 
     def hears(self, host: str, life: int) -> bool:
         """True if a connection is open that ``host`` has made in this life or an earlier one."""
-        return any(each.peer == host and each.incarnation <= life for each in self._guests)
+        return any(guest.peer == host and guest.incarnation <= life for guest in self._guests)
 
     def waiting(self, host: str) -> tuple[bytes, ...]:
         """Return the frames that wait for ``host``."""

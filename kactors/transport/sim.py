@@ -67,14 +67,14 @@ class Port:
         received: the number of messages that it took.
     """
 
-    __slots__ = ("_kept", "deliver", "host", "name", "received")
+    __slots__ = ("_held_arrivals", "deliver", "host", "name", "received")
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.host: NetworkHost | None = None
         self.deliver: Deliver | None = None
         self.received = 0
-        self._kept: list[Callable[[], None]] = []
+        self._held_arrivals: list[Callable[[], None]] = []
 
     @property
     def absence(self) -> str:
@@ -87,18 +87,18 @@ class Port:
 
     def keep(self, host: NetworkHost, arrival: Callable[[], None]) -> None:
         """Call ``arrival`` when the host resumes, after those kept earlier."""
-        if not self._kept:
+        if not self._held_arrivals:
             host.when_resumed(self._resumed)
-        self._kept.append(arrival)
+        self._held_arrivals.append(arrival)
 
     def forget(self) -> None:
         """Discard what was kept, and stop listening: the host has crashed."""
-        self._kept.clear()
+        self._held_arrivals.clear()
         self.deliver = None
 
     def _resumed(self) -> None:
-        kept, self._kept = self._kept, []
-        for arrival in kept:
+        arrivals, self._held_arrivals = self._held_arrivals, []
+        for arrival in arrivals:
             arrival()
 
 
@@ -238,18 +238,18 @@ class Route:
         self,
         recorder: Recorder,
         host: NetworkHost | None,
-        what: str,
+        kind: str,
         envelope: Envelope,
         flow: int,
         **more: Value,
     ) -> None:
-        if host is None or not recorder.wants(what, Level.DETAIL):
+        if host is None or not recorder.wants(kind, Level.DETAIL):
             return
         describe = self._network.describe
         recorder.record(
             host,
-            envelope.target.name if what == "deliver" else envelope.source.name,
-            what,
+            envelope.target.name if kind == "deliver" else envelope.source.name,
+            kind,
             Level.DETAIL,
             flow=flow,
             source=str(envelope.source),
@@ -312,10 +312,10 @@ class SimNetwork(MessageHooks):
 
     def port(self, name: str) -> Port:
         """Return where the messages to a host arrive, even if there is no such host."""
-        found = self._ports.get(name)
-        if found is None:
-            found = self._ports[name] = Port(name)
-        return found
+        port = self._ports.get(name)
+        if port is None:
+            port = self._ports[name] = Port(name)
+        return port
 
     def next_flow(self) -> int:
         """Return a number that names a message in the trace, from its sending to its end."""

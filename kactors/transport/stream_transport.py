@@ -190,7 +190,9 @@ class StreamTransport(ABC):
             "open": len(self._routes.connections()),
             "pending": self._routes.pending(),
         }
-        return counts | {what: count for what, count in self._statistics.counts.items() if count}
+        return counts | {
+            counter: count for counter, count in self._statistics.counts.items() if count
+        }
 
     def endings(self) -> list[Ending]:
         """Return how the latest connections ended, the newest last."""
@@ -235,8 +237,8 @@ class StreamTransport(ABC):
                     try:
                         await self._listener.run(listening, nursery)
                     finally:
-                        for place in listening:
-                            self._unlisten(place)
+                        for listener in listening:
+                            self._unlisten(listener)
         finally:
             self._tasks = None
             self._routes.close()
@@ -312,8 +314,8 @@ class StreamTransport(ABC):
         except ConnectionEnded as why:
             self._statistics.failed("?", why)
 
-    async def _serve(self, connection: Connection, how: str) -> None:
-        self._statistics.counts[how] += 1
+    async def _serve(self, connection: Connection, counter: str) -> None:
+        self._statistics.counts[counter] += 1
         self._changed.unpark_all()
         try:
             await connection.run()
@@ -373,7 +375,7 @@ def _is_refusal(error: OSError) -> bool:
     """Return whether an attempt to connect has failed because no process listens there."""
     attempts = error.__cause__  # one for each address of a name
     causes = attempts.exceptions if isinstance(attempts, BaseExceptionGroup) else (error,)
-    return all(isinstance(each, ConnectionRefusedError | FileNotFoundError) for each in causes)
+    return all(isinstance(cause, ConnectionRefusedError | FileNotFoundError) for cause in causes)
 
 
 Welcome = Callable[[socket.socket], Awaitable[None]]
@@ -402,14 +404,14 @@ class Listener:
         """Accept until stopped or cancelled; the connections are tasks of ``connections``."""
         with self._accepting:
             async with trio.open_nursery() as nursery:
-                for place in listening:
-                    nursery.start_soon(self._accept, place, connections)
+                for listener in listening:
+                    nursery.start_soon(self._accept, listener, connections)
 
-    async def _accept(self, place: socket.socket, connections: trio.Nursery) -> None:
+    async def _accept(self, listener: socket.socket, connections: trio.Nursery) -> None:
         while True:
-            await trio.lowlevel.wait_readable(place)
+            await trio.lowlevel.wait_readable(listener)
             try:
-                accepted, _ = place.accept()
+                accepted, _ = listener.accept()
             except OSError as error:
                 await self._after(error)
                 continue

@@ -225,8 +225,8 @@ def tls_from_files(
     chain = _load_chain(certificate)
     own = chain[0]
     load_key(key, belongs_to=own)
-    for path, each in ((ca, authority), (certificate, own)):
-        _check_time(path, each, now)
+    for path, parsed in ((ca, authority), (certificate, own)):
+        _check_time(path, parsed, now)
     if len(chain) == 1:
         _check_issuer(certificate, own, ca, authority)
     _check_host(certificate, own, host)

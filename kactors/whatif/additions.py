@@ -42,12 +42,12 @@ class Extended:
 
 
 def read_objects(
-    given: Iterable[str | Path | Object], namespace: str, left_out: Counter[str]
+    sources: Iterable[str | Path | Object], namespace: str, left_out: Counter[str]
 ) -> list[Object]:
     """Return the objects in files, and those that are given directly.
 
     Args:
-        given: the files or objects.
+        sources: the files or objects.
         namespace: the namespace of objects that do not specify one.
         left_out: counts ignored objects by kind.
 
@@ -55,7 +55,7 @@ def read_objects(
         WhatIfError: an object is none that the apiserver would accept.
     """
     by_key: dict[tuple[str, str, str], Object] = {}
-    for source in given:
+    for source in sources:
         pairs = [("", source)] if isinstance(source, dict) else _objects_of(Path(source))
         for location, obj in pairs:
             kind = obj["kind"]

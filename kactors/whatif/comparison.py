@@ -219,18 +219,18 @@ class Comparison(Table):
         return f"{shown}\n\n{moved}" if moved else str(shown)
 
 
-def compared(one: Arrangement, other: Arrangement) -> Comparison:
+def compared(first: Arrangement, other: Arrangement) -> Comparison:
     """Return the comparison of two placements."""
     rows: list[dict[str, Any]] = [
-        {"figure": label, "against": getattr(other, name), "config": getattr(one, name),
+        {"figure": label, "against": getattr(other, name), "config": getattr(first, name),
          "unit": unit}
         for name, (label, unit) in FIGURES.items()
     ]  # fmt: skip
     rows.append({"figure": "pending pods", "against": len(other.pending),
-                 "config": len(one.pending), "unit": "pods"})  # fmt: skip
+                 "config": len(first.pending), "unit": "pods"})  # fmt: skip
     moved = [
         {"pod": pod, "from": there or "(pending)", "to": here or "(pending)"}
-        for pod, (here, there) in one.moved(other).items()
+        for pod, (here, there) in first.moved(other).items()
     ]
     rows.append({"figure": "pods on another node", "against": 0, "config": len(moved),
                  "unit": "pods", "moved": moved})  # fmt: skip

@@ -208,9 +208,9 @@ def remedies(
     """
     fewest = min((len(verdict.objections) for verdict in verdicts), default=0)
     groups: defaultdict[tuple[str, ...], list[NodeVerdict]] = defaultdict(list)
-    for each in verdicts:
-        if len(each.objections) == fewest:
-            groups[tuple(_kind(*objection) for objection in each.objections)].append(each)
+    for verdict in verdicts:
+        if len(verdict.objections) == fewest:
+            groups[tuple(_kind(*objection) for objection in verdict.objections)].append(verdict)
     remedies = []
     for group in groups.values():
         there = [nodes[verdict.node] for verdict in group if verdict.node in nodes]

@@ -27,20 +27,20 @@ if TYPE_CHECKING:
 _COUNT_MAX: Final = 10_000
 
 
-def count_fitting(cluster: DumpedCluster, given: str | Path | Object, namespace: str) -> FitReport:
+def count_fitting(cluster: DumpedCluster, source: str | Path | Object, namespace: str) -> FitReport:
     """Return how many copies fit; see `DumpedCluster.fit`."""
     dump, notes = cluster.dump, []
-    if isinstance(given, dict | Path) or Path(given).is_file():
+    if isinstance(source, dict | Path) or Path(source).is_file():
         left_out: Counter[str] = Counter()
-        objects = read_objects([given], namespace, left_out)
+        objects = read_objects([source], namespace, left_out)
         asked = [obj for obj in objects if obj["kind"] in WORKLOADS]
         if len(asked) != 1:
-            raise WhatIfError(f"{given} has {len(asked)} workloads: give one pod or workload")
+            raise WhatIfError(f"{source} has {len(asked)} workloads: give one pod or workload")
         beside = [obj for obj in objects if obj is not asked[0]]
         after = extended(dump, beside, not_used(left_out))
         dump, notes, model = after.dump, list(after.notes), asked[0]
     else:
-        model = find_pod(dump, given, namespace)
+        model = find_pod(dump, source, namespace)
     assumptions = Assumptions(dump)
     trial = Trial.of(cluster, dump, assumptions)
     if trial.placed_before:
@@ -96,10 +96,10 @@ def _copies(
             trial.core.object_changed(obj["kind"], None, obj)
 
 
-def added(cluster: DumpedCluster, given: Sequence[str | Path | Object], namespace: str) -> Table:
+def added(cluster: DumpedCluster, sources: Sequence[str | Path | Object], namespace: str) -> Table:
     """Return the placement of added objects; see `DumpedCluster.add`."""
     left_out: Counter[str] = Counter()
-    objects = read_objects(given, namespace, left_out)
+    objects = read_objects(sources, namespace, left_out)
     after = extended(cluster.dump, objects, not_used(left_out))
     assumptions = Assumptions(after.dump)
     there = after.dump.of("Pod")

@@ -140,8 +140,8 @@ def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement
                 core.pod_changed(None, successor, now_ns)
         again = [
             pod
-            for each, pod in pending.values()
-            if placed and any(reason in each.reason for reason in _OF_OTHER_PODS)
+            for waiting, pod in pending.values()
+            if placed and any(reason in waiting.reason for reason in _OF_OTHER_PODS)
         ]
         next_ns = core.next_wake_ns()
         if not again and (not made_room or next_ns is None):
@@ -150,7 +150,7 @@ def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement
         for pod in again:
             core.pod_changed(pod, None, now_ns)
             core.pod_changed(None, pod, now_ns)
-    yield from (each for each, _ in pending.values())
+    yield from (waiting for waiting, _ in pending.values())
 
 
 def _placement(attempt: SchedulingAttempt, evicts: tuple[str, ...], evicted_for: str) -> Placement:

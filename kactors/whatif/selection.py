@@ -26,9 +26,9 @@ def nodes_of(dump: Dump, selector: str) -> list[str]:
         return [selector]
     key, equals, value = selector.partition("=")
     key = _SHORT.get(key, key)
-    found = [name_of(node) for node in dump.nodes if labels_of(node).get(key) == value]
-    if found and equals:
-        return found
+    matching = [name_of(node) for node in dump.nodes if labels_of(node).get(key) == value]
+    if matching and equals:
+        return matching
     values = sorted({labels_of(node).get(key, "") for node in dump.nodes} - {""})
     there = f"its values are {', '.join(values[:10])}" if values else "no node has this label"
     if not equals:
@@ -61,8 +61,8 @@ def find_pod(dump: Dump, named: str, namespace: str = "") -> Object:
     name = named
     for prefix in ("pods/", "pod/", "po/"):
         name = name.removeprefix(prefix)
-    given, slash, short = name.rpartition("/")
-    wanted_namespace = given if slash else namespace
+    qualifier, slash, short = name.rpartition("/")
+    wanted_namespace = qualifier if slash else namespace
     matches = [
         pod
         for pod in dump.of("Pod")

@@ -68,12 +68,12 @@ class CompiledCode:
 
 
 #: The cache of this process, if it has one.
-_kept: Final[list[CompiledCode]] = []
+_loaded: Final[list[CompiledCode]] = []
 
 
 def compile_source(text: str, filename: str) -> CodeType:
     """Compile the text of a module, using the cache."""
-    for cache in _kept:
+    for cache in _loaded:
         return cache.compile(text, filename, "exec")
     return compile(text, filename, "exec")
 
@@ -84,11 +84,11 @@ def _hash_of_name(name: str) -> int:
 
 def keep_compiled(name: str) -> None:
     """Use the cache file ``name`` from now on, and save it when the process ends."""
-    if _kept:
+    if _loaded:
         return
     cache = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
     compiled = CompiledCode(Path(cache, "kactors", f"{name}.compiled"))
-    _kept.append(compiled)
+    _loaded.append(compiled)
     if hasattr(attr, "_make"):  # not promised by attrs: without it, attrs compiles as ever
         attr._make.compile = compiled.compile
         # The text contains this hash of the class's name, which must be the same at each start.

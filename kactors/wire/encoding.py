@@ -148,12 +148,12 @@ def _precedence(shape: Shape) -> int:
 FAILURES: Final = (ValueError, OverflowError, RecursionError)
 
 
-def unpackable(where: str, error: Exception) -> WireError:
+def unpackable(location: str, error: Exception) -> WireError:
     """Return the `WireError` for one of `FAILURES`."""
     if isinstance(error, RecursionError) or "recursion limit" in str(error):
-        return TooDeep(where)
+        return TooDeep(location)
     if isinstance(error, OverflowError):
-        return EncodeError(f"{where} holds an integer beyond 64 bits: send it as str or bytes")
+        return EncodeError(f"{location} holds an integer beyond 64 bits: send it as str or bytes")
     if isinstance(error, UnicodeEncodeError):
-        return EncodeError(f"{where} holds text that is not Unicode ({error}): send it as bytes")
-    return EncodeError(f"{where} cannot be packed: {error}")
+        return EncodeError(f"{location} holds text that is not Unicode ({error}): send it as bytes")
+    return EncodeError(f"{location} cannot be packed: {error}")

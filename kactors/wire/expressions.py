@@ -52,38 +52,38 @@ class ExpressionWriter(ABC):
         self._messages = source.name("messages", messages)
         self._records = source.name("records", records)
 
-    def opening(self, signature: str, where: str) -> list[str]:
+    def opening(self, signature: str, location: str) -> list[str]:
         """Return the first lines of a function whose last parameter is ``depth``."""
-        too_deep = self._source.name("too_deep", partial(_too_deep, where))
+        too_deep = self._source.name("too_deep", partial(_too_deep, location))
         return [f"def {signature}:", "    if depth < 1:", f"        {too_deep}()"]
 
-    def expression(self, shape: Shape, x: str, level: int, where: str) -> str:
+    def expression(self, shape: Shape, x: str, level: int, location: str) -> str:
         """Return an expression that converts the variable ``x``."""
         match shape:
             case Nothing():
-                text = self._if("None", f"{x} is None", shape, x, where)
+                text = self._if("None", f"{x} is None", shape, x, location)
             case Scalar():
-                text = self._scalar(shape, x, where)
+                text = self._scalar(shape, x, location)
             case Choice():
-                text = self._choice(shape, x, where)
+                text = self._choice(shape, x, location)
             case Constant(scalar, values):
                 name = self._source.name("values", values)
                 right = f"type({x}) is {scalar.__name__} and {x} in {name}"
-                text = self._if(x, right, shape, x, where)
+                text = self._if(x, right, shape, x, location)
             case Plain():
-                fail = partial(self._refusal, where, PLAIN)
-                plain = self._source.name("plain", partial(checked_plain, fail, where))
+                fail = partial(self._refusal, location, PLAIN)
+                plain = self._source.name("plain", partial(checked_plain, fail, location))
                 text = f"{plain}({x}, depth - {level})"
             case Record(cls):
                 name = self._source.name("record", cls)
                 converted = f"{self._records}[{name}]({x}, depth - {level})"
-                text = self._if(converted, self._has_type(shape, x), shape, x, where)
+                text = self._if(converted, self._has_type(shape, x), shape, x, location)
             case Message():
-                text = self._message(shape, x, level, where)
+                text = self._message(shape, x, level, location)
             case Union():
-                text = self._union(shape, x, level, where)
+                text = self._union(shape, x, level, location)
             case Sequence() | FixedTuple() | Mapping():
-                text = self._container(shape, x, level, where)
+                text = self._container(shape, x, level, location)
         return text
 
     def _if(self, text: str, right: str, shape: Shape, x: str, field_path: str) -> str:

@@ -25,7 +25,7 @@ _ORDINARY: Final = bytes(sorted({*range(256)} - {*_CONTAINERS, *_UNUSUAL}))
 _TO_UNUSUAL: Final = bytes.maketrans(_UNUSUAL, b"!" * len(_UNUSUAL))
 
 
-def checked_plain(fail: Fail, where: str, value: Any, depth: int) -> Any:
+def checked_plain(fail: Fail, location: str, value: Any, depth: int) -> Any:
     """Return ``value`` if it is plain, with at most ``depth`` nested lists and dicts.
 
     Types must match exactly, because subclasses and tuples would be decoded as other types.
@@ -34,7 +34,7 @@ def checked_plain(fail: Fail, where: str, value: Any, depth: int) -> Any:
         TooDeep: the nesting is deeper than permitted.
     """
     if type(value) not in LEAVES:
-        _check(fail, where, value, depth)
+        _check(fail, location, value, depth)
     return value
 
 
@@ -77,14 +77,14 @@ def described(value: object) -> str:
     return "None" if value is None else kind
 
 
-def refuse(where: str, expected: str, value: object) -> NoReturn:
+def refuse(location: str, expected: str, value: object) -> NoReturn:
     """Raise the `EncodeError` for a value that does not match its declaration."""
-    raise EncodeError(f"{where} must be {expected}, found {described(value)}")
+    raise EncodeError(f"{location} must be {expected}, found {described(value)}")
 
 
-def malformed(where: str, expected: str, found: object) -> NoReturn:
+def malformed(location: str, expected: str, actual: object) -> NoReturn:
     """Raise the `Malformed` for a received value that does not match its declaration."""
-    raise Malformed(f"{where} must be {expected}, found {described(found)}")
+    raise Malformed(f"{location} must be {expected}, found {described(actual)}")
 
 
 def _as_bool(field_path: str, value: object) -> NoReturn:

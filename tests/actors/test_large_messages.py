@@ -290,7 +290,10 @@ class TestEvents:
             async with system.ref("b/server").open_stream(StreamBulk((1_000_000,) * 30)) as stream:
                 await sleep(10.0)
                 kept = world.hosts["b"].system.streams.ends[0]
-                assert sum(map(len, kept._kept)) < stream_writer.KEPT_BYTES_MAX + 1_000_100
+                assert (
+                    sum(map(len, kept._unconfirmed_events))
+                    < stream_writer.KEPT_BYTES_MAX + 1_000_100
+                )
                 return len([event async for event in stream])
 
         assert world.call("a", reader) == 30

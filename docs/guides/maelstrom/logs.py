@@ -11,8 +11,8 @@ committed = {}
 def send(message):
     key, value = message["body"]["key"], message["body"]["msg"]
 
-    def append(found):
-        log = found.get("value", [])
+    def append(reply):
+        log = reply.get("value", [])
 
         def written(_):
             node.answer(message, {"type": "send_ok", "offset": len(log)})
@@ -25,13 +25,13 @@ def send(message):
 @node.on("poll")
 def poll(message):
     offsets = message["body"]["offsets"]
-    found = {}
+    messages = {}
 
     def take(key, answer):
         log = answer.get("value", [])
-        found[key] = [[at, log[at]] for at in range(offsets[key], len(log))]
-        if len(found) == len(offsets):
-            node.answer(message, {"type": "poll_ok", "msgs": found})
+        messages[key] = [[at, log[at]] for at in range(offsets[key], len(log))]
+        if len(messages) == len(offsets):
+            node.answer(message, {"type": "poll_ok", "msgs": messages})
 
     for key in offsets:
         node.ask("lin-kv", {"type": "read", "key": key}, lambda body, key=key: take(key, body))

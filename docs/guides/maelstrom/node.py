@@ -26,7 +26,7 @@ class Node:
 
         return register
 
-    def each(self, seconds):
+    def every(self, seconds):
         """Call a function again and again."""
 
         def register(function):

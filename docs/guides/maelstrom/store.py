@@ -45,7 +45,7 @@ def forward(message):
     def answered(body):
         node.answer(message, {name: body[name] for name in body if name != "in_reply_to"})
 
-    request = {name: each for name, each in message["body"].items() if name != "msg_id"}
+    request = {name: value for name, value in message["body"].items() if name != "msg_id"}
     node.ask(primary(), request, answered)
 
 

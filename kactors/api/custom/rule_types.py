@@ -190,7 +190,7 @@ PER_DEFINITION: Final = 100_000_000
 """The greatest estimated cost of all rules of a version."""
 
 
-def over_budget(what: str, cost: int, limit: int) -> str:
+def over_budget(subject: str, cost: int, limit: int) -> str:
     """Return the error message for a rule whose estimated cost is too high."""
     factor = cost / limit
     if factor > 100:
@@ -198,7 +198,7 @@ def over_budget(what: str, cost: int, limit: int) -> str:
     else:
         shown = f"{factor:f}x" if factor < 1.5 else f"{factor:.1f}x"
     return (
-        f"{what} exceeds budget by factor of {shown} (try simplifying the rule, or adding "
+        f"{subject} exceeds budget by factor of {shown} (try simplifying the rule, or adding "
         "maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)"
     )
 

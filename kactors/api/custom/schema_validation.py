@@ -143,14 +143,14 @@ class _Checker:
         self.errors: list[FieldError] = []
         self.rule_errors: list[FieldError] = []
 
-    def check(self, schema: Any, path: str, place: _Place, scope: RuleScope | None) -> None:
+    def check(self, schema: Any, path: str, position: _Place, scope: RuleScope | None) -> None:
         """Check a schema and all in it."""
         if not isinstance(schema, dict):
             return
         before = len(self.errors)
-        self.errors += self._standard(schema, path, place)
-        self._check_fields(schema, path, place, scope)
-        inner = attrs.evolve(place, is_root=False)
+        self.errors += self._standard(schema, path, position)
+        self._check_fields(schema, path, position, scope)
+        inner = attrs.evolve(position, is_root=False)
         for name in ("allOf", "oneOf", "anyOf"):
             for at, branch in enumerate(schema.get(name) or ()):
                 self.check(branch, f"{path}.{name}[{at}]", inner, None)
@@ -163,7 +163,7 @@ class _Checker:
         for at, rule in enumerate(schema.get(RULES) or ()):
             self.errors += _rule_text_errors(schema, rule, f"{path}.{RULES}[{at}]")
         if len(self.errors) == before and scope is not None and schema.get(RULES):
-            self._check_rules(schema, path, place, scope)
+            self._check_rules(schema, path, position, scope)
 
     def _standard(self, schema: Object, path: str, context: _Place) -> Iterator[FieldError]:
         kind = schema.get("type") or ""

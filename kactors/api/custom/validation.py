@@ -34,11 +34,11 @@ Place: TypeAlias = "tuple[Place, str | int] | None"
 """Path of a value: the path of its parent, and its name or index there."""
 
 
-def text_of(place: Place) -> str:
+def text_of(location: Place) -> str:
     """Return a path within an object as messages show it."""
     parts: list[str] = []
-    while place is not None:
-        place, name = place
+    while location is not None:
+        location, name = location
         parts.append(f"[{name}]" if isinstance(name, int) else f".{name}")
     return "".join(reversed(parts)).removeprefix(".")
 
@@ -120,9 +120,9 @@ class Validator:
         self._choices = _compile_choices(schema)
         text, number = _text_checks(schema, self._format), number_checker(schema)
 
-        def check_number(value: Any, place: Place, result: Result) -> None:
-            for shown, detail in number(value, text_of(place)):
-                path = "<nil>" if shown is None else text_of(place)
+        def check_number(value: Any, location: Place, result: Result) -> None:
+            for shown, detail in number(value, text_of(location)):
+                path = "<nil>" if shown is None else text_of(location)
                 result.add(detail, invalid(path, "" if shown is None else shown, detail))
             result.count += 1
 
@@ -143,13 +143,13 @@ class Validator:
         errors = list(result.errors.values())
         return [_below(prefix, error) for error in errors] if prefix else errors
 
-    def check(self, value: Any, place: Place, result: Result, old: OldValue | None) -> None:
+    def check(self, value: Any, location: Place, result: Result, old: OldValue | None) -> None:
         """Add the errors of a value to a result, except for those that the old value has."""
         if old is None:
-            self._check(value, place, result, None)
+            self._check(value, location, result, None)
             return
         own_result = Result()
-        self._check(value, place, own_result, old)
+        self._check(value, location, own_result, old)
         if own_result.errors and old.is_equal:
             result.count += own_result.count
         else:
@@ -282,23 +282,23 @@ def _text_checks(schema: Object, form: str) -> Check:
     pattern = schema.get("pattern") or ""
     holds = FORMATS.get(form.replace("-", "")) if form else None
 
-    def check(value: Any, place: Place, result: Result) -> None:
+    def check(value: Any, location: Place, result: Result) -> None:
         if longest is not None and len(value) > longest:
-            path = text_of(place)
+            path = text_of(location)
             message = f"{path} in body should be at most {longest} chars long"
             result.add(message, too_long(path, longest))
         elif shortest is not None and len(value) < shortest:
-            path = text_of(place)
+            path = text_of(location)
             detail = f"{path} in body should be at least {shortest} chars long"
             result.add(detail, invalid(path, value, detail))
         elif pattern and (fault := _unlike(pattern, value)):
-            path = text_of(place)
+            path = text_of(location)
             detail = f"{path} in body should match '{fault}'"
             result.add(detail, invalid(path, value, detail))
         if holds is not None:
             result.count += 1
             if not holds(value):
-                path = text_of(place)
+                path = text_of(location)
                 detail = f"{path} in body must be of type {form}: {quoted(value)}"
                 result.add(detail, type_invalid(path, value, detail))
 
@@ -328,21 +328,21 @@ def _compile_choices(schema: Object) -> Choices | None:
     if not (any_of or one_of or all_of or refused):
         return None
 
-    def check(value: Any, place: Place, result: Result, old: OldValue | None) -> None:
+    def check(value: Any, location: Place, result: Result, old: OldValue | None) -> None:
         def judged(choices: Sequence[Validator]) -> Iterator[Result]:
             for choice in choices:
                 branch_result = Result()
-                choice.check(value, place, branch_result, old)
+                choice.check(value, location, branch_result, old)
                 yield branch_result
 
         if any_of:
-            _judge_any(judged(any_of), place, result)
+            _judge_any(judged(any_of), location, result)
         if one_of:
-            _judge_one(judged(one_of), place, result)
+            _judge_one(judged(one_of), location, result)
         if all_of:
-            _judge_all(list(judged(all_of)), place, result)
+            _judge_all(list(judged(all_of)), location, result)
         if refused is not None and not next(judged([refused])).errors:
-            _say(result, place, "must not validate the schema (not)")
+            _say(result, location, "must not validate the schema (not)")
         result.count += 1
 
     return check

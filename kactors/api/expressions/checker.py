@@ -106,7 +106,7 @@ class _Checker:
         self._structures = structures
         self._scopes: list[dict[str, Type]] = [dict(variables)]
         self._known: dict[Type, Type] = {}
-        self._made = 0
+        self._variable_count = 0
         self._in_format = False  # where lists may have items of several types
         self.issues: list[Issue] = []
 
@@ -122,8 +122,8 @@ class _Checker:
         self.issues.append(Issue(offset, message))
 
     def _new_parameter(self) -> Type:
-        self._made += 1
-        return parameter(f"_var{self._made - 1}")
+        self._variable_count += 1
+        return parameter(f"_var{self._variable_count - 1}")
 
     def _is_assignable(self, first: Type, other: Type) -> bool:
         bindings = assign(self._known, [first], [other])

@@ -274,8 +274,8 @@ def _and_or(absorbing: bool) -> Callable[[Step, Step], Step]:
                     value = side(run)
                 except CostLimitExceeded:
                     raise
-                except ExpressionError as found:
-                    problem = problem or found
+                except ExpressionError as raised:
+                    problem = problem or raised
                     continue
                 if value is absorbing:
                     return bool(value)

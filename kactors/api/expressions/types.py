@@ -269,9 +269,9 @@ def _is_free_of(known: Bindings, parameter: Type, within: Type) -> bool:
     return all(_is_free_of(known, parameter, inner) for inner in within.parameters)
 
 
-def most_general(one: Type, other: Type) -> Type:
+def most_general(first: Type, other: Type) -> Type:
     """Return the more general one of two compatible types."""
-    return one if _is_less_specific(one, other) else other
+    return first if _is_less_specific(first, other) else other
 
 
 def _is_less_specific(first: Type, other: Type) -> bool:
@@ -288,13 +288,13 @@ def _is_less_specific(first: Type, other: Type) -> bool:
     return first.kind == "type" or first == other
 
 
-def substitute(known: Bindings, found: Type, *, final: bool = False) -> Type:
+def substitute(known: Bindings, type_: Type, *, final: bool = False) -> Type:
     """Return a type with its parameters replaced; with ``final``, unbound ones become dynamic."""
-    while (meaning := known.get(found)) is not None:
-        found = meaning
-    if found.kind == "param":
-        return DYN if final else found
-    if not found.parameters:
-        return found
-    inner = tuple(substitute(known, parameter, final=final) for parameter in found.parameters)
-    return found if inner == found.parameters else Type(found.kind, found.name, inner)
+    while (meaning := known.get(type_)) is not None:
+        type_ = meaning
+    if type_.kind == "param":
+        return DYN if final else type_
+    if not type_.parameters:
+        return type_
+    inner = tuple(substitute(known, parameter, final=final) for parameter in type_.parameters)
+    return type_ if inner == type_.parameters else Type(type_.kind, type_.name, inner)

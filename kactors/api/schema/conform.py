@@ -138,11 +138,11 @@ def _path(location: "Place | None", *, indices: bool = True) -> str:
 class _Mistyped(Exception):
     """A value does not have the type of its field."""
 
-    def __init__(self, found: str, wanted: str, place: "Place | None") -> None:
-        super().__init__(found, wanted)
-        self.found = found
+    def __init__(self, actual: str, wanted: str, location: "Place | None") -> None:
+        super().__init__(actual, wanted)
+        self.found = actual
         self.wanted = wanted
-        self.place = place
+        self.place = location
 
 
 _WANTED = {"s": "string", "i": "int32", "l": "int64", "f": "float64", "b": "bool", "y": "[]uint8",
@@ -182,11 +182,11 @@ def _boolean(value: Any, location: Place | None, _: list[str]) -> Any:
 def _integer(bits: int) -> Checker:
     low, high = -(2 ** (bits - 1)), 2 ** (bits - 1) - 1
 
-    def check(value: Any, place: Place | None, _: list[str]) -> Any:
+    def check(value: Any, location: Place | None, _: list[str]) -> Any:
         if value.__class__ is not int:
-            raise _Mistyped(json_type(value), f"int{bits}", place)
+            raise _Mistyped(json_type(value), f"int{bits}", location)
         if not low <= value <= high:
-            raise _Mistyped(f"number {value}", f"int{bits}", place)
+            raise _Mistyped(f"number {value}", f"int{bits}", location)
         return value
 
     return check
@@ -227,9 +227,9 @@ def _quantity(value: Any, location: Place | None, _: list[str]) -> Any:
 def _time(write: Callable[[int], str], wanted: str) -> Checker:
     micro = wanted == "v1.MicroTime"
 
-    def check(value: Any, place: Place | None, _: list[str]) -> Any:
+    def check(value: Any, location: Place | None, _: list[str]) -> Any:
         if value.__class__ is not str:
-            raise _Mistyped(json_type(value), wanted, place)
+            raise _Mistyped(json_type(value), wanted, location)
         try:
             return write(parse_time(value))
         except MalformedTime:
@@ -273,11 +273,11 @@ def _list_checker(kind: str) -> Checker:
     item = _checker(kind[1:])
     zero = _ZEROES.get(kind[1], {})
 
-    def check(value: Any, place: Place | None, unknown: list[str]) -> Any:
+    def check(value: Any, location: Place | None, unknown: list[str]) -> Any:
         if value.__class__ is not list:
-            raise _Mistyped(json_type(value), _go_type(kind), place)
+            raise _Mistyped(json_type(value), _go_type(kind), location)
         return [
-            item(zero if element is None else element, (place, index), unknown)
+            item(zero if element is None else element, (location, index), unknown)
             for index, element in enumerate(value)
         ]
 
@@ -288,11 +288,11 @@ def _map_checker(kind: str) -> Checker:
     item = _checker(kind[1:])
     zero = _ZEROES.get(kind[1], {})
 
-    def check(value: Any, place: Place | None, unknown: list[str]) -> Any:
+    def check(value: Any, location: Place | None, unknown: list[str]) -> Any:
         if value.__class__ is not dict:
-            raise _Mistyped(json_type(value), _go_type(kind), place)
+            raise _Mistyped(json_type(value), _go_type(kind), location)
         return {
-            key: item(zero if element is None else element, (place, (key,)), unknown)
+            key: item(zero if element is None else element, (location, (key,)), unknown)
             for key, element in value.items()
         }
 
@@ -313,9 +313,9 @@ def _struct_checker(name: str) -> Checker:
         checks = fields[key] = (_checker(field.type), _may_be_empty(field))
         return checks
 
-    def check(value: Any, place: Place | None, unknown: list[str]) -> Any:
+    def check(value: Any, location: Place | None, unknown: list[str]) -> Any:
         if value.__class__ is not dict:
-            raise _Mistyped(json_type(value), _go_type(f"@{name}"), place)
+            raise _Mistyped(json_type(value), _go_type(f"@{name}"), location)
         conformed: Object = {}
         for key, item in value.items():
             if item.__class__ is str and key in texts:  # as most are
@@ -324,15 +324,15 @@ def _struct_checker(name: str) -> Checker:
                 continue
             if item is None:
                 if key not in structure.fields:
-                    unknown.append(_path((place, key)))
+                    unknown.append(_path((location, key)))
                 continue
             known = fields.get(key) or of_field(key)
             if known is None:
-                unknown.append(_path((place, key)))
+                unknown.append(_path((location, key)))
                 continue
             checker, may_be_empty = known
             try:
-                item = checker(item, (place, key), unknown)
+                item = checker(item, (location, key), unknown)
             except _Mistyped as error:
                 raise _refusal(error, name) from None
             if item or (key not in omitted and (may_be_empty or _has_value(item))):
@@ -356,13 +356,13 @@ def _remembering(check: Checker) -> Checker:
     """Return a checker that caches the results of ``check``."""
     formed: Memo[bytes] = Memo()
 
-    def recognise(value: Any, place: Place | None, unknown: list[str]) -> Any:
+    def recognise(value: Any, location: Place | None, unknown: list[str]) -> Any:
         key = formed.key_of(value)
         known = formed.get(key)
         if known is not None:
             return unpackb(known)  # each caller gets an own copy
         complaints = len(unknown)
-        conformed = check(value, place, unknown)
+        conformed = check(value, location, unknown)
         if len(unknown) == complaints and (form := formed.key_of(conformed)) is not None:
             formed.put(key, form)
         return conformed

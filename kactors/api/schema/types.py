@@ -324,10 +324,10 @@ def _filler(name: str) -> Filler | None:
         for key in _always(structure)
     )
     parts = []
-    for each, field in structure.fields.items():
+    for field_name, field in structure.fields.items():
         inner = field.type.lstrip("[{")
         if inner[0] == "@" and (fill := _filler(inner[1:])) is not None:
-            parts.append((each, field.type[0], fill))
+            parts.append((field_name, field.type[0], fill))
     if not written and not parts:
         return None
     inside = tuple(parts)

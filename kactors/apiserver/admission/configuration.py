@@ -83,7 +83,7 @@ def load_admission_configuration(path: Path) -> AdmissionConfiguration:
     return AdmissionConfiguration(**read)
 
 
-def limited_resources(given: Sequence[Any]) -> tuple[LimitedResource, ...]:
+def limited_resources(resources: Sequence[Any]) -> tuple[LimitedResource, ...]:
     """Return limited resources, which may be given as in the configuration of ``ResourceQuota``.
 
     Raises:
@@ -93,13 +93,13 @@ def limited_resources(given: Sequence[Any]) -> tuple[LimitedResource, ...]:
         >>> limited_resources([{"resource": "pods", "matchContains": ["cpu"]}])
         (LimitedResource(api_group='', resource='pods', match_contains=('cpu',), match_scopes=()),)
     """
-    if isinstance(given, (str, Mapping)) or not isinstance(given, Sequence):
-        raise BadServerConfig(f"limited_resources is {given!r}: give a list")
+    if isinstance(resources, (str, Mapping)) or not isinstance(resources, Sequence):
+        raise BadServerConfig(f"limited_resources is {resources!r}: give a list")
     return tuple(
         resource
         if isinstance(resource, LimitedResource)
         else _limited_resource(_Values(resource, f"limited_resources[{index}]"))
-        for index, resource in enumerate(given)
+        for index, resource in enumerate(resources)
     )
 
 

@@ -93,7 +93,7 @@ def _fill(pod: Object, limits: Object) -> Iterator[str]:
     if limits["type"] != "Container":
         return
     for kind in ("containers", "initContainers"):
-        who = "container" if kind == "containers" else "init container"
+        noun = "container" if kind == "containers" else "init container"
         for container in field(pod, "spec", kind, default=()):
             resources = container.setdefault("resources", {})
             for part, source in (("requests", "defaultRequest"), ("limits", "default")):
@@ -105,7 +105,7 @@ def _fill(pod: Object, limits: Object) -> Iterator[str]:
                 }
                 if added:
                     resources[part] = {**present, **added}
-                    yield f"{', '.join(added)} {part[:-1]} for {who} {container['name']}"
+                    yield f"{', '.join(added)} {part[:-1]} for {noun} {container['name']}"
 
 
 def _resources(holder: Object) -> tuple[Amounts, Amounts]:

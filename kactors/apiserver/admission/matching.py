@@ -266,17 +266,17 @@ async def converted(
 
 
 async def taken_over(
-    backend: Backend, request: AdmissionRequest, form: Resource, made: Object
+    backend: Backend, request: AdmissionRequest, form: Resource, mutated: Object
 ) -> None:
-    """Replace the request's object with ``made``, which has the version of ``form``.
+    """Replace the request's object with ``mutated``, which has the version of ``form``.
 
     Raises:
         InternalError: the conversion webhook failed.
     """
     converter = _converter(backend, request, form)
-    if converter is not None and made.get("kind") == request.resource.kind:
-        made = await converter.to_stored(made)
-    request.replace(made)
+    if converter is not None and mutated.get("kind") == request.resource.kind:
+        mutated = await converter.to_stored(mutated)
+    request.replace(mutated)
 
 
 def _converter(backend: Backend, request: AdmissionRequest, form: Resource) -> Converter | None:

@@ -132,9 +132,9 @@ class NodeRestriction(Plugin):
         if pod is None:
             raise NotFound("pod", name)
         if field(pod, "spec", "nodeName") != node:
-            who = node if may_only == "evict" else f'"{node}"'
+            node_text = node if may_only == "evict" else f'"{node}"'
             raise request.refusal(
-                f"node {who} can only {may_only} pods with spec.nodeName set to itself"
+                f"node {node_text} can only {may_only} pods with spec.nodeName set to itself"
             )
 
     async def _mirror_pod(self, request: AdmissionRequest, node: str) -> None:

@@ -157,11 +157,11 @@ class AdmissionRequest:
         if self.notes is not None and "/" in name and not is_qualified_name(name):
             self.notes.add(name, text, level)
 
-    def replace(self, made: Object) -> None:
+    def replace(self, replacement: Object) -> None:
         """Replace the object with a new state, and set the defaults of its kind."""
         obj = self.new
         obj.clear()
-        obj.update(made)
+        obj.update(replacement)
         self.resource.strategy.default(obj)
 
     def refusal(self, why: str) -> Forbidden:

@@ -133,7 +133,7 @@ class PolicyPlugin(Plugin):
             namespace = await self.find("namespaces", "", request.namespace)
         labels = await namespace_labels(self, request)
         policies = self.backend.caches.of(GROUP, self.policies)
-        found: list[BoundPolicy] = []
+        bound_policies: list[BoundPolicy] = []
         for entry in bindings.select(EVERYTHING):
             binding = entry.object
             policy = policies.get("", field(binding, "spec", "policyName", default=""))
@@ -144,8 +144,10 @@ class PolicyPlugin(Plugin):
             form = self.form_of(constraints, request, labels)
             further = field(binding, "spec", "matchResources")
             if form and (further is None or self.form_of(further, request, labels)):
-                found += self._with_parameters(policy.object, binding, form, request, namespace)
-        return found
+                bound_policies += self._with_parameters(
+                    policy.object, binding, form, request, namespace
+                )
+        return bound_policies
 
     def form_of(
         self, constraints: Object, request: AdmissionRequest, labels: dict[str, str] | None

@@ -79,8 +79,8 @@ class ServiceAccount(Plugin):
         """Return the service account of a pod, or raise `Forbidden`."""
         name = spec.get("serviceAccountName")
         if not name:
-            who = f"{request.namespace}/{name_of(request.new)}"
-            raise request.refusal(f"no service account specified for pod {who}")
+            pod_key = f"{request.namespace}/{name_of(request.new)}"
+            raise request.refusal(f"no service account specified for pod {pod_key}")
         account = await self.find("serviceaccounts", request.namespace, name)
         if account is None:
             raise request.refusal(
@@ -177,9 +177,9 @@ def secret_fault(account: Object, spec: Object, *, ephemeral: bool = False) -> s
     if ephemeral:
         return ""
     pulls = {reference.get("name") for reference in account.get("imagePullSecrets") or ()}
-    for index, each in enumerate(spec.get("imagePullSecrets") or ()):
-        if each.get("name") not in pulls:
-            subject = f'imagePullSecrets[{index}].name="{each.get("name", "")}"'
+    for index, secret in enumerate(spec.get("imagePullSecrets") or ()):
+        if secret.get("name") not in pulls:
+            subject = f'imagePullSecrets[{index}].name="{secret.get("name", "")}"'
             return f"{subject} {refused} imagePullSecret"
     return ""
 
@@ -191,10 +191,10 @@ def _references(spec: Object, *, ephemeral: bool) -> Iterator[tuple[str, str]]:
             yield "volume with", volume["secret"].get("secretName", "")
     for kind, description in (_EPHEMERAL if ephemeral else _KINDS).items():
         for container in spec.get(kind) or ():
-            who = f"{description} {container['name']} with"
+            subject = f"{description} {container['name']} with"
             for variable in container.get("env") or ():
                 if (key := field(variable, "valueFrom", "secretKeyRef")) is not None:
-                    yield f"{who} envVar {variable['name']} referencing", key.get("name", "")
+                    yield f"{subject} envVar {variable['name']} referencing", key.get("name", "")
             for source in container.get("envFrom") or ():
                 if (secret_ref := source.get("secretRef")) is not None:
-                    yield f"{who} envFrom referencing", secret_ref.get("name", "")
+                    yield f"{subject} envFrom referencing", secret_ref.get("name", "")

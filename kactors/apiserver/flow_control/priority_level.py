@@ -206,8 +206,8 @@ def dealt(flow: str, queues: int, hand: int) -> Sequence[int]:
     """
     rest = int.from_bytes(blake2b(flow.encode(), digest_size=16).digest(), "big")
     cards = list(range(queues))
-    found = []
+    drawn = []
     for _ in range(min(hand, queues)):
         rest, number = divmod(rest, len(cards))
-        found.append(cards.pop(number))
-    return tuple(found)
+        drawn.append(cards.pop(number))
+    return tuple(drawn)

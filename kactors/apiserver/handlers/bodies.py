@@ -144,11 +144,13 @@ def shaped(
     named = {**obj, "kind": kind, "apiVersion": api_version}
     conformed = conform(schema, named) if isinstance(schema, str) else schema.conform(named)
     _report(conformed.unknown, validation, warnings)
-    made = conformed.obj
-    made.setdefault("metadata", {})
+    shaped_object = conformed.obj
+    shaped_object.setdefault("metadata", {})
     if field(obj, "metadata", "managedFields") == []:
-        made["metadata"]["managedFields"] = []  # this is not the same as nothing, but gives it up
-    return made
+        shaped_object["metadata"][
+            "managedFields"
+        ] = []  # this is not the same as nothing, but gives it up
+    return shaped_object
 
 
 def _report(paths: Sequence[str], validation: str, warnings: list[str]) -> None:

@@ -67,9 +67,9 @@ async def _create_together(api: Api, requests: Sequence[ApiRequest]) -> list[Api
     if not new:
         return done
     revisions = await api.backend.storage.write_all(new)
-    for place, each, revision in zip(places, new, revisions, strict=True):
+    for position, stored, revision in zip(places, new, revisions, strict=True):
         if revision:
-            done[place] = _response(201, each.body, revision, (), "", None, (), ())
+            done[position] = _response(201, stored.body, revision, (), "", None, (), ())
     return done
 
 

@@ -59,51 +59,57 @@ class Containers:
     actor: Actor
     _sessions: int = 0
 
-    async def serve(self, exchange: Exchange, subresource: str, found: Object) -> Response | None:
+    async def serve(
+        self, exchange: Exchange, subresource: str, pod_location: Object
+    ) -> Response | None:
         """Connect a client to a container.
 
         Args:
             exchange: the client's request.
             subresource: one of `CONNECTIONS`.
-            found: the location from the apiserver: node, UID and container.
+            pod_location: the location from the apiserver: node, UID and container.
 
         Raises:
             RequestError: the kubelet does not answer.
             BadRequest: the request is malformed, or refers to something that does not exist.
         """
         query = parse_qs(exchange.request.target.partition("?")[2], keep_blank_values=True)
-        return await self.connect(exchange, subresource, query, found)
+        return await self.connect(exchange, subresource, query, pod_location)
 
     async def connect(
-        self, exchange: Exchange, subresource: str, query: Mapping[str, list[str]], found: Object
+        self,
+        exchange: Exchange,
+        subresource: str,
+        query: Mapping[str, list[str]],
+        pod_location: Object,
     ) -> Response | None:
         """Connect a client to a container, as `serve`, with the options in ``query``."""
         if subresource == "log":
-            if not found["node"]:
+            if not pod_location["node"]:
                 return Response(204, content_type="")
-            return await self._logs(exchange, query, found)
+            return await self._logs(exchange, query, pod_location)
         if not exchange.request.upgrade:
             raise BadRequest("Upgrade request required")
-        kubelet = Address(found["node"], KUBELET)
+        kubelet = Address(pod_location["node"], KUBELET)
         if subresource == "portforward":
             ports = query.get("ports", ())
             return await forward_ports(
-                self.actor, self.new_session, exchange, kubelet, found["uid"], ports
+                self.actor, self.new_session, exchange, kubelet, pod_location["uid"], ports
             )
-        return await self._command(exchange, subresource, query, found)
+        return await self._command(exchange, subresource, query, pod_location)
 
-    async def proxied(self, exchange: Exchange | Request, found: Object) -> Response:
+    async def proxied(self, exchange: Exchange | Request, pod_location: Object) -> Response:
         """Forward a request to a pod, and return the response.
 
         Args:
             exchange: the client's exchange, or only its request.
-            found: the location from the apiserver.
+            pod_location: the location from the apiserver.
 
         Raises:
             RequestError, ServiceUnavailable: there is no response.
         """
-        kubelet = Address(found["node"], KUBELET)
-        return await proxied(self.actor, self.new_session, exchange, kubelet, found)
+        kubelet = Address(pod_location["node"], KUBELET)
+        return await proxied(self.actor, self.new_session, exchange, kubelet, pod_location)
 
     def new_session(self) -> str:
         """Return a session name that is unique on all kubelets."""
@@ -275,17 +281,17 @@ _KINDS: Final = {
 }
 
 
-def connect_options(place: Place, request: Request) -> Object | None:
+def connect_options(target: Place, request: Request) -> Object | None:
     """Return the options of a connection request; None for other requests."""
-    kind = _KINDS.get((place.resource, place.subresource)) if not place.group else None
+    kind = _KINDS.get((target.resource, target.subresource)) if not target.group else None
     if kind is None:
         return None
     options: Object = {"kind": kind, "apiVersion": "v1"}
     query = parse_qs(request.target.partition("?")[2], keep_blank_values=True)
     first = {name: values[0] for name, values in query.items()}
-    match place.subresource:
+    match target.subresource:
         case "proxy":
-            options |= {"path": place.rest} if place.rest else {}
+            options |= {"path": target.rest} if target.rest else {}
         case "portforward":
             ports = [port for listed in query.get("ports", ()) for port in listed.split(",")]
             if numbers := [int(port) for port in ports if port.isascii() and port.isdecimal()]:
@@ -294,6 +300,6 @@ def connect_options(place: Place, request: Request) -> Object | None:
             options |= {name: True for name in _STREAMS if is_true(first, name)}
             if first.get("container"):
                 options["container"] = first["container"]
-            if place.subresource == "exec":
+            if target.subresource == "exec":
                 options["command"] = query.get("command")
     return options

@@ -23,7 +23,7 @@ class CustomKinds:
         self._actor = actor
         self._config = config
         self._built_in = public_registry(config.minor)
-        self._made: dict[bytes, tuple[Resource, ...]] = {}
+        self._by_definition: dict[bytes, tuple[Resource, ...]] = {}
         self._state = ""
         self._all: dict[tuple[str, str, str], Resource] = {}
 
@@ -41,13 +41,13 @@ class CustomKinds:
         seconds = self._config.request_seconds
         answer = await self._actor.request(self._config.apiserver, asked, timeout=seconds)
         if not answer.state or answer.state not in {asked.known, self._state}:
-            before = self._made
-            self._made = {
+            before = self._by_definition
+            self._by_definition = {
                 body: before.get(body) or resources_of(decode(body)) for body in answer.definitions
             }
             self._all = {
                 (resource.group, resource.version, resource.plural): resource
-                for resources in self._made.values()
+                for resources in self._by_definition.values()
                 for resource in resources
             }
             self._state = answer.state

@@ -175,7 +175,7 @@ def _subresources(
     resource: Resource,
 ) -> Iterator[tuple[str, tuple[tuple[str, str] | None, str], list[str]]]:
     """Yield the name, group and version (if different), kind and verbs of each subresource."""
-    for subresource in sorted(resource.subresources, key=lambda each: each.name):
+    for subresource in sorted(resource.subresources, key=lambda subresource: subresource.name):
         group_version = (subresource.group, subresource.version) if subresource.version else None
         yield (
             subresource.name,
@@ -228,7 +228,7 @@ def list_of(kinds: Iterable[Object], group: str, version: str) -> Object | None:
     )
 
 
-def with_versions(made: Object | None, kinds: Iterable[Object], group: str) -> Object | None:
+def with_versions(document: Object | None, kinds: Iterable[Object], group: str) -> Object | None:
     """Add the versions of extension servers to a group's document.
 
     Returns:
@@ -236,22 +236,22 @@ def with_versions(made: Object | None, kinds: Iterable[Object], group: str) -> O
     """
     for name, version in _places(kinds):
         if name == group:
-            made = _joined(made, name, version)
-    return made
+            document = _joined(document, name, version)
+    return document
 
 
-def with_groups(made: Object, kinds: Sequence[Object]) -> Object:
+def with_groups(document: Object, kinds: Sequence[Object]) -> Object:
     """Add the groups of extension servers to the list of groups."""
-    groups = {entry["name"]: entry for entry in made["groups"]}
+    groups = {entry["name"]: entry for entry in document["groups"]}
     for name, version in _places(kinds):
         known = groups.get(name)
         groups[name] = _joined(known, name, version)
-    return {**made, "groups": list(groups.values())}
+    return {**document, "groups": list(groups.values())}
 
 
-def with_items(made: Object, kinds: Sequence[Object]) -> Object:
+def with_items(document: Object, kinds: Sequence[Object]) -> Object:
     """Add the resources of extension servers to the aggregated document."""
-    items = {entry["metadata"].get("name", ""): entry for entry in made["items"]}
+    items = {entry["metadata"].get("name", ""): entry for entry in document["items"]}
     for resource_list, (name, version) in zip(kinds, _places(kinds), strict=True):
         known = items.get(name) or {
             "metadata": {"name": name, "creationTimestamp": None},
@@ -263,7 +263,7 @@ def with_items(made: Object, kinds: Sequence[Object]) -> Object:
             "freshness": "Current",
         }
         items[name] = {**known, "versions": [*known["versions"], discovered]}
-    return {**made, "items": list(items.values())}
+    return {**document, "items": list(items.values())}
 
 
 def _places(kinds: Iterable[Object]) -> Iterator[tuple[str, str]]:

@@ -31,7 +31,7 @@ Write = Callable[[Object], bytes]
 class OpenApiDocuments:
     """Serves one OpenAPI v3 document for each group version, and a single v2 document."""
 
-    _made: dict[tuple[str, str], tuple[str, bytes]] = attrs.field(factory=dict)
+    _encoded: dict[tuple[str, str], tuple[str, bytes]] = attrs.field(factory=dict)
 
     def index(self, served: Iterable[Resource], others: Mapping[str, str]) -> Object:
         """Return the paths of all v3 documents; each contains a hash of the document.
@@ -51,18 +51,18 @@ class OpenApiDocuments:
         }
 
     def of_version(
-        self, request: Request, served: Iterable[Resource], place: str
+        self, request: Request, served: Iterable[Resource], path: str
     ) -> Response | None:
         """Return the v3 document of ``api/v1`` or ``apis/GROUP/VERSION``, or None if unknown."""
-        resources = _places(served).get(place)
+        resources = _places(served).get(path)
         if resources is None:
             return None
         asked = parse_qs(request.target.partition("?")[2]).get("hash", [""])[0]
         state = _hash(resources)
         if asked and asked != state:
-            return Response(301, headers=((b"location", _url(place, state).encode()), _VARY))
+            return Response(301, headers=((b"location", _url(path, state).encode()), _VARY))
         lasting: tuple[Header, ...] = ((b"cache-control", b"public, immutable"),) if asked else ()
-        return self._response(request, "v3", place, resources, lasting)
+        return self._response(request, "v3", path, resources, lasting)
 
     def of_all(
         self, request: Request, served: Iterable[Resource], others: Sequence[tuple[str, bytes]] = ()
@@ -91,16 +91,16 @@ class OpenApiDocuments:
         headers = (*headers, (b"etag", f'"{state}"'.encode()), _VARY)
         if request.header(b"if-none-match") == f'"{state}"':
             return Response(304, b"", media_type, headers)
-        before = self._made.get((media_type, group_path))
+        before = self._encoded.get((media_type, group_path))
         if before is None or before[0] != state:
             make, write = (
                 (swagger, v2_to_protobuf) if version == "v2" else (document, v3_to_protobuf)
             )
-            made = make(resources)
+            merged = make(resources)
             for group_version, spec in others:
-                made = merge_specs(made, orjson.loads(spec), f"/apis/{group_version}/")
-            body = (orjson.dumps if media_type == JSON else write)(made)
-            before = self._made[media_type, group_path] = (state, body)
+                merged = merge_specs(merged, orjson.loads(spec), f"/apis/{group_version}/")
+            body = (orjson.dumps if media_type == JSON else write)(merged)
+            before = self._encoded[media_type, group_path] = (state, body)
         return Response(200, before[1], media_type, headers)
 
 

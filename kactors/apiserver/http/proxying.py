@@ -195,7 +195,7 @@ async def proxied(
     new_session: Callable[[], str],
     exchange: Exchange | Request,
     kubelet: Address,
-    found: Object,
+    pod_location: Object,
 ) -> Response:
     """Forward a request to a pod, and return the response.
 
@@ -205,7 +205,7 @@ async def proxied(
         exchange: the client's exchange. If it is only a request, the pod does not receive the
             client's address.
         kubelet: the address of the kubelet on the pod's node.
-        found: the location from the apiserver: UID, port, and whether the server uses TLS. Its
+        pod_location: as the apiserver returns it: UID, port, and whether the server uses TLS. Its
             certificate is not verified, because it is meant for clients within the cluster.
 
     Raises:
@@ -218,9 +218,9 @@ async def proxied(
         if request.method in {"GET", "HEAD"}:
             return Response(301, headers=((b"location", f"{path}/{mark}{query}".encode()),))
         target = f"/{target}"
-    network = PodNetwork(actor, new_session, kubelet, found["uid"])
-    tls = client_context(verify=False) if found.get("tls") else None
-    client = HttpClient(network, "localhost", found["port"], tls=tls)
+    network = PodNetwork(actor, new_session, kubelet, pod_location["uid"])
+    tls = client_context(verify=False) if pod_location.get("tls") else None
+    client = HttpClient(network, "localhost", pod_location["port"], tls=tls)
     forwarded = list(request.values(b"x-forwarded-for"))
     if isinstance(exchange, Exchange):
         forwarded.append(exchange.stream.peer.rpartition(":")[0].strip("[]"))

@@ -227,10 +227,10 @@ def ambiguous_body(request: Request, resource: Resource) -> Ambiguous | None:
         return None
     seen = False
 
-    def pairs(given: list[tuple[str, Any]]) -> Any:
+    def pairs(members: list[tuple[str, Any]]) -> Any:
         nonlocal seen
-        obj = dict(given)
-        if len(obj) < len(given):
+        obj = dict(members)
+        if len(obj) < len(members):
             seen = True
         return obj
 

@@ -29,7 +29,7 @@ _WITHOUT_STATUS_TABLE: Final = frozenset(("apiservices", "customresourcedefiniti
                                           "resourceclaims"))  # fmt: skip
 
 
-def has_table(place: Place, resource: Resource | None) -> bool:
+def has_table(target: Place, resource: Resource | None) -> bool:
     """Return whether the response to a request can be a table.
 
     Source: the types below ``pkg/registry`` without `ConvertToTable`.
@@ -38,9 +38,9 @@ def has_table(place: Place, resource: Resource | None) -> bool:
         return True
     if not resource.storage_prefix and set(resource.verbs) == {"create"}:  # reviews
         return False
-    if place.subresource == "status":
-        return place.resource not in _WITHOUT_STATUS_TABLE
-    return place.subresource not in _WITHOUT_TABLE
+    if target.subresource == "status":
+        return target.resource not in _WITHOUT_STATUS_TABLE
+    return target.subresource not in _WITHOUT_TABLE
 
 
 def partial(obj: Object, version: str) -> Object:

@@ -99,12 +99,12 @@ class FieldManager:
             before, managers = _unset(self.resource), Managers()
         else:
             # Managers are set on the object itself alone.
-            given = None if self.subresource else new["metadata"].get("managedFields")
-            if given in ([], [{}]):
+            requested = None if self.subresource else new["metadata"].get("managedFields")
+            if requested in ([], [{}]):
                 return []  # this is how a client gives up all ownership
             # A client that leaves the field out, or garbles it, changes nothing.
             entries = old["metadata"].get("managedFields") or ()
-            managers = Managers.read(given or ()) or Managers.read(entries)
+            managers = Managers.read(requested or ()) or Managers.read(entries)
             if not managers:
                 return []
             managers = reconciled(self.versions, managers)

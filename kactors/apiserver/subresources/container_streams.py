@@ -24,7 +24,7 @@ _KINDS: Final = ("containers", "initContainers", "ephemeralContainers")
 
 
 async def connect(
-    backend: Backend, resource: Resource, where: tuple[str, str], subresource: str, query: Query
+    backend: Backend, resource: Resource, pod_key: tuple[str, str], subresource: str, query: Query
 ) -> ApiResponse:
     """Return the node, UID and container for a connection to a pod.
 
@@ -34,7 +34,7 @@ async def connect(
     Args:
         backend: provides the objects.
         resource: the resource ``pods``.
-        where: the namespace and name of the pod.
+        pod_key: the namespace and name of the pod.
         subresource: one of `CONNECTIONS`.
         query: may contain the name of the container.
 
@@ -43,8 +43,8 @@ async def connect(
         BadRequest: the container does not exist, or the pod is not on a node yet.
     """
     if subresource == "log":
-        check_log_options(where[1], query)
-    pod = (await read(backend, resource, *where)).object
+        check_log_options(pod_key[1], query)
+    pod = (await read(backend, resource, *pod_key)).object
     node = field(pod, "spec", "nodeName", default="")
     container = ""
     if subresource != "portforward":

@@ -147,20 +147,20 @@ Place = Callable[[str], Path | None]
 """Returns where the replicas are in a version: nowhere if that is empty, None if it is unknown."""
 
 
-def managers_of_scale(owners: Managers, place: Place) -> Managers:
+def managers_of_scale(owners: Managers, replicas_path: Place) -> Managers:
     """Convert the managers of an object's replicas to those of its ``Scale``."""
     fields = frozenset({_REPLICAS})
     return Managers(
         {
             manager: Owned(fields, SCALE_VERSION, owned.time)
             for manager, owned in owners.items()
-            if place(owned.api_version) in owned.fields
+            if replicas_path(owned.api_version) in owned.fields
         }
     )
 
 
 def managers_of_object(
-    owners: Managers, takers: Managers, place: Place, api_version: str
+    owners: Managers, takers: Managers, replicas_path: Place, api_version: str
 ) -> Managers:
     """Merge the managers of a written ``Scale`` into those of its object.
 
@@ -175,7 +175,7 @@ def managers_of_object(
     """
     managers, takers = Managers(), Managers(takers)
     for manager, owned in owners.items():
-        replicas = place(owned.api_version)
+        replicas = replicas_path(owned.api_version)
         if replicas is None:
             continue
         if replicas not in owned.fields:
@@ -186,7 +186,7 @@ def managers_of_object(
         elif left := owned.fields - {replicas}:
             managers[manager] = attrs.evolve(owned, fields=left)
     for manager, owned in takers.items():
-        replicas = place(api_version)
+        replicas = replicas_path(api_version)
         if _REPLICAS in owned.fields and replicas:
             time = owners[manager].time if manager in owners else ""
             managers[manager] = Owned(frozenset({replicas}), api_version, time)

@@ -73,10 +73,10 @@ def split_token(token: str) -> tuple[str, str]:
     return secret, digest
 
 
-def is_secret(pki: Path, given: object) -> bool:
+def is_secret(pki: Path, secret: object) -> bool:
     """Return whether a secret is that in the cluster's join token."""
     wanted = join_token(pki).partition(".")[0]
-    return isinstance(given, str) and hmac.compare_digest(wanted.encode(), given.encode())
+    return isinstance(secret, str) and hmac.compare_digest(wanted.encode(), secret.encode())
 
 
 def _users(node: str) -> tuple[User, ...]:

@@ -243,17 +243,17 @@ def _shown(value: Any) -> str:
     return json.dumps(value, sort_keys=True)
 
 
-def free_endpoints(count: int, place: str) -> list[str]:
+def free_endpoints(count: int, seed_text: str) -> list[str]:
     """Return endpoints on this machine that are not in use.
 
     Args:
         count: the number of endpoints.
-        place: a text such as the data directory, so that different clusters prefer different ports.
+        seed_text: such as the data directory, so that different clusters prefer different ports.
 
     Raises:
         LiveClusterError: too few ports are free.
     """
-    first = crc32(place.encode()) % len(_PORTS)
+    first = crc32(seed_text.encode()) % len(_PORTS)
     endpoints: list[str] = []
     for port in (*_PORTS[first:], *_PORTS[:first]):
         if len(endpoints) == count:

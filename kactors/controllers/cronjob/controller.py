@@ -119,7 +119,7 @@ class CronJobController(ObjectController):
     async def _not_in_cache(self, cron_job: Object, jobs: list[Object]) -> list[Object]:
         """Return the active Jobs in the status that are missing from the cache."""
         there = {uid_of(job) for job in jobs}
-        found = []
+        fetched = []
         for reference in field(cron_job, "status", "active", default=()):
             if reference["uid"] in there:
                 continue
@@ -130,8 +130,8 @@ class CronJobController(ObjectController):
             except NotFound:
                 continue
             if uid_of(job) == reference["uid"]:
-                found.append(job)
-        return found
+                fetched.append(job)
+        return fetched
 
     async def _carry_out(self, key: str, cron_job: Object, step: Plan) -> None:
         for note in step.notes:

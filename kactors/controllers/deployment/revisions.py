@@ -63,9 +63,9 @@ def count_of(replica_set: Object) -> SetCount:
     )
 
 
-def equal_ignoring_hash(one: Object, other: Object) -> bool:
+def equal_ignoring_hash(template: Object, other: Object) -> bool:
     """Return whether two templates are equal but for the label with their hash."""
-    return _tidy(_without_hash(one)) == _tidy(_without_hash(other))
+    return _tidy(_without_hash(template)) == _tidy(_without_hash(other))
 
 
 def _without_hash(template: Object) -> Object:

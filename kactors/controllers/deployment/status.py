@@ -150,8 +150,8 @@ def _with_progress(
     subject = f'ReplicaSet "{name_of(new)}"' if new else f'Deployment "{name_of(deployment)}"'
     conditions: list[Object] = status["conditions"]
 
-    def condition(value: str, reason: str, what: str) -> Object:
-        return _condition("Progressing", value, reason, f"{subject} {what}", now_ns)
+    def condition(value: str, reason: str, message: str) -> Object:
+        return _condition("Progressing", value, reason, f"{subject} {message}", now_ns)
 
     if is_complete(deployment, status):
         done = condition("True", NEW_SET_AVAILABLE, "has successfully progressed.")

@@ -305,18 +305,18 @@ class ReferenceCache:
 
     def __init__(self, entries: int = ABSENT_OWNERS) -> None:
         self._entries = entries
-        self._found: OrderedDict[tuple[str, Identity], None] = OrderedDict()
+        self._recent: OrderedDict[tuple[str, Identity], None] = OrderedDict()
 
     def add(self, uid: str, identity: Identity) -> None:
         """Add an owner."""
-        self._found[uid, identity] = None
-        self._found.move_to_end((uid, identity))
-        if len(self._found) > self._entries:
-            self._found.popitem(last=False)
+        self._recent[uid, identity] = None
+        self._recent.move_to_end((uid, identity))
+        if len(self._recent) > self._entries:
+            self._recent.popitem(last=False)
 
     def has(self, uid: str, identity: Identity) -> bool:
         """Return whether an owner is in the cache, and mark it as used."""
-        if (uid, identity) not in self._found:
+        if (uid, identity) not in self._recent:
             return False
-        self._found.move_to_end((uid, identity))
+        self._recent.move_to_end((uid, identity))
         return True

@@ -273,8 +273,8 @@ class NodeLifecycleController(ObjectController):
         Source: ``MarkPodsNotReady`` in pkg/controller/util/node/controller_utils.go.
         """
         pods, all_marked = self.client.resource("pods"), True
-        found = self._pods_on(name)
-        for pod in self.random("order of pods", name).sample(found, len(found)):
+        node_pods = self._pods_on(name)
+        for pod in self.random("order of pods", name).sample(node_pods, len(node_pods)):
             if not _says_ready(pod):
                 continue
             now = format_time(self.now_ns())

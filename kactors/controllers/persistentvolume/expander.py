@@ -36,16 +36,16 @@ class PersistentVolumeExpander(ObjectController):
         self.claims = self.observes(
             CLAIMS, lambda claim: (_key(claim),) if grown(claim) else ()
         ).lister
-        self._told: dict[str, str] = {}
+        self._reported: dict[str, str] = {}
 
     async def reconcile(self, key: str) -> float | None:
         """Record an event, once for each requested size."""
         claim = self.claims.get_by_key(key)
         wanted = None if claim is None else grown(claim)
         if claim is None or wanted is None:
-            self._told.pop(key, None)
-        elif self._told.get(key) != wanted:
-            self._told[key] = wanted
+            self._reported.pop(key, None)
+        elif self._reported.get(key) != wanted:
+            self._reported[key] = wanted
             message = "waiting for an external controller to expand this PVC"
             self.recorder.event(claim, NORMAL, "ExternalExpanding", message)
         return None

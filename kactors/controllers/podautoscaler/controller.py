@@ -173,8 +173,8 @@ class HorizontalPodAutoscalerController(ObjectController):
             client = self.client.resource(resource.names)
             try:
                 return client, await self._read_scale(client, autoscaler, target["name"], status)
-            except (ApiError, ClientError) as found:
-                problem = found
+            except (ApiError, ClientError) as error:
+                problem = error
         self.recorder.event(autoscaler, WARNING, "FailedGetScale", str(problem))
         message = f"the HPA controller was unable to get the target's current scale: {problem}"
         status.set("AbleToScale", "False", "FailedGetScale", message)

@@ -184,10 +184,11 @@ async def _external(metrics: Metrics, target: Target, part: Object) -> MetricRes
     try:
         usage = metrics.external(metric["name"], target.namespace)
     except MetricsError as problem:
-        which = selector_text(metric["selector"]) if metric.get("selector") else "nil"
+        selector = selector_text(metric["selector"]) if metric.get("selector") else "nil"
         kind = "{} external metric" if part["target"].get("averageValue") else "external metric {}"
         raise MetricsError(
-            f"unable to get external metric {target.namespace}/{metric['name']}/{which}: {problem}",
+            f"unable to get external metric {target.namespace}/{metric['name']}/{selector}: "
+            f"{problem}",
             f"failed to get {kind.format(metric['name'])}: ",
         ) from problem
     replicas, current = _shared(target, part["target"], usage)

@@ -208,15 +208,17 @@ class Session:
                     if patience <= _MOMENT_SECONDS:
                         break  # finding the leader has taken all of the time
                 answer = await self._request(address, message, patience)
-            except (_NoAnswer, *_NOT_HERE) as found:
-                problem = found
-                self.turn_away(address, silent=isinstance(found, _NoAnswer))
-                if isinstance(found, NotLeader) and await self._follow(found.leader_hint, address):
+            except (_NoAnswer, *_NOT_HERE) as raised:
+                problem = raised
+                self.turn_away(address, silent=isinstance(raised, _NoAnswer))
+                if isinstance(raised, NotLeader) and await self._follow(
+                    raised.leader_hint, address
+                ):
                     continue
-            except (RequestError, *_UNKNOWN) as found:
-                problem = found
-                self._note_doubt(found, address, message, repeatable=repeatable)
-                if isinstance(found, ActorFailedError):
+            except (RequestError, *_UNKNOWN) as raised:
+                problem = raised
+                self._note_doubt(raised, address, message, repeatable=repeatable)
+                if isinstance(raised, ActorFailedError):
                     break  # the next member would fail over it, too
                 continue
             else:

@@ -220,16 +220,16 @@ class _Watches:
         """Record the progress of a hub."""
         self.settle(hub, header)
 
-    def settle(self, place: int | WatchHub, header: Header | None) -> None:
+    def settle(self, source: int | WatchHub, header: Header | None) -> None:
         """Record the progress of a watch or a hub, and respond after the last one.
 
         Args:
-            place: the ID of the watch, or the hub.
+            source: the ID of the watch, or the hub.
             header: contains the revision that it has reached; None if it has ended.
         """
-        if place not in self._owed:
+        if source not in self._owed:
             return
-        del self._owed[place]
+        del self._owed[source]
         known = self._reported
         if header is not None and (known is None or header.revision < known.revision):
             self._reported = known = header

@@ -61,9 +61,9 @@ def _base(service: Object, zone: str) -> str:
     return f"{name_of(service)}.{namespace_of(service)}.svc.{zone}."
 
 
-def names_of(found: ServiceNames, zone: str) -> Names:
+def names_of(known: ServiceNames, zone: str) -> Names:
     """Return the names of a Service and of its endpoints, each with its records."""
-    service = found.obj
+    service = known.obj
     assert service is not None, "only a Service that is there has names"
     base = _base(service, zone)
     spec = service.get("spec") or {}
@@ -72,7 +72,7 @@ def names_of(found: ServiceNames, zone: str) -> Names:
         # The API accepts an address as external name, but DNS has no aliases for addresses.
         return {base: {alias: None}} if is_ip(spec["externalName"]) else {}
     if _is_headless(service):
-        return _headless(base, found)
+        return _headless(base, known)
     addresses = map(canonical_ip, addresses_of(service))
     names: Names = {base: dict.fromkeys([address_record(base, ip) for ip in addresses])}
     if names[base]:
@@ -98,12 +98,12 @@ def ready_addresses(endpoint_slice: Object) -> Iterator[tuple[str, Object]]:
                 yield canonical_ip(ip), item
 
 
-def hosts_of(found: ServiceNames) -> dict[str, str]:
+def hosts_of(known: ServiceNames) -> dict[str, str]:
     """Return the host names of the ready endpoints by address."""
     return {
         ip: item.get("hostname") or dashed(ip)
-        for key in sorted(found.slices)
-        for ip, item in ready_addresses(found.slices[key])
+        for key in sorted(known.slices)
+        for ip, item in ready_addresses(known.slices[key])
     }
 
 
@@ -133,14 +133,14 @@ def _headless(base: str, service: ServiceNames) -> Names:
     return names
 
 
-def reverse_names_of(found: ServiceNames, zone: str) -> dict[str, str]:
+def reverse_names_of(known: ServiceNames, zone: str) -> dict[str, str]:
     """Return the reverse names for a Service's address and its named endpoints."""
-    service = found.obj
+    service = known.obj
     if service is None or (service.get("spec") or {}).get("type") == "ExternalName":
         return {}
     base = _base(service, zone)
     named = {
-        ip: f"{host}.{base}" for key in sorted(found.named) for ip, host in found.named[key].items()
+        ip: f"{host}.{base}" for key in sorted(known.named) for ip, host in known.named[key].items()
     }
     return named | dict.fromkeys(map(canonical_ip, addresses_of(service)), base)
 

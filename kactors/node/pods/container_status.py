@@ -129,10 +129,10 @@ def mark_lost(init: Sequence[Object], containers: Sequence[Object]) -> None:
     left = list(init[: max(tried, default=1)])
     if through or any(map(_was_tried, containers)):
         left += containers
-    for each in left:
-        if "terminated" not in each["state"]:
+    for lost_status in left:
+        if "terminated" not in lost_status["state"]:
             ended = {"exitCode": 137, "reason": LOST, "message": _LOST_MESSAGE}
-            each["state"] = {"terminated": ended}
+            lost_status["state"] = {"terminated": ended}
 
 
 def _was_tried(status: Object) -> bool:

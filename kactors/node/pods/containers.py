@@ -50,10 +50,10 @@ class PodRuntime:
         newest = max(sandboxes, key=lambda container: container.attempt, default=None)
         latest: dict[str, ContainerStatus] = {}
         previous: dict[str, ContainerStatus] = {}
-        for each in sorted(containers, key=lambda status: status.attempt):
-            if each.name in latest:
-                previous[each.name] = latest[each.name]
-            latest[each.name] = each
+        for container in sorted(containers, key=lambda status: status.attempt):
+            if container.name in latest:
+                previous[container.name] = latest[container.name]
+            latest[container.name] = container
         return cls(newest, latest, previous, features.recursive_read_only)
 
     def current(self, name: str) -> ContainerStatus | None:

@@ -37,7 +37,7 @@ def _source(source: Object, names: tuple[tuple[str, str], ...]) -> tuple[Referen
 def environment_references(container: Object) -> tuple[Reference, ...]:
     """Return the ConfigMaps and Secrets of a container's environment, each once."""
 
-    def each() -> Iterator[Reference]:
+    def all_references() -> Iterator[Reference]:
         for source in container.get("envFrom") or ():
             if selected := _source(source, _FROM):
                 yield selected[0]
@@ -45,7 +45,7 @@ def environment_references(container: Object) -> tuple[Reference, ...]:
             if selected := _source(variable.get("valueFrom") or {}, _KEY):
                 yield selected[0]
 
-    return tuple(dict.fromkeys(each()))
+    return tuple(dict.fromkeys(all_references()))
 
 
 def check_environment(container: Object, find: Find) -> None:

@@ -117,33 +117,33 @@ def _outside(mount: str, container: str) -> ContainerNotStarted:
     )
 
 
-def size_of(place: Path) -> int:
+def size_of(folder: Path) -> int:
     """Return the size of the files in a directory, ignoring those that disappear."""
     size = 0
-    for directory, _, files in os.walk(place):
+    for directory, _, files in os.walk(folder):
         for name in files:
             with suppress(OSError):
                 size += Path(directory, name).lstat().st_blocks * _BLOCK
     return size
 
 
-def check_host_path(place: Path, source: Object) -> None:
+def check_host_path(path: Path, source: Object) -> None:
     """Raise an error if a ``hostPath`` does not have the required type. Raises: `OSError`."""
     kind = source.get("type") or ""
-    if kind == "DirectoryOrCreate" and not place.exists():
-        place.mkdir(parents=True)
-    if kind == "FileOrCreate" and not place.exists():
-        place.touch()
+    if kind == "DirectoryOrCreate" and not path.exists():
+        path.mkdir(parents=True)
+    if kind == "FileOrCreate" and not path.exists():
+        path.touch()
     check = _CHECKS.get(kind.removesuffix("OrCreate"))
-    if check is not None and not (place.exists() and check[0](place.stat().st_mode)):
+    if check is not None and not (path.exists() and check[0](path.stat().st_mode)):
         raise OSError(f"hostPath type check failed: {source['path']} is not {check[1]}")
 
 
-def give_to_group(place: Path, group: int) -> None:
+def give_to_group(folder: Path, group: int) -> None:
     """Change the group of a volume's files to ``fsGroup``, unless that is done already."""
-    if place.stat().st_gid == group and place.stat().st_mode & stat.S_ISGID:
+    if folder.stat().st_gid == group and folder.stat().st_mode & stat.S_ISGID:
         return
-    for directory, _, files in os.walk(place, topdown=False):
+    for directory, _, files in os.walk(folder, topdown=False):
         for name in files:
             path = Path(directory, name)
             if not path.is_symlink():

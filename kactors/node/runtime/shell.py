@@ -293,8 +293,8 @@ class Shell:
         paths = [argument for argument in arguments[1:] if not argument.startswith("-")]
         with tarfile.open(fileobj=packed, mode="w") as archive:
             for path in paths:
-                found = list(self.files.below(path)) or [normpath(path)]
-                for file_path in found:
+                members = list(self.files.below(path)) or [normpath(path)]
+                for file_path in members:
                     try:
                         data = self.files.read(file_path)
                     except FileNotFoundError:

@@ -246,12 +246,14 @@ class SimulatedRuntime:
         """Use this dictionary to store the images, by name with their sizes, from now on."""
         self._images.keep(images)
 
-    def remove_unused_images(self, kept: Iterable[str] = ()) -> None:
-        """Remove images without running containers, except for ``kept``.
+    def remove_unused_images(self, in_use: Iterable[str] = ()) -> None:
+        """Remove images without running containers, except for ``in_use``.
 
         They are pulled again when necessary.
         """
-        self._images.remove_all_but({*kept, *(container.image for container in self.containers())})
+        self._images.remove_all_but(
+            {*in_use, *(container.image for container in self.containers())}
+        )
 
     # -- what is done --------------------------------------------------------------------
 

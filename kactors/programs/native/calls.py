@@ -45,8 +45,8 @@ def as_lines(traced: bytes, up_ns: int) -> bytes:
     for line in traced.decode().splitlines():
         call, thread, at_ns, *arguments = line.split()
         seconds = (int(at_ns) - up_ns) / 1e9
-        said = ", ".join(f"0x{each}" for each in arguments)
-        lines.append(f"thread {thread} at {seconds:.9f}: {name_of_call(int(call))}({said})")
+        listed = ", ".join(f"0x{argument}" for argument in arguments)
+        lines.append(f"thread {thread} at {seconds:.9f}: {name_of_call(int(call))}({listed})")
     return TEXT + "\n".join(lines).encode()
 
 

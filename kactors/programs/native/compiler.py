@@ -50,10 +50,10 @@ def compiled(name: str, sources: Sequence[Path], options: Sequence[str]) -> Path
         NativeUnavailable: there is no C compiler, or it fails.
     """
     version = sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()[:16]
-    made = _cache() / f"{name}-{version}"
-    if not made.exists():
-        _compile([str(file) for file in sources if file.suffix == ".c"], options, made)
-    return made
+    binary = _cache() / f"{name}-{version}"
+    if not binary.exists():
+        _compile([str(file) for file in sources if file.suffix == ".c"], options, binary)
+    return binary
 
 
 def _cache() -> Path:
@@ -74,14 +74,14 @@ def _cache() -> Path:
     )
 
 
-def _compile(sources: Sequence[str], options: Sequence[str], made: Path) -> None:
+def _compile(sources: Sequence[str], options: Sequence[str], binary: Path) -> None:
     compiler = shutil.which("cc") or shutil.which("gcc") or shutil.which("clang")
     if compiler is None:
         raise NativeUnavailable(
             "executables on simulated hosts need a C compiler, once: install gcc "
             "(on Debian and Ubuntu: apt-get install gcc libc6-dev); Python programs need none"
         )
-    with tempfile.TemporaryDirectory(dir=made.parent) as build:
+    with tempfile.TemporaryDirectory(dir=binary.parent) as build:
         output = Path(build) / "made"
         command = (compiler, "-o", str(output), *sources, *options)
         # What is run has no text of a user in it.
@@ -89,6 +89,6 @@ def _compile(sources: Sequence[str], options: Sequence[str], made: Path) -> None
         if done.returncode:
             first = next((line for line in done.stderr.splitlines() if "error" in line), "")
             raise NativeUnavailable(
-                f"{compiler} cannot compile {made.name}: {first or done.stderr[-500:]}"
+                f"{compiler} cannot compile {binary.name}: {first or done.stderr[-500:]}"
             )
-        output.rename(made)
+        output.rename(binary)

@@ -67,14 +67,14 @@ KERNEL_FILES: Final = {
 
 def write_kernel_files(base: Path) -> None:
     """Make the folders ``proc`` and ``sys``, readable by all users whatever the umask is."""
-    made = {base}
+    created = {base}
     for name, text in KERNEL_FILES.items():
         file = base / name
-        if file.parent not in made:
+        if file.parent not in created:
             for folder in reversed(file.parents[: name.count("/")]):
-                if folder not in made:
+                if folder not in created:
                     folder.mkdir()
                     folder.chmod(0o755)
-                    made.add(folder)
+                    created.add(folder)
         file.write_bytes(text.encode())
         file.chmod(0o444)

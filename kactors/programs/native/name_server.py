@@ -27,14 +27,14 @@ def answer_to(query: bytes, addresses_of: Callable[[str], list[str]]) -> bytes:
     if len(query) < _HEAD.size:
         return b""
     number, _, questions, *_rest = _HEAD.unpack_from(query)
-    found = _name_at(query, _HEAD.size)
-    if questions != 1 or found is None:
+    question = _name_at(query, _HEAD.size)
+    if questions != 1 or question is None:
         return b""
-    name, end = found
+    name, end = question
     if len(query) < end + _QUESTION.size:
         return b""
     kind, _ = _QUESTION.unpack_from(query, end)
-    addresses = [ipaddress.ip_address(each) for each in addresses_of(name)]
+    addresses = [ipaddress.ip_address(address) for address in addresses_of(name)]
     version = {_A: 4, _AAAA: 6}.get(kind)
     records = [
         _RECORD.pack(0xC000 | _HEAD.size, kind, 1, _SECONDS, len(address.packed)) + address.packed

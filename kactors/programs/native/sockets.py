@@ -241,7 +241,7 @@ class Sockets:
         ``take_description`` in ``socket_tables.c`` has the meaning of the bits.
         """
         ports = self._stack.datagram_ports if datagrams else self._stack.ports
-        others = (one for one in ports if one.receiver and one.receiver not in self._numbers)
+        others = (port for port in ports if port.receiver and port.receiver not in self._numbers)
         binding = next(islice(others, index, None), None)
         if binding is None:
             return 0

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
-from kactors.programs.patches.replacing import Replacement, each, for_programs
+from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
@@ -116,16 +116,16 @@ def _in_order(_: "ProgramThread", fs: Iterable[Any], **options: Any) -> Any:
     """Sort a set of coroutines by their names and arguments."""
     if isinstance(fs, set | frozenset):
         fs = sorted(fs, key=_sort_key)
-    return _as_completed([asyncio.ensure_future(each) for each in fs], **options)
+    return _as_completed([asyncio.ensure_future(awaitable) for awaitable in fs], **options)
 
 
-def _sort_key(each: Any) -> tuple[str, str]:
-    frame = getattr(each, "cr_frame", None)
+def _sort_key(coroutine: Any) -> tuple[str, str]:
+    frame = getattr(coroutine, "cr_frame", None)
     if frame is None:
-        return "", f"{hash(each):020}" if asyncio.isfuture(each) else ""
+        return "", f"{hash(coroutine):020}" if asyncio.isfuture(coroutine) else ""
     known = [(name, repr(value)) for name, value in frame.f_locals.items()]
     simple = sorted((name, text) for name, text in known if " at 0x" not in text)
-    return each.__qualname__, repr(simple)
+    return coroutine.__qualname__, repr(simple)
 
 
 def _tasks_in_order(_: "ProgramThread", loop: Any = None) -> Any:
@@ -138,8 +138,10 @@ def replacements() -> Iterator[Replacement]:
     for name, function in tuple(vars(random).items()):
         if getattr(function, "__self__", None) is shared:
             yield random, name, for_programs(function, _method(name))
-    yield from each(os, {"urandom": _urandom})
-    yield from each(random.Random, {"seed": _seed})
-    yield from each(uuid, {"uuid1": _uuid1})
-    yield from each(asyncio, {"as_completed": _in_order, "all_tasks": _tasks_in_order})
-    yield from each(asyncio.tasks, {"as_completed": _in_order, "all_tasks": _tasks_in_order})
+    yield from replacements_in(os, {"urandom": _urandom})
+    yield from replacements_in(random.Random, {"seed": _seed})
+    yield from replacements_in(uuid, {"uuid1": _uuid1})
+    yield from replacements_in(asyncio, {"as_completed": _in_order, "all_tasks": _tasks_in_order})
+    yield from replacements_in(
+        asyncio.tasks, {"as_completed": _in_order, "all_tasks": _tasks_in_order}
+    )

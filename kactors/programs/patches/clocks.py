@@ -12,7 +12,7 @@ from datetime import UTC, date, datetime, tzinfo
 from typing import TYPE_CHECKING, Any
 
 from kactors.programs.current import current
-from kactors.programs.patches.replacing import Replacement, each
+from kactors.programs.patches.replacing import Replacement, replacements_in
 from kactors.runtime.clock import NANOSECONDS
 
 if TYPE_CHECKING:
@@ -76,7 +76,7 @@ def _seconds_as_text(thread: "ProgramThread", seconds: float | None = None) -> s
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for clocks; a simulated host's time zone is UTC."""
-    yield from each(
+    yield from replacements_in(
         time,
         {
             "time": wall,
@@ -113,8 +113,8 @@ def _seconds() -> float:
 def _patched_now(cls: Any, tz: tzinfo | None = None) -> Any:
     if current.thread is None:
         return _now.__get__(None, cls)(tz)
-    found = cls.fromtimestamp(_seconds(), tz or UTC)
-    return found if tz is not None else found.replace(tzinfo=None)
+    moment = cls.fromtimestamp(_seconds(), tz or UTC)
+    return moment if tz is not None else moment.replace(tzinfo=None)
 
 
 def _patched_utcnow(cls: Any) -> Any:

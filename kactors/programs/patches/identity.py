@@ -8,7 +8,7 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.programs.patches.replacing import Replacement, each
+from kactors.programs.patches.replacing import Replacement, replacements_in
 from kactors.programs.resolver import addresses_of, resolve
 
 if TYPE_CHECKING:
@@ -64,10 +64,10 @@ def _statistics() -> Iterator[Replacement]:
     owner: Any = import_module("psutil").Process
     make = owner.__init__
 
-    def simulated(thread: "ProgramThread", made: Any, pid: int | None = None) -> None:
-        make(made, _real_number() if pid in (None, thread.process.number) else pid)
+    def simulated(thread: "ProgramThread", instance: Any, pid: int | None = None) -> None:
+        make(instance, _real_number() if pid in (None, thread.process.number) else pid)
 
-    yield from each(owner, {"__init__": simulated})
+    yield from replacements_in(owner, {"__init__": simulated})
 
 
 def _load_authorities(_: "ProgramThread", context: ssl.SSLContext) -> None:
@@ -94,10 +94,10 @@ def _load_file(
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for names, addresses, process numbers and trusted authorities."""
     yield from _statistics()
-    yield from each(
+    yield from replacements_in(
         os, {"getpid": _number, "getppid": _parent, "putenv": _nothing, "unsetenv": _nothing}
     )
-    yield from each(
+    yield from replacements_in(
         socket,
         {
             "gethostname": _hostname,
@@ -113,4 +113,4 @@ def replacements() -> Iterator[Replacement]:
         "set_default_verify_paths": _load_authorities,
         "load_verify_locations": _load_file,
     }
-    yield from each(ssl.SSLContext, authorities)
+    yield from replacements_in(ssl.SSLContext, authorities)

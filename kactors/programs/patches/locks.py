@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
-from kactors.programs.patches.replacing import Replacement, each
+from kactors.programs.patches.replacing import Replacement, replacements_in
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
@@ -80,4 +80,4 @@ def replacements() -> Iterator[Replacement]:
     """Yield replacements for locks, on which conditions and queues are based."""
     yield threading, "Lock", _new_lock
     yield threading, "RLock", _new_rlock
-    yield from each(queue, {"SimpleQueue": _new_queue})
+    yield from replacements_in(queue, {"SimpleQueue": _new_queue})

@@ -15,7 +15,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated
-from kactors.programs.patches.replacing import Replacement, each, for_programs
+from kactors.programs.patches.replacing import Replacement, for_programs, replacements_in
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
@@ -28,15 +28,15 @@ _PROCESSES: Final = (
 )
 
 
-def _refuse(what: str, instead: str) -> Callable[..., Any]:
+def _refuse(name: str, instead: str) -> Callable[..., Any]:
     def simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
-        raise NotSimulated(f"{thread.process!r} calls {what}: {instead}")
+        raise NotSimulated(f"{thread.process!r} calls {name}: {instead}")
 
     return simulated
 
 
 def _all(owner: Any, prefix: str, names: tuple[str, ...], instead: str) -> Iterator[Replacement]:
-    yield from each(owner, {name: _refuse(f"{prefix}{name}", instead) for name in names})
+    yield from replacements_in(owner, {name: _refuse(f"{prefix}{name}", instead) for name in names})
 
 
 def replacements() -> Iterator[Replacement]:
@@ -89,18 +89,18 @@ def _change(module: ModuleType) -> None:
     names, instead = _INSTEAD[module.__name__]
     for name in names:
         original: Any = getattr(module, name, None)
-        what = f"{module.__name__}.{name}"
+        full_name = f"{module.__name__}.{name}"
         if inspect.isclass(original):
-            made = {"__init__": _refusing(vars(original)["__init__"], what, instead)}
-            setattr(module, name, type(name, (original,), made))
+            members = {"__init__": _refusing(vars(original)["__init__"], full_name, instead)}
+            setattr(module, name, type(name, (original,), members))
         elif original is not None:
-            setattr(module, name, _refusing(original, what, instead))
+            setattr(module, name, _refusing(original, full_name, instead))
 
 
-def _refusing(original: Any, what: str, instead: str) -> Any:
+def _refusing(original: Any, name: str, instead: str) -> Any:
     def simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
         raise NotSimulated(
-            f"{thread.process!r} calls {what}, which is written in C and would reach real "
+            f"{thread.process!r} calls {name}, which is written in C and would reach real "
             f"addresses: use {instead}"
         )
 

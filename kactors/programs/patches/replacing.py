@@ -29,7 +29,7 @@ def for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
     return patched
 
 
-def each(owner: Any, functions: dict[str, Callable[..., Any]]) -> Iterator[Replacement]:
+def replacements_in(owner: Any, functions: dict[str, Callable[..., Any]]) -> Iterator[Replacement]:
     """Yield a replacement for each function that exists on this platform."""
     for name, simulated in functions.items():
         original = getattr(owner, name, None)

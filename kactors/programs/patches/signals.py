@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated
-from kactors.programs.patches.replacing import Replacement, each
+from kactors.programs.patches.replacing import Replacement, replacements_in
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
@@ -64,8 +64,8 @@ _open: Final[Any] = io.open
 
 
 def _opened(thread: "ProgramThread", file: Any, *rest: Any, **options: Any) -> Any:
-    found = _open(thread.process.files.real(file), *rest, **options)
-    return found if isinstance(file, int) else thread.process.files.opened(found)
+    opened = _open(thread.process.files.real(file), *rest, **options)
+    return opened if isinstance(file, int) else thread.process.files.opened(opened)
 
 
 def _at_real_path(original: Any) -> Callable[..., Any]:
@@ -82,12 +82,12 @@ def _register(thread: "ProgramThread", function: Callable[..., Any], *args: Any,
 
 def _unregister(thread: "ProgramThread", function: Callable[..., Any]) -> None:
     known = thread.process.at_exit
-    known[:] = [one for one in known if getattr(one, "func", None) != function]
+    known[:] = [handler for handler in known if getattr(handler, "func", None) != function]
 
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for signals, open files and exit functions."""
-    yield from each(
+    yield from replacements_in(
         signal,
         {
             "signal": _handle,
@@ -100,9 +100,11 @@ def replacements() -> Iterator[Replacement]:
             "setitimer": _no_timer,
         },
     )
-    yield from each(os, {"kill": _kill, "killpg": _kill, "_exit": _exit, "abort": _abort})
-    yield from each(io, {"open": _opened})
+    yield from replacements_in(
+        os, {"kill": _kill, "killpg": _kill, "_exit": _exit, "abort": _abort}
+    )
+    yield from replacements_in(io, {"open": _opened})
     looks = {name: _at_real_path(getattr(os.path, name)) for name in ("exists", "isfile")}
-    yield from each(os.path, looks)
-    yield from each(Path, {"stat": _at_real_path(Path.stat)})
-    yield from each(atexit, {"register": _register, "unregister": _unregister})
+    yield from replacements_in(os.path, looks)
+    yield from replacements_in(Path, {"stat": _at_real_path(Path.stat)})
+    yield from replacements_in(atexit, {"register": _register, "unregister": _unregister})

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from greenlet import GreenletExit
 
-from kactors.programs.patches.replacing import Replacement, each
+from kactors.programs.patches.replacing import Replacement, replacements_in
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
@@ -52,8 +52,8 @@ def _joined(thread: "ProgramThread", other: Any, timeout: float | None = None) -
 
 
 def _alive(thread: "ProgramThread", other: Any) -> bool:
-    found = thread.process.own_threads.get(other)
-    return bool(_is_alive(other)) if found is None else not found.ended
+    simulated = thread.process.own_threads.get(other)
+    return bool(_is_alive(other)) if simulated is None else not simulated.ended
 
 
 def _identity(thread: "ProgramThread") -> int:
@@ -73,7 +73,10 @@ def _current(thread: "ProgramThread") -> Any:
 
 def _all(thread: "ProgramThread") -> list[Any]:
     own = thread.process.own_threads
-    return [threading.main_thread(), *(each for each, found in own.items() if not found.ended)]
+    return [
+        threading.main_thread(),
+        *(real for real, simulated in own.items() if not simulated.ended),
+    ]
 
 
 def _count(thread: "ProgramThread") -> int:
@@ -104,11 +107,11 @@ def forget_executors(own: Any) -> None:
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for starting and identifying threads."""
-    yield from each(
+    yield from replacements_in(
         threading.Thread,
         {"start": _start, "join": _joined, "is_alive": _alive},
     )
-    yield from each(
+    yield from replacements_in(
         threading,
         {
             "get_ident": _identity,
@@ -118,4 +121,4 @@ def replacements() -> Iterator[Replacement]:
             "active_count": _count,
         },
     )
-    yield from each(os, {"cpu_count": _cores, "process_cpu_count": _cores})
+    yield from replacements_in(os, {"cpu_count": _cores, "process_cpu_count": _cores})

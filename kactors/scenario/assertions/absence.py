@@ -45,9 +45,11 @@ class NoTwoLead(Predicate):
         hosts = view.cluster.world.hosts
         observer = view.cluster.observer
         led = {
-            "schedulers": [host for host, each in observer.of_kind(Scheduler) if each.leading],
+            "schedulers": [
+                host for host, scheduler in observer.of_kind(Scheduler) if scheduler.leading
+            ],
             "controller managers": [
-                host for host, each in observer.of_kind(ControllerManager) if each.leading
+                host for host, manager in observer.of_kind(ControllerManager) if manager.leading
             ],
         }
         for part, leading in led.items():

@@ -120,15 +120,15 @@ class ApiAnswers(Predicate):
             return none
         since_s = max(view.since_s, view.now_s - self.over_s)
         count = sum(
-            view.clock.seconds(each.call_ns) >= view.since_s
-            and not (self.writes and isinstance(each.action, Get))
-            for each in _answered(view, since_s)
+            view.clock.seconds(operation.call_ns) >= view.since_s
+            and not (self.writes and isinstance(operation.action, Get))
+            for operation in _answered(view, since_s)
         )
         if count >= self.least:
             return ""
-        what = "writes" if self.writes else "requests"
+        noun = "writes" if self.writes else "requests"
         text = (
-            f"the API answered {count} {what} in {view.now_s - since_s:g} s, and should answer "
+            f"the API answered {count} {noun} in {view.now_s - since_s:g} s, and should answer "
             f"{self.least}"
         )
         if view.records is not None and (why := api_problem(view.records, since_s, view.now_s)):
@@ -152,11 +152,12 @@ class NoWriteAcknowledged(Predicate):
         """Return the latest write that was acknowledged."""
         if none := _no_clients(view):
             return none
-        for each in _answered(view, view.now_s - self.over_s):
-            if not isinstance(each.action, Get) and each.result is not False:
-                text = f"the API told {each.client} that {each.action} succeeded, and should not"
-                assert each.return_ns is not None, "it was answered"
-                early = view.clock.seconds(each.return_ns) < view.since_s
+        for operation in _answered(view, view.now_s - self.over_s):
+            if not isinstance(operation.action, Get) and operation.result is not False:
+                client, action = operation.client, operation.action
+                text = f"the API told {client} that {action} succeeded, and should not"
+                assert operation.return_ns is not None, "it was answered"
+                early = view.clock.seconds(operation.return_ns) < view.since_s
                 return Undecided(text) if early else text
         if view.now_s < self.over_s:
             return Undecided(f"clients have been there for {view.now_s:g} s only")

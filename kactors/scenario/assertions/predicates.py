@@ -49,13 +49,13 @@ class Undecided(str):
 
 def _joined(separator: str, texts: Iterable[str]) -> str:
     """Join texts; the result is undecided if one of them is."""
-    found = tuple(texts)
-    joined = separator.join(found)
-    return Undecided(joined) if any(isinstance(each, Undecided) for each in found) else joined
+    parts = tuple(texts)
+    joined = separator.join(parts)
+    return Undecided(joined) if any(isinstance(part, Undecided) for part in parts) else joined
 
 
-def _flat(given: tuple[Predicate, ...]) -> tuple[Predicate, ...]:
-    return tuple(given)
+def _flat(predicates: tuple[Predicate, ...]) -> tuple[Predicate, ...]:
+    return tuple(predicates)
 
 
 @attrs.frozen(repr=False)
@@ -66,7 +66,7 @@ class AllOf(Predicate):
 
     def missing(self, view: View) -> str:
         """Return what is missing for each that does not hold."""
-        texts = [text for each in self.predicates if (text := each.missing(view))]
+        texts = [text for predicate in self.predicates if (text := predicate.missing(view))]
         definite = [text for text in texts if not isinstance(text, Undecided)]
         return _joined("; ", definite or texts)
 
@@ -79,7 +79,7 @@ class AnyOf(Predicate):
 
     def missing(self, view: View) -> str:
         """Return what is missing for each, if none holds."""
-        texts = [each.missing(view) for each in self.predicates]
+        texts = [predicate.missing(view) for predicate in self.predicates]
         return _joined(" and ", texts) if all(texts) else ""
 
 
@@ -116,8 +116,8 @@ class Ready(Predicate):
 
     def missing(self, view: View) -> str:
         """Return how many pods are ready, and the problem of the first other one."""
-        kind, found = self._workload(view)
-        if found is None:
+        kind, workload = self._workload(view)
+        if workload is None:
             if self.kind == _WORKLOADS[0]:
                 return f"there is no workload {self.name} in namespace {self.namespace}"
             return f"there is no {thing(self.kind, self.namespace, self.name)}"
@@ -125,17 +125,17 @@ class Ready(Predicate):
         if wanted is None:
             name = "desiredNumberScheduled" if kind == "daemonsets" else "replicas"
             part = "status" if kind == "daemonsets" else "spec"
-            wanted = int(field(found, part, name, default=1))
-        ready = self._ready_of_image(view, found) if self.image else self._ready(kind, found)
+            wanted = int(field(workload, part, name, default=1))
+        ready = self._ready_of_image(view, workload) if self.image else self._ready(kind, workload)
         if ready >= wanted:
             return ""
         image = f" with image {self.image}" if self.image else ""
-        why = self._unready(view, found)
+        why = self._unready(view, workload)
         return f"{ready} of {wanted} pods of {self.name} are ready{image}{why and f'; {why}'}"
 
-    def _unready(self, view: View, found: Object) -> str:
+    def _unready(self, view: View, workload: Object) -> str:
         """Return a pod that is not ready, with the reason; empty if it is unknown."""
-        wanted: dict[str, str] = field(found, "spec", "selector", "matchLabels", default={})
+        wanted: dict[str, str] = field(workload, "spec", "selector", "matchLabels", default={})
         if view.records is None or not wanted:
             return ""
         for pod in view.truth.in_namespace("pods", self.namespace):
@@ -147,17 +147,17 @@ class Ready(Predicate):
         """Return a workload with this name and its kind, preferably a Deployment."""
         kinds = _WORKLOADS if self.kind == _WORKLOADS[0] else (self.kind,)
         for kind in kinds:
-            if (found := view.truth.get(kind, self.namespace, self.name)) is not None:
-                return kind, found
+            if (workload := view.truth.get(kind, self.namespace, self.name)) is not None:
+                return kind, workload
         return self.kind, None
 
     @staticmethod
-    def _ready(kind: str, found: Object) -> int:
+    def _ready(kind: str, workload: Object) -> int:
         name = "numberReady" if kind == "daemonsets" else "readyReplicas"
-        return int(field(found, "status", name, default=0))
+        return int(field(workload, "status", name, default=0))
 
-    def _ready_of_image(self, view: View, found: Object) -> int:
-        wanted: dict[str, str] = field(found, "spec", "selector", "matchLabels", default={})
+    def _ready_of_image(self, view: View, workload: Object) -> int:
+        wanted: dict[str, str] = field(workload, "spec", "selector", "matchLabels", default={})
         return sum(
             is_true(pod, "Ready")
             and not is_being_deleted(pod)
@@ -205,7 +205,9 @@ class Pending(Predicate):
 
 def _why_unscheduled(pod: Object) -> str:
     conditions = field(pod, "status", "conditions", default=())
-    scheduled: Object = next((one for one in conditions if one.get("type") == "PodScheduled"), {})
+    scheduled: Object = next(
+        (condition for condition in conditions if condition.get("type") == "PodScheduled"), {}
+    )
     return str(scheduled.get("message", ""))
 
 
@@ -259,12 +261,14 @@ class RolloutFailed(Predicate):
 
     def missing(self, view: View) -> str:
         """Return the reason in the Deployment's condition ``Progressing``."""
-        found = view.truth.get("deployments", self.namespace, self.name)
-        for each in field(found or {}, "status", "conditions", default=()):
-            if each["type"] == "Progressing":
-                if each.get("reason") == "ProgressDeadlineExceeded":
+        deployment = view.truth.get("deployments", self.namespace, self.name)
+        for condition in field(deployment or {}, "status", "conditions", default=()):
+            if condition["type"] == "Progressing":
+                if condition.get("reason") == "ProgressDeadlineExceeded":
                     return ""
-                return f"the rollout of {self.name} has not failed: it says {each.get('reason')}"
+                return (
+                    f"the rollout of {self.name} has not failed: it says {condition.get('reason')}"
+                )
         return f"there is no Deployment {self.name} with a rollout"
 
 
@@ -283,12 +287,12 @@ class Running(Predicate):
 
     def missing(self, view: View) -> str:
         """Return how many of the pods are running."""
-        found = dict.fromkeys(
-            each.pod_uid
-            for each in view.running
-            if each.namespace == self.namespace and each.pod.startswith(self.prefix)
+        uids = dict.fromkeys(
+            container.pod_uid
+            for container in view.running
+            if container.namespace == self.namespace and container.pod.startswith(self.prefix)
         )
-        count = len(found)
+        count = len(uids)
         if count >= self.pods:
             return ""
         return f"{count} of {self.pods} pods named {self.prefix}* run on nodes that are up"
@@ -308,12 +312,12 @@ class OnePodEach(Predicate):
     def missing(self, view: View) -> str:
         """Return a name that two pods have, and their nodes."""
         seen: dict[str, tuple[str, str]] = {}
-        for each in view.running:
-            if each.namespace == self.namespace and each.pod.startswith(self.prefix):
-                uid, node = seen.setdefault(each.pod, (each.pod_uid, each.node))
-                if (uid, node) != (each.pod_uid, each.node):
-                    places = f"on {node} and on {each.node}"
-                    return f"pod {each.pod} runs twice at the same time, {places}"
+        for container in view.running:
+            if container.namespace == self.namespace and container.pod.startswith(self.prefix):
+                uid, node = seen.setdefault(container.pod, (container.pod_uid, container.node))
+                if (uid, node) != (container.pod_uid, container.node):
+                    places = f"on {node} and on {container.node}"
+                    return f"pod {container.pod} runs twice at the same time, {places}"
         return ""
 
 
@@ -433,7 +437,7 @@ def parts_of(predicate: Predicate) -> Iterator[Predicate]:
     """Yield a predicate and the predicates that it combines."""
     yield predicate
     if isinstance(predicate, (AllOf, AnyOf)):
-        for each in predicate.predicates:
-            yield from parts_of(each)
+        for part in predicate.predicates:
+            yield from parts_of(part)
     elif isinstance(predicate, Not):
         yield from parts_of(predicate.predicate)

@@ -116,24 +116,24 @@ class Branches:
                 scenario.converge_s,
                 moments,
             )
-            found: T | Death = latest.copy.call(changes)
+            outcome: T | Death = latest.copy.call(changes)
         else:
-            found = in_copy(
+            outcome = in_copy(
                 partial(self._go_on, environment, scenario, seed, keep, moments, shared=shared)
             )
         self._accept(scenario, seed)
-        return found
+        return outcome
 
-    def end(self, place: Place) -> None:
+    def end(self, branch: Place) -> None:
         """End the copy that waits at a place."""
         assert self._server is not None, "there are copies"
-        self.places.remove(place)
-        self._server.end(place.copy)
+        self.places.remove(branch)
+        self._server.end(branch.copy)
 
     def end_all(self) -> None:
         """End the copies at all places; the cluster that has come up stays."""
-        for place in tuple(self.places):
-            self.end(place)
+        for branch in tuple(self.places):
+            self.end(branch)
 
     def _come_up(self, scenario: Scenario, seed: int) -> RunEnvironment:
         self._open.close()  # one cluster at a time
@@ -149,11 +149,11 @@ class Branches:
     def _latest(self, scenario: Scenario, seed: int) -> Place | None:
         """Return the latest place from which a run can go on."""
         fitting = [
-            place
-            for place in self.places
-            if place.seed == seed and is_alike_until(place.at_s, place.scenario, scenario)
+            branch
+            for branch in self.places
+            if branch.seed == seed and is_alike_until(branch.at_s, branch.scenario, scenario)
         ]
-        return max(fitting, key=lambda place: place.at_s, default=None)
+        return max(fitting, key=lambda branch: branch.at_s, default=None)
 
     def _accept(self, scenario: Scenario, seed: int) -> None:
         """Add the copies that a run has left; end the oldest ones if there are too many."""

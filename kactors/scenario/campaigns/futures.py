@@ -128,14 +128,14 @@ def run_with_futures(
         for _ in range(1 + futures):
             before = set(branches.places)
             yield branches.run(following, seed, keep, _NewStates(known))
-            for place in branches.places:
-                if place not in before:
-                    known |= place.about.known
-                    new = len(place.about.features)
-                    states.append(_State(place, new))
+            for branch in branches.places:
+                if branch not in before:
+                    known |= branch.about.known
+                    new = len(branch.about.features)
+                    states.append(_State(branch, new))
                     if chosen is not None:
                         chosen.brought += new
-            states = [each for each in states if each.place in branches.places]
+            states = [state for state in states if state.place in branches.places]
             if not states:
                 return
             chosen = max(states, key=lambda state: state.rank)
@@ -147,7 +147,7 @@ def run_with_futures(
 
 def _future(scenario: Scenario, state: _State) -> Scenario:
     """Return the next future of a state."""
-    place = state.place
-    earlier = tuple(pair for pair in place.scenario.later_seeds if pair[0] < place.at_s)
-    seed = derive_seed(place.seed, "future", repr(earlier), place.at_s, state.tried) % _SEEDS
-    return attrs.evolve(scenario, later_seeds=(*earlier, (place.at_s, seed)))
+    branch = state.place
+    earlier = tuple(pair for pair in branch.scenario.later_seeds if pair[0] < branch.at_s)
+    seed = derive_seed(branch.seed, "future", repr(earlier), branch.at_s, state.tried) % _SEEDS
+    return attrs.evolve(scenario, later_seeds=(*earlier, (branch.at_s, seed)))

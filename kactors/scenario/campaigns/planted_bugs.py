@@ -138,7 +138,7 @@ def catching(
     loaded = load(planted.scenario)
     bench = _Bench(planted)
     search = bench.perturb if planted.component else bench.try_seeds
-    runs, found = search(loaded.scenario, seeds)
+    runs, failure = search(loaded.scenario, seeds)
     missed = Catch(
         id=planted.id,
         mechanism=planted.mechanism,
@@ -148,12 +148,12 @@ def catching(
         runs=runs,
         cpu_s=_cpu_s() - began,
     )
-    if found is None:
+    if failure is None:
         yield missed
         yield missed
         return
     path = folder / f"{planted.scenario.stem}_{_file_name(planted.id)}.py"
-    faults = len(found.scenario.plan)
+    faults = len(failure.scenario.plan)
 
     def keep(outcome: Outcome) -> Catch:
         """Write the replay file of a run, and return the result."""
@@ -170,22 +170,22 @@ def catching(
             faults=faults,
         )
 
-    yield keep(found)
-    failing = found.scenario if planted.component else loaded.scenario
-    small = shrink(failing, found.seed, minimise, runs_max=runs_max, attempt=bench.because_of_bug)
+    yield keep(failure)
+    failing = failure.scenario if planted.component else loaded.scenario
+    small = shrink(failing, failure.seed, minimise, runs_max=runs_max, attempt=bench.because_of_bug)
     if small is None:  # it fails without the bug, too
         path.unlink()
         yield missed
         return
     caught = keep(small.outcome)
     again = load(path).scenario
-    replays = [bench.with_bug(again, found.seed) for _ in range(REPLAYS)]
+    replays = [bench.with_bug(again, failure.seed) for _ in range(REPLAYS)]
     yield attrs.evolve(
         caught,
         shrunk_faults=len(small.scenario.plan),
         shrink_runs=small.runs,
-        replayed=sum(each.digest == small.outcome.digest for each in replays),
-        holds_without=not bench.without_bug(again, found.seed).violations,
+        replayed=sum(replay.digest == small.outcome.digest for replay in replays),
+        holds_without=not bench.without_bug(again, failure.seed).violations,
         cpu_s=_cpu_s() - began,
     )
 
@@ -223,9 +223,9 @@ class _Bench:
                     progress=count,
                     until=self.planted.is_shown_by,
                 )
-            for each in result.found:
-                if self.planted.is_shown_by(each.outcome):
-                    return runs, each.outcome
+            for finding in result.found:
+                if self.planted.is_shown_by(finding.outcome):
+                    return runs, finding.outcome
         return runs, None
 
     def with_bug(self, scenario: Scenario, seed: int) -> Outcome:
@@ -253,4 +253,4 @@ def _cpu_s() -> float:
 
 
 def _file_name(text: str) -> str:
-    return "".join(each if each.isalnum() else "_" for each in text)
+    return "".join(character if character.isalnum() else "_" for character in text)

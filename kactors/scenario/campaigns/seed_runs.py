@@ -38,7 +38,7 @@ def spread_seeds(count: int) -> tuple[int, ...]:
         ((0, 10, 20), (0, 1, 10, 11, 20, 30, 40, 50, 60, 70, 80, 90))
     """
     starts = max(min(count, _STARTS_LEAST), -(-count // 2))
-    return tuple(sorted(SHARED * (place % starts) + place // starts for place in range(count)))
+    return tuple(sorted(SHARED * (index % starts) + index // starts for index in range(count)))
 
 
 def run_file(
@@ -94,7 +94,7 @@ def _together(runs: Iterator[Run | Death]) -> Run | Death:
     return attrs.evolve(
         shown,
         virtual_s=whole.virtual_s,
-        wall_s=sum(each.wall_s for each in whole.results),
+        wall_s=sum(result.wall_s for result in whole.results),
         faults=whole.faults,
         probes=dict(whole.probes),
     )
@@ -122,10 +122,12 @@ def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
     if outcome.violations:
         violation = outcome.violations[0]
         first = violation.text
-        why = "\n".join(line for each in violation.why for line in each.lines())
-        told = f"{first}\n{why}".rstrip()
+        why = "\n".join(line for explanation in violation.why for line in explanation.lines())
+        description = f"{first}\n{why}".rstrip()
         compared = violation.by == SameEnd.name
-        source = replay_source(loaded, outcome.scenario, outcome.seed, told, reference=compared)
+        source = replay_source(
+            loaded, outcome.scenario, outcome.seed, description, reference=compared
+        )
     return Run(
         scenario=outcome.scenario.name,
         seed=outcome.seed,

@@ -90,13 +90,13 @@ def shrink(
 
     def again(smaller: Scenario) -> Outcome | None:
         try:
-            found = attempt(smaller, seed)
+            repeated = attempt(smaller, seed)
         except (InvalidTopology, ScenarioError):  # such as a goal whose object was left out
             return None
-        if found.signature != outcome.signature:
+        if repeated.signature != outcome.signature:
             return None
-        on_smaller(found, runs_max - search.left)
-        return found
+        on_smaller(repeated, runs_max - search.left)
+        return repeated
 
     on_smaller(outcome, 1)
     search = Search(outcome.scenario, outcome, again, runs_max - 1)
@@ -144,9 +144,9 @@ def _drop(
     """Remove the unnecessary items of a field."""
     whole = search.best
 
-    def fails(kept: tuple[T, ...]) -> bool:
+    def fails(subset: tuple[T, ...]) -> bool:
         try:
-            smaller = rebuilt(whole, kept)
+            smaller = rebuilt(whole, subset)
         except (InvalidScenario, InvalidTopology):  # such as a fault at a program that was left out
             return False
         return search.tries(smaller)
@@ -157,8 +157,8 @@ def _drop(
 def _drop_goals(search: Search[Scenario, Outcome], minimise: Minimise) -> None:
     """Remove all goals except for the violated one."""
     violated = search.found.signature.removeprefix("goal: ")
-    kept = tuple(goal for goal in search.best.goals if goal.name == violated)
-    if not search.tries(attrs.evolve(search.best, goals=kept)):
+    goals = tuple(goal for goal in search.best.goals if goal.name == violated)
+    if not search.tries(attrs.evolve(search.best, goals=goals)):
         _drop(search, minimise, lambda best: best.goals, _with("goals"))
 
 
@@ -173,17 +173,17 @@ def _drop_unnamed(search: Search[Scenario, Outcome], minimise: Minimise, name: s
     words, called = (set(re.findall(r"[\w.-]+", text)) for text in (others, repr(best.calls)))
     # A Service has the name of the workload behind it: only its clients need it.
     named = {
-        id(each)
-        for each in getattr(best, name)
-        if (called if _is_service(each) else words) & set(_names_of(each))
+        id(part)
+        for part in getattr(best, name)
+        if (called if _is_service(part) else words) & set(_names_of(part))
     }
 
-    def rebuilt(whole: Scenario, kept: tuple[Any, ...]) -> Scenario:
-        chosen = {id(each) for each in kept} | named
-        values: Any = [each for each in getattr(whole, name) if id(each) in chosen]
+    def rebuilt(whole: Scenario, subset: tuple[Any, ...]) -> Scenario:
+        chosen = {id(part) for part in subset} | named
+        values: Any = [part for part in getattr(whole, name) if id(part) in chosen]
         return attrs.evolve(whole, **{name: values})
 
-    free = [each for each in getattr(best, name) if id(each) not in named]
+    free = [part for part in getattr(best, name) if id(part) not in named]
     if free:
         _drop(search, minimise, lambda _: free, rebuilt)
 
@@ -209,7 +209,7 @@ def _unless_missed(
     search: Search[Scenario, Outcome], signature_of: Callable[[Scenario], str]
 ) -> Iterator[None]:
     """Undo removals in the context if they alone cause the failure."""
-    best, found = search.best, search.found
+    best, failure = search.best, search.found
     is_caused_by_faults = False
     try:
         yield
@@ -217,15 +217,15 @@ def _unless_missed(
             is_caused_by_faults = True
         elif not search.best.plan.faults and not search.best.script:
             # It fails without faults anyway: then in the same words.
-            is_caused_by_faults = _words(search.found) == _words(found)
+            is_caused_by_faults = _words(search.found) == _words(failure)
         elif search.left > 0:
             search.left -= 1
             calm = attrs.evolve(search.best, faults=FaultPlan(), script=())
             with suppress(InvalidTopology, ScenarioError):
-                is_caused_by_faults = signature_of(calm) != found.signature
+                is_caused_by_faults = signature_of(calm) != failure.signature
     finally:
         if not is_caused_by_faults:
-            search.best, search.found = best, found
+            search.best, search.found = best, failure
 
 
 def _words(outcome: Outcome) -> str:
@@ -233,14 +233,14 @@ def _words(outcome: Outcome) -> str:
 
 
 def _with(
-    name: str, made: Callable[[tuple[Any, ...]], Any] = tuple
+    name: str, build: Callable[[tuple[Any, ...]], Any] = tuple
 ) -> Callable[[Scenario, tuple[Any, ...]], Scenario]:
     """Return a function that replaces one field of a scenario."""
-    return lambda whole, kept: attrs.evolve(whole, **{name: made(kept)})
+    return lambda whole, subset: attrs.evolve(whole, **{name: build(subset)})
 
 
-def _with_knobs(whole: Scenario, kept: tuple[tuple[str, Any], ...]) -> Scenario:
-    return attrs.evolve(whole, topology=attrs.evolve(whole.topology, knobs=dict(kept)))
+def _with_knobs(whole: Scenario, knobs: tuple[tuple[str, Any], ...]) -> Scenario:
+    return attrs.evolve(whole, topology=attrs.evolve(whole.topology, knobs=dict(knobs)))
 
 
 def _plain_run(scenario: Scenario, seed: int) -> Outcome:
@@ -278,14 +278,14 @@ def _fewer_hosts(scenario: Scenario) -> Iterator[Scenario]:
     changes: list[dict[str, Any]] = []
     if topology.masters > 1:
         changes.append({"masters": 1})
-    for place, pool in enumerate(topology.pools):
-        others = (*topology.pools[:place], *topology.pools[place + 1 :])
+    for index, pool in enumerate(topology.pools):
+        others = (*topology.pools[:index], *topology.pools[index + 1 :])
         if others:
             changes.append({"pools": others})
         if pool.count > 1:
             count = pool.count // 2 if pool.count > _NODES_FEW else pool.count - 1
             smaller = attrs.evolve(pool, count=count)
-            pools = (*topology.pools[:place], smaller, *topology.pools[place + 1 :])
+            pools = (*topology.pools[:index], smaller, *topology.pools[index + 1 :])
             changes.append({"pools": pools})
     for change in changes:
         try:

@@ -46,12 +46,14 @@ def _members(environment: RunEnvironment) -> Iterator[Feature]:
 def _caches(environment: RunEnvironment) -> Iterator[Feature]:
     """Yield which caches do not have as many objects as there are."""
     observer, truth = environment.cluster.observer, environment.truth
-    stored = {each.plural: len(truth.objects(each.plural)) for each in truth.resources()}
+    stored = {
+        resource.plural: len(truth.objects(resource.plural)) for resource in truth.resources()
+    }
     for host, replica in observer.of_kind(ApiServer):
         if not replica.ready:
             yield "apiserver is not ready", host
     for _, component, informers in observer.informers():
-        for resource, selection, informer in informers.each():
+        for resource, selection, informer in informers.entries():
             everything = not (selection.label_selector or selection.field_selector)
             if everything and not selection.namespace:
                 behind = len(informer.indexer) - stored.get(resource.resource, 0)

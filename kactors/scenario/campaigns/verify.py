@@ -103,25 +103,25 @@ def fingerprints(
             child.kill()
             with child:  # closes its pipes, and waits
                 pass
-        for each in inputs:
-            each.close()
+        for pipe in inputs:
+            pipe.close()
 
 
 def _read(text: str, path: Path) -> Fingerprint:
     try:
-        said: dict[str, Any] = json.loads(text)
+        report: dict[str, Any] = json.loads(text)
     except ValueError:
         raise BrokenFile(path, 0, "the interpreter that ran it has died: see above") from None
-    if "problem" in said:
-        raise BrokenFile(path, said["line"], said["problem"])
+    if "problem" in report:
+        raise BrokenFile(path, report["line"], report["problem"])
     return Fingerprint(
-        events=said["events"],
-        digest=said["digest"],
-        checkpoints=tuple(Checkpoint(*pair) for pair in said["checkpoints"]),
-        verdict=said["verdict"],
+        events=report["events"],
+        digest=report["digest"],
+        checkpoints=tuple(Checkpoint(*pair) for pair in report["checkpoints"]),
+        verdict=report["verdict"],
         kept=tuple(
             DigestEvent(time_ns, sequence, tuple(source), tuple(target), bytes.fromhex(payload))
-            for time_ns, sequence, source, target, payload in said["kept"]
+            for time_ns, sequence, source, target, payload in report["kept"]
         ),
     )
 
@@ -145,7 +145,9 @@ def _answer(asked: dict[str, Any]) -> dict[str, Any]:
     return {
         "events": digest.events,
         "digest": digest.hexdigest(),
-        "checkpoints": [(each.events, each.digest) for each in digest.checkpoints],
+        "checkpoints": [
+            (checkpoint.events, checkpoint.digest) for checkpoint in digest.checkpoints
+        ],
         "verdict": outcome.verdict,
         "kept": [(*event[:4], event.payload.hex()) for event in digest.kept],
     }

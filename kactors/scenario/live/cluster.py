@@ -154,11 +154,11 @@ class LiveCluster:
         self.observer = LiveObserver(self.truth, machine.clock.monotonic_ns)
         control.on_change.append(self._changed)
 
-    def _changed(self, host: str, what: str) -> None:
-        if what == "crash":
+    def _changed(self, host: str, event: str) -> None:
+        if event == "crash":
             self.observer.forget(host)
         for listener in self.world.hosts[host].machine.on_change:
-            listener(what)
+            listener(event)
 
     async def pass_time(self, seconds: float) -> None:
         """Wait until the next update of the observer, and execute it."""

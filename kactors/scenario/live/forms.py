@@ -64,14 +64,14 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
             left_out.append(f"{fault!r}: {why}")
     goals = []
     for goal in scenario.goals:
-        parts = [type(each).__name__ for each in parts_of(goal.predicate)]
+        parts = [type(part).__name__ for part in parts_of(goal.predicate)]
         if _SIMULATED_ONLY.intersection(parts) or ("Served" in parts and not containers):
             left_out.append(f"goal {goal.name!r}: only the simulated world can be asked")
         else:
             goals.append(goal)
-    script = [each for each in scenario.script if not isinstance(each, EtcdStep)]
-    left_out += [f"{each!r}: etcd is changed through its own interface" for each in scenario.script
-                 if isinstance(each, EtcdStep)]  # fmt: skip
+    script = [step for step in scenario.script if not isinstance(step, EtcdStep)]
+    left_out += [f"{step!r}: etcd is changed through its own interface" for step in scenario.script
+                 if isinstance(step, EtcdStep)]  # fmt: skip
     left_out += list(_others(scenario))
     changes: dict[str, Any] = {
         "faults": FaultPlan(tuple(faults)), "goals": tuple(goals), "script": tuple(script),

@@ -67,13 +67,13 @@ class LiveTruth:
 
     def in_namespace(self, resource: str, namespace: str) -> Iterator[Object]:
         """Yield the objects of a namespace."""
-        for (place, _), obj in self.objects(resource).items():
-            if place == namespace:
+        for (its_namespace, _), obj in self.objects(resource).items():
+            if its_namespace == namespace:
                 yield obj
 
     def resources(self) -> tuple[Resource, ...]:
         """Return all watched resources."""
-        return tuple(each for each in REGISTRY if each.plural in self._objects)
+        return tuple(resource for resource in REGISTRY if resource.plural in self._objects)
 
     async def follow(self, informers: SharedInformerFactory) -> None:
         """Start to watch all resources; return when their objects were read."""
@@ -174,7 +174,7 @@ class LiveObserver:
 
     def forget(self, node: str) -> None:
         """Record that a node was killed, so that it runs no containers."""
-        self._running = [each for each in self._running if each.node != node]
+        self._running = [container for container in self._running if container.node != node]
 
     def running(self) -> list[RunningContainer]:
         """Return the containers that were running at the last update."""
@@ -182,7 +182,7 @@ class LiveObserver:
 
     async def look(self, requester: HostRequester, nodes: tuple[str, ...]) -> None:
         """Query the running containers of every node; without an answer, keep the last result."""
-        found: dict[str, list[RunningContainer]] = {}
+        by_node: dict[str, list[RunningContainer]] = {}
 
         async def ask(node: str) -> None:
             kubelet = Address(node, "kubelet")
@@ -190,18 +190,21 @@ class LiveObserver:
                 usage = await requester.request(kubelet, GetUsage(), timeout=_ASK_SECONDS)
             except RequestError:
                 return
-            found[node] = [
+            by_node[node] = [
                 RunningContainer(
-                    node, namespace_of(pods[each.pod_uid]), name_of(pods[each.pod_uid]),
-                    each.pod_uid, each.container, "", "", 0, "",
+                    node, namespace_of(pods[container.pod_uid]), name_of(pods[container.pod_uid]),
+                    container.pod_uid, container.container, "", "", 0, "",
                 )
-                for each in usage.containers
-                if each.pod_uid in pods
+                for container in usage.containers
+                if container.pod_uid in pods
             ]  # fmt: skip
 
         pods = {uid_of(pod): pod for pod in self.truth.objects("pods").values()}
         async with open_nursery() as nursery:
             for node in nodes:
                 nursery.start_soon(ask, node)
-        kept = [each for each in self._running if each.node not in found]
-        self._running = [*kept, *(each for some in found.values() for each in some)]
+        unchanged = [container for container in self._running if container.node not in by_node]
+        self._running = [
+            *unchanged,
+            *(container for containers in by_node.values() for container in containers),
+        ]

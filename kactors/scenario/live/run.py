@@ -94,28 +94,31 @@ class LiveEnvironment(RunEnvironment):
         self, scenario: Scenario, seed: int, cluster: LiveCluster, target: ClusterTarget,
         options: LiveOptions,
     ) -> None:  # fmt: skip
-        found: Any = cluster
+        untyped: Any = cluster
         self.scenario, self.seed, self.beginning = scenario, seed, beginning_of(seed)
-        self.cluster, self.world, self.truth = found, found.world, found.truth
+        self.cluster, self.world, self.truth = untyped, untyped.world, untyped.truth
         self.keep_going, self.interrupted, self.is_up = options.keep_going, False, False
         self.begun_s = self.wall_s = 0.0
         self.traffic, self.violations, self.findings = {}, [], []
         self._each_second = lambda _: options.progress(self.progress)
         self._paranoid, self._open = False, ExitStack()
         self._target = target
-        self.clock = ScenarioClock(found, found.truth)
-        self.scene = Scene(found, found.truth, self._found, scenario.hosts)
+        self.clock = ScenarioClock(untyped, untyped.truth)
+        self.scene = Scene(untyped, untyped.truth, self._found, scenario.hosts)
         self.oracles = [oracle(self.scene) for oracle in ORACLES]
-        zones = {name: found.world.hosts[name].machine.zone for name in scenario.hosts}
+        zones = {name: untyped.world.hosts[name].machine.zone for name in scenario.hosts}
         self.timeline = Timeline(hosts=scenario.hosts, zones=zones)
         self._sampler = Sampler()
-        self.host_spans = HostSpans(found.world, self.clock, scenario.hosts)
+        self.host_spans = HostSpans(untyped.world, self.clock, scenario.hosts)
         self.injectors, self.records = [], self._recorded()
-        self.admin = Administrator(found, self.clock, self.timeline.steps.append)
+        self.admin = Administrator(untyped, self.clock, self.timeline.steps.append)
         restarter: Any = _NoRestarter()
         self._restarter = restarter
         # Programs, modelled load and simulated connections exist only in simulated clusters.
-        self.programs, self._given = Programs(found, found.truth, (), self._open), False
+        self.programs, self._workload_applied = (
+            Programs(untyped, untyped.truth, (), self._open),
+            False,
+        )
         self.load, self._usage = {}, UsageSampler({})
         self.connections = FailedConnections(None, self.records)
 
@@ -144,8 +147,8 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
     """
     real = bool(options.runtime)
     scenario, left_out = live_scenario(scenario.drawn(seed), containers=real)
-    for each in (*left_out, *_LEFT_OUT):
-        options.without(each)
+    for part in (*left_out, *_LEFT_OUT):
+        options.without(part)
     topology = scenario.topology
     wanted = Wanted(
         masters=topology.masters, nodes=topology.nodes, knobs=dict(topology.knobs),
@@ -204,7 +207,7 @@ class _Run:
             LiveClusterError: the cluster does not come up in time.
         """
         self._ready, over = trio.Event(), trio.Event()
-        found: list[Outcome] = []
+        outcomes: list[Outcome] = []
         in_time: list[bool] = []
 
         async def until() -> str:
@@ -218,21 +221,21 @@ class _Run:
                     await self._ready.wait()
                     in_time.append(True)
                 if in_time:
-                    found.append(await self._work(cluster))
+                    outcomes.append(await self._work(cluster))
             finally:
                 over.set()
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(cluster.run, until)
             nursery.start_soon(work)
-        if not found:
+        if not outcomes:
             seen = self._seen
             raise LiveClusterError(
                 f"the cluster did not come up in {self._scenario.come_up_s:g} s: "
                 f"{len(seen.apiservers)} apiservers serve, {len(seen.nodes)} nodes are ready; "
                 "give the scenario more come_up_s, or run it on a machine with less to do"
             )
-        return found[0]
+        return outcomes[0]
 
     async def _work(self, supervisor: Supervisor) -> Outcome:
         settings, scenario = self._data.settings(), self._scenario
@@ -276,12 +279,12 @@ async def run_on(
             traffic.stop()
 
 
-def _with_real_containers(scenario: Scenario, given: Images) -> Scenario:
-    convert = partial(as_real, given=given)
+def _with_real_containers(scenario: Scenario, images: Images) -> Scenario:
+    convert = partial(as_real, given=images)
     script = [
-        attrs.evolve(each, manifests=tuple(map(convert, each.manifests)))
-        if isinstance(each, Apply) else each
-        for each in scenario.script
+        attrs.evolve(step, manifests=tuple(map(convert, step.manifests)))
+        if isinstance(step, Apply) else step
+        for step in scenario.script
     ]  # fmt: skip
     return attrs.evolve(
         scenario, workload=tuple(map(convert, scenario.workload)), script=tuple(script)
@@ -311,35 +314,35 @@ def _templates(obj: Object) -> Iterator[tuple[Object, Object]]:
 
 def as_real(obj: Object, given: Images | None = None) -> Object:
     """Return an object whose containers end like simulated ones, unless their image is given."""
-    made: Object = deep_copy(obj)
-    for metadata, spec in _templates(made):
-        said = annotations_of({"metadata": metadata})
-        if spec.get("restartPolicy", "Always") != "Always" or f"{PREFIX}run-seconds" in said:
-            seconds = said.get(f"{PREFIX}run-seconds", _RUN_SECONDS)
-            code = said.get(f"{PREFIX}exit-code", "0")
+    converted: Object = deep_copy(obj)
+    for metadata, spec in _templates(converted):
+        annotations = annotations_of({"metadata": metadata})
+        if spec.get("restartPolicy", "Always") != "Always" or f"{PREFIX}run-seconds" in annotations:
+            seconds = annotations.get(f"{PREFIX}run-seconds", _RUN_SECONDS)
+            code = annotations.get(f"{PREFIX}exit-code", "0")
             for container in spec["containers"]:
                 if given is not None and given.find(container["image"]) is not None:
                     continue
                 if seconds.replace(".", "").isdecimal() and code.isdecimal():
                     container.setdefault("command", ["sh", "-c", f"sleep {seconds}; exit {code}"])
-    return made
+    return converted
 
 
 def _images(scenario: Scenario) -> Iterator[str]:
-    applied = [each for step in scenario.script if isinstance(step, Apply)
-               for each in step.manifests]  # fmt: skip
+    applied = [manifest for step in scenario.script if isinstance(step, Apply)
+               for manifest in step.manifests]  # fmt: skip
     for obj in (*scenario.workload, *applied):
         for _, spec in _templates(obj):
             for name in ("containers", "initContainers"):
-                yield from (each["image"] for each in spec.get(name) or ())
-    yield from (each.image for each in scenario.script if isinstance(each, SetImage))
+                yield from (container["image"] for container in spec.get(name) or ())
+    yield from (step.image for step in scenario.script if isinstance(step, SetImage))
 
 
 def write_images(directory: Path, scenario: Scenario) -> None:
     """Write the archives of a scenario's images, and one with busybox for all other names."""
     add_archives(directory, scenario.images)
-    given = load_images(scenario.images)
-    others = (name for name in _images(scenario) if given.find(name) is None)
+    supplied = load_images(scenario.images)
+    others = (name for name in _images(scenario) if supplied.find(name) is None)
     names: Iterable[str] = dict.fromkeys(map(full_reference, others))
     if not names:
         return

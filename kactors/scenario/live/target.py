@@ -198,7 +198,7 @@ class LiveRules:
         """Take back all rules of an owner."""
         desired = self.control.desired
         if desired.rules_of(owner):
-            desired.rules = [each for each in desired.rules if each.owner != owner]
+            desired.rules = [rule for rule in desired.rules if rule.owner != owner]
             self.main.call(desired.changed)
         elif self.packets is not None:
             self.packets.clear(owner)

@@ -111,8 +111,8 @@ class SameEnd(EndRecorder):
             text = (
                 "The cluster did not end as it does without faults, though it had time to recover"
             )
-            told = _listed([difference.text for difference in self.differences])
-            self.object_to("the end differs from that without faults", f"{text}: {told}")
+            listing = _listed([difference.text for difference in self.differences])
+            self.object_to("the end differs from that without faults", f"{text}: {listing}")
 
 
 def _listed(texts: list[str]) -> str:

@@ -53,9 +53,9 @@ class EndpointsMatch(Oracle):
 
     def _slices_of(self, namespace: str, service: str) -> list[Object]:
         return [
-            each
-            for each in self.scene.truth.in_namespace("endpointslices", namespace)
-            if labels_of(each).get(SERVICE_NAME_LABEL) == service
+            endpoint_slice
+            for endpoint_slice in self.scene.truth.in_namespace("endpointslices", namespace)
+            if labels_of(endpoint_slice).get(SERVICE_NAME_LABEL) == service
         ]
 
     def _compare_pods(
@@ -97,7 +97,9 @@ class EndpointsMatch(Oracle):
         key, ports = key_of(service), len(service_ports(service))
         if not _PROXIED.matches(labels_of(service)):
             return ""
-        wanted = {name_of(each): _addresses([each]) for each in slices}
+        wanted = {
+            name_of(endpoint_slice): _addresses([endpoint_slice]) for endpoint_slice in slices
+        }
         for node, table in self.scene.cluster.observer.proxy_tables().items():
             if node not in self.scene.core:
                 continue
@@ -107,7 +109,11 @@ class EndpointsMatch(Oracle):
                     f"Node {node} has {len(rules)} rules for the {ports} ports of Service "
                     f"{name_of(service)}; kube-proxy should have written one for each"
                 )
-            known = {name_of(each): _addresses([each]) for rule in rules for each in rule.slices}
+            known = {
+                name_of(endpoint_slice): _addresses([endpoint_slice])
+                for rule in rules
+                for endpoint_slice in rule.slices
+            }
             if rules and known != wanted:
                 return (
                     f"Node {node} has an outdated rule for Service {name_of(service)}: it "
@@ -126,7 +132,7 @@ class EndpointsMatch(Oracle):
 
 
 def _listed(slices: dict[str, list[str]]) -> str:
-    addresses = [address for each in slices.values() for address in each]
+    addresses = [address for addresses in slices.values() for address in addresses]
     return ", ".join(addresses[:3]) + (" ..." if len(addresses) > 3 else "") or "no address"
 
 

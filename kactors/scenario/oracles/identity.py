@@ -34,18 +34,18 @@ class OneIdentity(Oracle):
         if not self._stateful:
             return
         seen: dict[tuple[str, str], tuple[str, str]] = {}
-        for each in self.scene.cluster.observer.running():
-            identity = (each.namespace, each.pod)
+        for container in self.scene.cluster.observer.running():
+            identity = (container.namespace, container.pod)
             if identity not in self._stateful:
                 continue
-            place = (each.pod_uid, each.node)
-            other = seen.setdefault(identity, place)
-            if other != place:
+            instance = (container.pod_uid, container.node)
+            other = seen.setdefault(identity, instance)
+            if other != instance:
                 self.object_to(
                     "two pods of one identity",
-                    f"Pod {each.pod} runs twice at the same time, on {other[1]} and on "
-                    f"{each.node}: a StatefulSet may have only one pod of each name, or both write "
-                    "to the same data",
+                    f"Pod {container.pod} runs twice at the same time, on {other[1]} and on "
+                    f"{container.node}: a StatefulSet may have only one pod of each name, or both "
+                    "write to the same data",
                 )
                 return
 

@@ -46,7 +46,7 @@ class Informers(Oracle):
         """Add event handlers to new informers."""
         now: dict[SharedInformer, None] = {}
         for host, component, informers in self.scene.cluster.observer.informers():
-            for resource, _, informer in informers.each():
+            for resource, _, informer in informers.entries():
                 now[informer] = None
                 if informer not in self._listened:
                     informer.add_handler(_Order(self, f"{component} on {host}", resource.resource))
@@ -67,7 +67,7 @@ class Informers(Oracle):
         for host, component, informers in self.scene.cluster.observer.informers():
             if host not in self.scene.core:
                 continue
-            for resource, selection, informer in informers.each():
+            for resource, selection, informer in informers.entries():
                 problem = self._difference(resource, selection, informer)
                 if problem:
                     return f"{component} on {host} works with outdated data: {problem}"
@@ -86,11 +86,10 @@ class Informers(Oracle):
         for key in {**held, **stored}:
             mine, true = held.get(key), stored.get(key)
             if mine != true and self._changed_ns.get((plural, key), 0) < late_ns:
-                what = thing(plural, *split_key(key))
+                subject = thing(plural, *split_key(key))
                 seconds = _UNDER_WAY_NS / 1e9
-                return (
-                    f"{_held(what, mine)}, though for more than {seconds:g} s {_stored(what, true)}"
-                )
+                held, stored = _held(subject, mine), _stored(subject, true)
+                return f"{held}, though for more than {seconds:g} s {stored}"
         return ""
 
     def _stored(self, plural: str, selection: Selection) -> dict[str, int]:
@@ -98,7 +97,7 @@ class Informers(Oracle):
         labels = LabelSelector.parse(selection.label_selector)
         fields = FieldSelector.parse(selection.field_selector)
         resources = self.scene.truth.resources()
-        getters = next(each.field_labels for each in resources if each.plural == plural)
+        getters = next(resource.field_labels for resource in resources if resource.plural == plural)
         return {
             key_of(obj): revision_of(obj)
             for (namespace, _), obj in self.scene.truth.objects(plural).items()
@@ -108,12 +107,14 @@ class Informers(Oracle):
         }
 
 
-def _held(what: str, revision: int | None) -> str:
-    return f"its copy lacks {what}" if revision is None else f"it has {what} of {_at(revision)}"
+def _held(subject: str, revision: int | None) -> str:
+    return (
+        f"its copy lacks {subject}" if revision is None else f"it has {subject} of {_at(revision)}"
+    )
 
 
-def _stored(what: str, revision: int | None) -> str:
-    return f"{what} has been gone" if revision is None else f"{_at(revision)} has been stored"
+def _stored(subject: str, revision: int | None) -> str:
+    return f"{subject} has been gone" if revision is None else f"{_at(revision)} has been stored"
 
 
 def _at(revision: int) -> str:

@@ -19,12 +19,12 @@ class Linearizability(Oracle):
     def finish(self, *, converged: bool) -> None:
         """Check the complete history."""
         del converged
-        found = check(self.scene.operations)
-        if found.failure is not None:
-            wrong = found.failure.blocked
+        verdict = check(self.scene.operations)
+        if verdict.failure is not None:
+            wrong = verdict.failure.blocked
             self.object_to(
                 "the history of the API is not linearizable",
                 f"The API contradicted itself: {wrong.client} asked for {wrong.action} and was "
                 f"told {wrong.answer}, though by its other answers "
-                f"{found.failure.state}; a write was lost, or a read was outdated",
+                f"{verdict.failure.state}; a write was lost, or a read was outdated",
             )

@@ -73,10 +73,10 @@ class OverCommit(Oracle):
             self._check(node, load, pod)
 
     def _check(self, node: str, load: _Load, pod: Object) -> None:
-        found = self.scene.truth.get("nodes", "", node)
-        if found is None or node in self._reported:
+        node_object = self.scene.truth.get("nodes", "", node)
+        if node_object is None or node in self._reported:
             return
-        room = resources_of(field(found, "status", "allocatable", default={}))
+        room = resources_of(field(node_object, "status", "allocatable", default={}))
         asked = {**load.amounts, "pods": len(load.pods)}
         has = {**_amounts(room), "pods": room.pods}
         over = [name for name, amount in asked.items() if amount > has.get(name, 0)]

@@ -35,7 +35,7 @@ class WatchCaches(Oracle):
 
     def __init__(self, scene: Scene) -> None:
         super().__init__(scene)
-        self._prefixes = {each.plural: prefix_of(each) for each in REGISTRY}
+        self._prefixes = {resource.plural: prefix_of(resource) for resource in REGISTRY}
         self._history: dict[str, list[_Told]] = {plural: [] for plural in self._prefixes}
         #: (replica, resource) -> how many changes it had been given, and up to which revision.
         self._checked: dict[tuple[str, str], tuple[object, int, int]] = {}
@@ -46,8 +46,8 @@ class WatchCaches(Oracle):
         if change.resource not in self._prefixes:
             return  # custom resources have caches of their own, which are not compared
         key = key_of(self._prefixes[change.resource], change.namespace, change.name)
-        told = (change.revision, key, change.after is not None)
-        self._history[change.resource].append(told)
+        event = (change.revision, key, change.after is not None)
+        self._history[change.resource].append(event)
         self._latest.append(change)
         while self._latest[0].at_ns < change.at_ns - _ON_ITS_WAY_NS:
             self._latest.popleft()
@@ -61,24 +61,24 @@ class WatchCaches(Oracle):
                     self._compare(host, resource.plural, cache)
 
     def _compare(self, host: str, plural: str, cache: WatchCache) -> None:
-        place = (host, plural)
-        known, version, seen = self._checked.get(place, (None, -1, 0))
+        cache_key = (host, plural)
+        known, version, seen = self._checked.get(cache_key, (None, -1, 0))
         if known is cache and cache.version == version:
             return
         since = max(cache.floor, seen if known is cache else 0)
-        told = [_told(each) for each in cache.since(since)]
-        last = told[-1][0] if told else since
+        reported = [_told(event) for event in cache.since(since)]
+        last = reported[-1][0] if reported else since
         history = self._history[plural]
         begin = bisect_right(history, since, key=_revision)
         happened = history[begin : bisect_right(history, last, key=_revision)]
         # What began and ended within one revision may be left out; nothing here does that.
-        if told != happened:
+        if reported != happened:
             self.object_to(
                 "a watch cache differs from what happened",
-                f"The apiserver on {host} {_first_difference(plural, told, happened)}; clients "
+                f"The apiserver on {host} {_first_difference(plural, reported, happened)}; clients "
                 "that watch must get every change once, in order",
             )
-        self._checked[place] = (cache, cache.version, last)
+        self._checked[cache_key] = (cache, cache.version, last)
 
     def waits(self) -> bool:
         """Return whether a replica is outdated, as after a disconnection of its etcd member."""
@@ -109,11 +109,11 @@ class WatchCaches(Oracle):
         """Return a change that a cache lacks, ignoring very recent ones; empty if there is none."""
         since_ns = self.scene.now_ns - _ON_ITS_WAY_NS
         fresh = {
-            (each.namespace, each.name)
-            for each in self._latest
-            if each.resource == plural and each.at_ns >= since_ns
+            (change.namespace, change.name)
+            for change in self._latest
+            if change.resource == plural and change.at_ns >= since_ns
         }
-        held = {(each.namespace, each.name): each.revision for each in cache.select(_ALL)}
+        held = {(stored.namespace, stored.name): stored.revision for stored in cache.select(_ALL)}
         stored = {
             name: int(obj["metadata"]["resourceVersion"])
             for name, obj in self.scene.truth.objects(plural).items()
@@ -133,24 +133,24 @@ def _told(change: Remembered) -> _Told:
     return change.revision, entry.key, change.after is not None
 
 
-def _revision(told: _Told) -> int:
-    return told[0]
+def _revision(event: _Told) -> int:
+    return event[0]
 
 
-def _first_difference(plural: str, told: list[_Told], happened: list[_Told]) -> str:
-    for mine, true in zip(told, happened, strict=False):
+def _first_difference(plural: str, reported: list[_Told], happened: list[_Told]) -> str:
+    for mine, true in zip(reported, happened, strict=False):
         if mine[0] > true[0]:
             return f"missed that {_shown(plural, true)}"
         if mine != true:
             return f"reports that {_shown(plural, mine)}, when {_shown(plural, true)} came next"
-    if len(told) < len(happened):
-        return f"missed that {_shown(plural, happened[len(told)])}"
-    return f"reports that {_shown(plural, told[len(happened)])}, which never happened"
+    if len(reported) < len(happened):
+        return f"missed that {_shown(plural, happened[len(reported)])}"
+    return f"reports that {_shown(plural, reported[len(happened)])}, which never happened"
 
 
-def _shown(plural: str, told: _Told) -> str:
+def _shown(plural: str, event: _Told) -> str:
     """Return a change for messages."""
-    revision, key, exists = told
+    revision, key, exists = event
     parts = key.decode(errors="replace").rsplit("/", 2)[-2:]
     namespace = parts[0] if parts[0] != plural else ""
     verb = "written" if exists else "deleted"

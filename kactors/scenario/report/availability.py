@@ -19,7 +19,7 @@ def availability_table(rows: Sequence[Availability], *, scenarios: Sequence[str]
     if not rows:
         return ""
     first = ("scenario",) if scenarios else ()
-    head = "".join(tag("th", each, scope="col") for each in (*first, *_HEADINGS))
+    head = "".join(tag("th", heading, scope="col") for heading in (*first, *_HEADINGS))
     lines = [
         tag("tr", "".join([*_scenario(scenarios, number), *_cells(row)]), class_=_look(row))
         + "".join(_problems(row, len(first)))

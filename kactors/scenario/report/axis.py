@@ -49,7 +49,7 @@ class Axis:
     def marks(self) -> Iterator[int]:
         """Yield evenly spaced round times."""
         length = self.end_s - self.begin_s
-        step = next((each for each in _STEPS if length / each <= _MOST_MARKS), _STEPS[-1])
+        step = next((step for step in _STEPS if length / step <= _MOST_MARKS), _STEPS[-1])
         at_s = -int(-self.begin_s // step) * step
         while at_s <= self.end_s:
             yield at_s

@@ -77,7 +77,7 @@ def _failures(campaign: Campaign) -> str:
         return ""
     return tag(
         "ol",
-        "".join(_failure(each, campaign.unit) for each in campaign.failures.values()),
+        "".join(_failure(failure, campaign.unit) for failure in campaign.failures.values()),
         class_="violations",
     )
 
@@ -89,11 +89,11 @@ def _failure(failure: Failure, unit: str) -> str:
         many += f" after {len(failure.starts)} cluster starts"
     shrunk = failure.shrunk_faults
     shrink = "" if shrunk is None else f", {shrunk} {'fault' if shrunk == 1 else 'faults'} left"
-    where = f"{run.scenario}, {unit} {run.seed}, {many}{shrink}"
+    details = f"{run.scenario}, {unit} {run.seed}, {many}{shrink}"
     return tag(
         "li",
         tag("b", escape(run.signature))
-        + tag("small", escape(where))
+        + tag("small", escape(details))
         + tag("p", escape(run.text))
         + (tag("pre", escape(run.why)) if run.why else "")
         + tag("p", tag("code", escape(failure.again))),
@@ -106,7 +106,7 @@ def _failure(failure: Failure, unit: str) -> str:
 def _run_rows(campaign: Campaign) -> Iterator[str]:
     """Yield a row for each scenario, with a cell for each seed."""
     seeds = sorted({result.seed for result in campaign.results})
-    place = {seed: number for number, seed in enumerate(seeds)}
+    columns = {seed: number for number, seed in enumerate(seeds)}
     if seeds:
         yield row(campaign.unit, plot(_HEIGHT, (), _marks(seeds)), look="axis")
     for scenario, results in campaign.by_scenario().items():
@@ -119,7 +119,7 @@ def _run_rows(campaign: Campaign) -> Iterator[str]:
             f"{held} of {len(results)}{ratio}",
             title="runs that held, and how much faster than real time one process was",
         )
-        cells = _cells(results, place, campaign.unit)
+        cells = _cells(results, columns, campaign.unit)
         yield row(scenario, plot(_HEIGHT, cells), details=details, look="runs")
 
 
@@ -130,16 +130,16 @@ def _marks(seeds: Sequence[int]) -> Iterator[str]:
         yield text_at(number / len(seeds) * WIDTH + 2, 2, str(seeds[number]), "soft")
 
 
-def _cells(results: Sequence[Result], place: Mapping[int, int], unit: str) -> Iterator[str]:
+def _cells(results: Sequence[Result], columns: Mapping[int, int], unit: str) -> Iterator[str]:
     """Yield the cells of a scenario's runs; successful ones are merged to one path."""
-    wide = WIDTH / len(place)
+    wide = WIDTH / len(columns)
     shown = wide - 1 if wide > _GAP else wide
-    held = [place[result.seed] * wide for result in results if not result.signature]
+    held = [columns[result.seed] * wide for result in results if not result.signature]
     if held:
         yield path("".join(f"M{x:.2f} 3h{shown:.2f}v14h{-shown:.2f}z" for x in held), "kept")
     for result in results:
         if result.signature:
-            x = place[result.seed] * wide
+            x = columns[result.seed] * wide
             title = f"{unit} {result.seed}: {result.signature}"
             yield rect(x, x + shown, 0, _HEIGHT, "broken", title)
 

@@ -54,7 +54,7 @@ def draw_labels(axis: Axis, labels: Iterable[Label]) -> str:
     """Return a chart of spans; overlapping ones are on separate lines."""
     lines: list[float] = []
     shapes, texts = [], []
-    for label in sorted(labels, key=lambda each: (each.begin_s, each.text)):
+    for label in sorted(labels, key=lambda label: (label.begin_s, label.text)):
         left, right = axis.x(label.begin_s), axis.x(label.end_s)
         room = len(label.text) * _LETTER
         # What begins near the right border is named at its left.
@@ -75,53 +75,53 @@ def fault_rows(axis: Axis, faults: Sequence[FaultSpan]) -> Iterator[str]:
     kinds: dict[str, list[FaultSpan]] = {}
     for fault in faults[:MOST_FAULTS]:
         kinds.setdefault(fault.kind, []).append(fault)
-    for kind, found in kinds.items():
-        yield row(kind, draw_labels(axis, [_fault(each) for each in found]), look="fault")
+    for kind, spans in kinds.items():
+        yield row(kind, draw_labels(axis, [_fault(span) for span in spans]), look="fault")
     if len(faults) > MOST_FAULTS:
         left_out = f"{len(faults) - MOST_FAULTS} later faults are not drawn"
         yield row("faults", plot(_HEIGHT, (), [text_at(4, 2, left_out, "soft")]))
 
 
 def _fault(fault: FaultSpan) -> Label:
-    whom = " ".join(fault.hosts[:4]) + (" …" if len(fault.hosts) > 4 else "")
+    hosts = " ".join(fault.hosts[:4]) + (" …" if len(fault.hosts) > 4 else "")
     mark = "" if fault.felt else "○ no effect"
     until = "for good" if fault.end_s is None else f"to {fault.end_s:.6g} s"
     title = f"{fault.fault}\n{fault.begin_s:.6g} s {until}; {mark[2:] or 'it had an effect'}"
     look = "felt" if fault.felt else "unfelt"
-    return Label(fault.begin_s, fault.end_s, f"{whom} {mark}".strip(), title, look)
+    return Label(fault.begin_s, fault.end_s, f"{hosts} {mark}".strip(), title, look)
 
 
 def step_row(axis: Axis, steps: Sequence[Performed]) -> str:
     """Return the row of the administrator's steps."""
-    return row("administrator", draw_labels(axis, [_step(each) for each in steps]))
+    return row("administrator", draw_labels(axis, [_step(step) for step in steps]))
 
 
 def _step(step: Performed) -> Label:
-    what, _, rest = step.step.partition("(")
-    whom = rest.partition(",")[0].rstrip(")").strip("'\"")
+    kind, _, rest = step.step.partition("(")
+    target = rest.partition(",")[0].rstrip(")").strip("'\"")
     failed = "" if step.done else " ✗"
     tries = "once" if step.tries == 1 else f"in {step.tries} tries"
     result = f"done {tries}" if step.done else f"not done {tries}: {step.problem}"
     title = f"{step.step}\n{step.begun_s:.6g} s to {step.ended_s:.6g} s, {result}"
-    text = (step.summary or f"{what} {whom}")[:48] + failed
+    text = (step.summary or f"{kind} {target}")[:48] + failed
     return Label(step.begun_s, step.ended_s, text, title, "step" if step.done else "undone")
 
 
 def violation_row(axis: Axis, violations: Sequence[Violation]) -> str:
     """Return the row of violations, marked with their numbers."""
     labels = [
-        Label(each.at_s, each.at_s, f"✗ {number}", each.text, "broken")
-        for number, each in enumerate(violations, start=1)
+        Label(violation.at_s, violation.at_s, f"✗ {number}", violation.text, "broken")
+        for number, violation in enumerate(violations, start=1)
     ]
     return row("violated", draw_labels(axis, labels), look="wrong")
 
 
 def goal_rows(axis: Axis, goals: Sequence[Goal], outcome: Outcome) -> Iterator[str]:
     """Yield a row for each goal, with its time span and its result."""
-    violated = [each.text for each in outcome.violations if each.by == "goal"]
-    for goal, found in zip(goals, outcome.goals, strict=True):
+    violated = [violation.text for violation in outcome.violations if violation.by == "goal"]
+    for goal, verdict in zip(goals, outcome.goals, strict=True):
         objected = any(text.startswith(f"{goal.name}: ") for text in violated)
-        yield _goal_row(axis, goal, found, objected=objected)
+        yield _goal_row(axis, goal, verdict, objected=objected)
 
 
 def _goal_row(axis: Axis, goal: Goal, outcome: GoalOutcome, *, objected: bool) -> str:
@@ -175,7 +175,7 @@ def host_rows(axis: Axis, timeline: Timeline, masters: Sequence[str]) -> Iterato
         if host in masters:
             yield _lane(axis, timeline, host)
     nodes = [host for host in timeline.hosts if host not in masters]
-    concerned = {each.host for each in timeline.host_spans}
+    concerned = {span.host for span in timeline.host_spans}
     concerned |= {host for fault in timeline.faults for host in fault.hosts}
     struck = [host for host in nodes if host in concerned]
     if not nodes:
@@ -245,17 +245,21 @@ def leader_rows(axis: Axis, timeline: Timeline) -> Iterator[str]:
         ("scheduler", lambda sample: (sample.scheduler, 0)),
         ("controller manager", lambda sample: (sample.controllers, 0)),
     ]
-    for name, who in lanes:
-        stretches = list(_stretches(axis, timeline.samples, who))
+    for name, leader_of in lanes:
+        stretches = list(_stretches(axis, timeline.samples, leader_of))
         shapes, texts = [], []
-        for each in stretches:
-            left, right = axis.x(each.begin_s), axis.x(each.end_s)
-            title = f"{each.text}, {each.begin_s:.6g} s to {each.end_s:.6g} s"
-            look = f"h{timeline.hosts.index(each.leader) % _COLOURS}" if each.leader else "nobody"
+        for stretch in stretches:
+            left, right = axis.x(stretch.begin_s), axis.x(stretch.end_s)
+            title = f"{stretch.text}, {stretch.begin_s:.6g} s to {stretch.end_s:.6g} s"
+            look = (
+                f"h{timeline.hosts.index(stretch.leader) % _COLOURS}"
+                if stretch.leader
+                else "nobody"
+            )
             shapes.append(rect(left, right, 3, _HEIGHT - 3, look, title))
-            fitting = _fitting(each, right - left)
+            fitting = _fitting(stretch, right - left)
             if fitting:
-                look = "on" if each.leader else "soft"
+                look = "on" if stretch.leader else "soft"
                 texts.append(text_at(left + 5, 3, fitting, look, title=title))
         yield row(name, plot(_HEIGHT, shapes, texts))
 
@@ -273,12 +277,12 @@ def _fitting(stretch: _Stretch, room: float) -> str:
 
 
 def _stretches(
-    axis: Axis, samples: Sequence[Sample], who: Callable[[Sample], tuple[str, int]]
+    axis: Axis, samples: Sequence[Sample], leader_of: Callable[[Sample], tuple[str, int]]
 ) -> Iterator[_Stretch]:
     """Yield the periods with the same leader; each sample applies until the next one."""
     changes: list[tuple[float, tuple[str, int]]] = []
     for sample in samples:
-        now = who(sample)
+        now = leader_of(sample)
         if not changes or changes[-1][1] != now:
             changes.append((sample.at_s if changes else axis.begin_s, now))
     for (begin_s, (leader, term)), (end_s, _) in pairwise([*changes, (axis.end_s, ("", 0))]):

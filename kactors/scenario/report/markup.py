@@ -17,8 +17,8 @@ def tag(name: str, content: str = "", /, *, title: str = "", **attributes: objec
             are rounded.
     """
     written = "".join(
-        f' {each.rstrip("_").replace("_", "-")}="{_value(value)}"'
-        for each, value in attributes.items()
+        f' {attribute.rstrip("_").replace("_", "-")}="{_value(value)}"'
+        for attribute, value in attributes.items()
         if value not in ("", None)
     )
     if title and name in {"rect", "path", "g", "line"}:
@@ -86,13 +86,13 @@ def text_at(
         title: the tooltip.
     """
     share = x / WIDTH * 100
-    place = f"right:{100 - share:.2f}%" if before else f"left:{share:.2f}%"
+    position = f"right:{100 - share:.2f}%" if before else f"left:{share:.2f}%"
     return tag(
         "span",
         escape(text),
         title=title,
         class_=f"t {look}".rstrip(),
-        style=f"{place};top:{top:g}px",
+        style=f"{position};top:{top:g}px",
     )
 
 

@@ -38,7 +38,10 @@ def draw(outcome: Outcome) -> str:
         clients=availability_table(timeline.availability),
         events=_event_list(axis, events_of(outcome)),
         overlay=overlay(
-            axis, timeline.faults, timeline.phases, [each.at_s for each in outcome.violations]
+            axis,
+            timeline.faults,
+            timeline.phases,
+            [violation.at_s for violation in outcome.violations],
         ),
         rows="".join(_rows(outcome, axis, stretches)),
         legend=_legend(),
@@ -53,10 +56,10 @@ def draw_chart(outcome: Outcome) -> str:
     timeline = outcome.timeline
     axis = Axis.of(timeline)
     stretches = thin([sample for sample in timeline.samples if axis.shows(sample.at_s)])
-    broken = [each.at_s for each in outcome.violations]
+    broken = [violation.at_s for violation in outcome.violations]
     drawn = overlay(axis, timeline.faults, timeline.phases, broken)
-    told = tag("script", readout(axis, stretches), type="application/json", id="data")
-    return drawn + "".join(_rows(outcome, axis, stretches)) + told
+    data = tag("script", readout(axis, stretches), type="application/json", id="data")
+    return drawn + "".join(_rows(outcome, axis, stretches)) + data
 
 
 def _rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> list[str]:
@@ -82,8 +85,8 @@ def _head(outcome: Outcome) -> str:
     held = outcome.verdict == "held"
     mark = "✓" if held else "✗" if outcome.violations else "○"
     verdict = tag("span", f"{mark} {outcome.verdict}", class_="verdict")
-    faults = sum(each.fired for each in outcome.faults.values())
-    felt = sum(each.felt for each in outcome.faults.values())
+    faults = sum(count.fired for count in outcome.faults.values())
+    felt = sum(count.felt for count in outcome.faults.values())
     met = sum(goal.met and goal.judged for goal in outcome.goals)
     unjudged = sum(not goal.judged for goal in outcome.goals)
     facts = [
@@ -116,11 +119,11 @@ def _violations(outcome: Outcome) -> str:
     items = [
         tag(
             "li",
-            tag("b", escape(each.text))
-            + tag("small", escape(f"{each.by}, {each.at_s:.6g} s"))
-            + _chains(each.why),
+            tag("b", escape(violation.text))
+            + tag("small", escape(f"{violation.by}, {violation.at_s:.6g} s"))
+            + _chains(violation.why),
         )
-        for each in outcome.violations
+        for violation in outcome.violations
     ]
     return tag("ol", "".join(items), class_="violations")
 
@@ -152,7 +155,7 @@ MOST_EVENTS: Final = 500
 
 def _event_list(axis: Axis, events: Sequence[RunEvent]) -> str:
     """Return the list of events, each with its relative position on the axis."""
-    items = [_item(axis, each) for each in events[:MOST_EVENTS]]
+    items = [_item(axis, event) for event in events[:MOST_EVENTS]]
     if len(events) > MOST_EVENTS:
         left = f"{len(events) - MOST_EVENTS} later events are left out: --json has all of them"
         items.append(tag("li", escape(left), class_="soft"))
@@ -163,8 +166,8 @@ def _event_list(axis: Axis, events: Sequence[RunEvent]) -> str:
 def _item(axis: Axis, event: RunEvent) -> str:
     time = tag("time", f"{event.at_s:.1f} s")
     text = tag("span", escape(event.text))
-    place = f"{axis.x(event.at_s) / WIDTH:.4f}"
-    return tag("li", time + text, class_=f"e-{event.kind}", data_x=place)
+    position = f"{axis.x(event.at_s) / WIDTH:.4f}"
+    return tag("li", time + text, class_=f"e-{event.kind}", data_x=position)
 
 
 def _chains(explanations: Iterable[Explanation]) -> str:
@@ -194,14 +197,14 @@ def _pod_section(explanations: Sequence[Explanation]) -> str:
     """Return an expandable list of pods that ended, restarted or did not run; empty without any."""
     if not explanations:
         return ""
-    count = len({each.pod for each in explanations})
+    count = len({explanation.pod for explanation in explanations})
     summary = f"Why {count} {'pod' if count == 1 else 'pods'} ended, restarted or did not run"
     return tag("details", tag("summary", summary) + _chains(explanations), class_="plan pods")
 
 
 def readout(axis: Axis, stretches: Sequence[Stretch]) -> str:
     """Return JSON for the page's script: pairs of a relative position and a text."""
-    pairs = [[round(axis.x(each.end_s) / WIDTH, 4), _text(each)] for each in stretches]
+    pairs = [[round(axis.x(stretch.end_s) / WIDTH, 4), _text(stretch)] for stretch in stretches]
     written = json.dumps(pairs, ensure_ascii=False, separators=(",", ":"))
     return written.replace("<", "\\u003c").replace("&", "\\u0026")
 

@@ -49,12 +49,12 @@ def thin(samples: Sequence[Sample], most: int = _MOST) -> list[Stretch]:
     """
     size = -(-len(samples) // most) or 1
     groups = [samples[at : at + size] for at in range(0, len(samples), size)]
-    found = []
+    stretches = []
     before_s = samples[0].at_s - 1.0 if samples else 0.0
     for group in groups:
-        found.append(_stretch(group, group[-1].at_s - before_s))
+        stretches.append(_stretch(group, group[-1].at_s - before_s))
         before_s = group[-1].at_s
-    return found
+    return stretches
 
 
 def _stretch(samples: Sequence[Sample], seconds: float) -> Stretch:
@@ -84,15 +84,19 @@ def _stretch(samples: Sequence[Sample], seconds: float) -> Stretch:
     )
 
 
-def _together(found: Sequence[ApiSample]) -> ApiSample | None:
-    if not found:
+def _together(samples: Sequence[ApiSample]) -> ApiSample | None:
+    if not samples:
         return None
     return ApiSample(
-        done=sum(each.done for each in found),
-        failed=sum(each.failed for each in found),
-        unknown=sum(each.unknown for each in found),
-        p50_ms=max((each.p50_ms for each in found if each.p50_ms is not None), default=None),
-        p99_ms=max((each.p99_ms for each in found if each.p99_ms is not None), default=None),
+        done=sum(sample.done for sample in samples),
+        failed=sum(sample.failed for sample in samples),
+        unknown=sum(sample.unknown for sample in samples),
+        p50_ms=max(
+            (sample.p50_ms for sample in samples if sample.p50_ms is not None), default=None
+        ),
+        p99_ms=max(
+            (sample.p99_ms for sample in samples if sample.p99_ms is not None), default=None
+        ),
     )
 
 
@@ -119,35 +123,37 @@ def series_rows(axis: Axis, stretches: Sequence[Stretch]) -> Iterator[str]:
     """Yield a row for each kind of number in the run."""
     if not stretches:
         return
-    ends = [axis.x(each.end_s) for each in stretches]
+    ends = [axis.x(stretch.end_s) for stretch in stretches]
     # What is counted at an instant is taken for true until the next one; what has ended within a
     # stretch is drawn upon it.
     until = [*ends[1:], WIDTH]
     yield _nodes(until, stretches)
     yield _pods(until, stretches)
-    if any(each.api is not None for each in stretches):
-        samples = [each.api for each in stretches]
+    if any(stretch.api is not None for stretch in stretches):
+        samples = [stretch.api for stretch in stretches]
         yield latency_row("API latency", ends, samples)
         yield requests_row("API operations", ends, stretches, samples)
-    for service in sorted({service for each in stretches for service in each.calls}):
+    for service in sorted({service for stretch in stretches for service in stretch.calls}):
         yield _calls(ends, stretches, service)
 
 
 def _nodes(ends: Sequence[float], stretches: Sequence[Stretch]) -> str:
-    values = [float(each.nodes_ready) for each in stretches]
+    values = [float(stretch.nodes_ready) for stretch in stretches]
     most = top_of(values)
     shapes = areas(ends, [("area ready", values)], most, 36)
     return row("nodes ready", plot(36, shapes, [_tick(most)]))
 
 
 def _pods(ends: Sequence[float], stretches: Sequence[Stretch]) -> str:
-    pods = [each.pods for each in stretches]
+    pods = [stretch.pods for stretch in stretches]
     values = {
-        "ready": [float(each.get("Ready", 0)) for each in pods],
-        "running": [float(max(0, each.get("Running", 0) - each.get("Ready", 0))) for each in pods],
-        "pending": [float(each.get("Pending", 0)) for each in pods],
-        "succeeded": [float(each.get("Succeeded", 0)) for each in pods],
-        "lost": [float(each.get("Failed", 0) + each.get("Unknown", 0)) for each in pods],
+        "ready": [float(counts.get("Ready", 0)) for counts in pods],
+        "running": [
+            float(max(0, counts.get("Running", 0) - counts.get("Ready", 0))) for counts in pods
+        ],
+        "pending": [float(counts.get("Pending", 0)) for counts in pods],
+        "succeeded": [float(counts.get("Succeeded", 0)) for counts in pods],
+        "lost": [float(counts.get("Failed", 0) + counts.get("Unknown", 0)) for counts in pods],
     }
     most = top_of(sum(layer) for layer in zip(*values.values(), strict=True))
     shapes = areas(ends, [(f"area {look}", values[look]) for look, _ in _PHASES], most, 110)
@@ -199,7 +205,7 @@ def _count(service: str, outcome: str, stretch: Stretch) -> int:
 
 def _rates(stretches: Sequence[Stretch], of: Callable[[Stretch], int]) -> list[float]:
     """Return the average number per second for each stretch."""
-    return [of(each) / each.seconds for each in stretches]
+    return [of(stretch) / stretch.seconds for stretch in stretches]
 
 
 def _columns(
@@ -209,7 +215,7 @@ def _columns(
     names: dict[str, str],
 ) -> str:
     most = top_of(sum(layer) for layer in zip(*values.values(), strict=True))
-    shapes = columns(ends, [(f"area {look}", found) for look, found in values.items()], most, 70)
+    shapes = columns(ends, [(f"area {look}", series) for look, series in values.items()], most, 70)
     keys = [key(look, names[look]) for look in values if any(values[look])]
     texts = [_tick(most, "/s")]
     return row(name, plot(70, shapes, texts), details=_keys(keys))

@@ -48,9 +48,11 @@ def row_of_operations(
 ) -> Availability:
     """Return the row of the clients that have executed some operations; see `GapMeter`."""
     meter = GapMeter(pause_s)
-    for each in sorted(operations, key=lambda operation: operation.call_ns):
-        end_ns = each.call_ns if each.return_ns is None else each.return_ns
-        meter.add(each.client, each.call_ns / 1e9, end_ns / 1e9, answered=_answered(each))
+    for operation in sorted(operations, key=lambda operation: operation.call_ns):
+        end_ns = operation.call_ns if operation.return_ns is None else operation.return_ns
+        meter.add(
+            operation.client, operation.call_ns / 1e9, end_ns / 1e9, answered=_answered(operation)
+        )
     return _row(name, len(operations), sum(map(_answered, operations)), meter, clock, problems)
 
 
@@ -74,18 +76,18 @@ def _api_problems(
     records: Records, clock: ScenarioClock, operations: Sequence[Operation]
 ) -> dict[str, int]:
     """Return the problems of masters during failed requests, with their counts."""
-    lost = [each for each in operations if not _answered(each)][:_WAYS_MAX]
+    lost = [operation for operation in operations if not _answered(operation)][:_WAYS_MAX]
     return most_frequent(
         (
             api_problem(
                 records,
-                clock.seconds(each.call_ns),
-                clock.seconds(each.return_ns or each.call_ns),
+                clock.seconds(operation.call_ns),
+                clock.seconds(operation.return_ns or operation.call_ns),
             )
-            or (each.error or "no answer came"),
+            or (operation.error or "no answer came"),
             1,
         )
-        for each in lost
+        for operation in lost
     )
 
 
@@ -102,7 +104,7 @@ def _row(
     problems: dict[str, int],
 ) -> Availability:
     gap = meter.longest
-    lost = sorted(meter.unanswered.items(), key=lambda each: (-each[1], each[0]))
+    lost = sorted(meter.unanswered.items(), key=lambda pair: (-pair[1], pair[0]))
     return Availability(
         service=service,
         calls=calls,

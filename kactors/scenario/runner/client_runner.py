@@ -73,9 +73,9 @@ class ClientRunner:
     def _violation_for(self, clients: Clients, history: History, error: BaseException) -> Violation:
         file, kind = clients.function.__code__.co_filename, type(error).__name__
         frames = [step for step in traceback.extract_tb(error.__traceback__) if step[0] == file]
-        where = f" at {Path(file).name}:{frames[-1].lineno}" if frames else ""
+        location = f" at {Path(file).name}:{frames[-1].lineno}" if frames else ""
         detail = str(error) or (frames[-1].line if frames else "")
-        text = f"{history.name} raised {kind}{where}: {detail}"
+        text = f"{history.name} raised {kind}{location}: {detail}"
         now_s = self._environment.clock.now_s
         return Violation("client", f"client: {clients.name} raised {kind}", text, now_s)
 

@@ -32,14 +32,14 @@ def bug_of(problem: Exception) -> Bug | None:
     Returns None for other exceptions: errors of the runner or of the scenario are no findings.
     """
     for cause in leaves(problem):
-        for each in _chain(cause):
-            frames = [frame for frame in traceback.extract_tb(each.__traceback__) if _ours(frame)]
-            if frames and _in_world(each):
+        for error in _chain(cause):
+            frames = [frame for frame in traceback.extract_tb(error.__traceback__) if _ours(frame)]
+            if frames and _in_world(error):
                 last = frames[-1]
-                place = f"{Path(last.filename).relative_to(_ROOT).as_posix()}:{last.name}"
-                kind = type(each).__name__
-                text = f"{kind}: {each} (in {place}, line {last.lineno})"
-                return Bug(f"bug: {kind} in {place}", text)
+                location = f"{Path(last.filename).relative_to(_ROOT).as_posix()}:{last.name}"
+                kind = type(error).__name__
+                text = f"{kind}: {error} (in {location}, line {last.lineno})"
+                return Bug(f"bug: {kind} in {location}", text)
     return None
 
 

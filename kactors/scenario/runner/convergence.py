@@ -187,13 +187,13 @@ def _containers(view: View, core: Collection[str]) -> Iterator[Awaited]:
         if field(pod, "status", "phase") == "Running" and field(pod, "spec", "nodeName") in core
     }
     seen: dict[str, None] = {}
-    for each in view.running:
-        if each.node not in core:
+    for container in view.running:
+        if container.node not in core:
             continue
-        if each.pod_uid not in wanted:
-            text = f"a container of {each.pod} still runs on {each.node}"
+        if container.pod_uid not in wanted:
+            text = f"a container of {container.pod} still runs on {container.node}"
             yield Awaited("containers that go", text)
-        seen[each.pod_uid] = None
+        seen[container.pod_uid] = None
     for uid, name in wanted.items():
         if uid not in seen:
             yield Awaited("containers", f"nothing runs of pod {name}")
@@ -207,15 +207,15 @@ def _endpoints(view: View) -> Iterator[Awaited]:
         ready = listed.setdefault((namespace, service), {})
         for endpoint in ready_endpoints([piece]):
             ready.update(dict.fromkeys(endpoint["addresses"]))
-    for (namespace, name), each in view.truth.objects("services").items():
-        selector = field(each, "spec", "selector")
+    for (namespace, name), service_object in view.truth.objects("services").items():
+        selector = field(service_object, "spec", "selector")
         if not selector:
             continue
-        families = field(each, "spec", "ipFamilies", default=(IPV4,))
+        families = field(service_object, "spec", "ipFamilies", default=(IPV4,))
         pods = ready_pods(view.truth, namespace, selector, families)
-        found = listed.get((namespace, name), {})
-        if found.keys() != pods.keys():
-            text = f"service {name} has {len(found)} ready endpoints for {len(pods)} ready pods"
+        endpoints = listed.get((namespace, name), {})
+        if endpoints.keys() != pods.keys():
+            text = f"service {name} has {len(endpoints)} ready endpoints for {len(pods)} ready pods"
             yield Awaited("endpoints", text)
 
 
@@ -242,7 +242,7 @@ def core_of(scenario: Scenario, seed: int) -> tuple[str, ...]:
     half = (len(nodes) + 1) // 2
     chosen_nodes = chance.sample(nodes, chance.randint(half, len(nodes)))
     chosen = (*chosen_masters, *chosen_nodes, *controller_hosts(scenario.controllers))
-    chosen = (*chosen, *(each.name for each in scenario.programs))
+    chosen = (*chosen, *(program.name for program in scenario.programs))
     return tuple(name for name in scenario.hosts if name in chosen)
 
 
@@ -272,7 +272,7 @@ def ready_pods(
 
 def ready_endpoints(slices: Iterable[Object]) -> Iterator[Object]:
     """Yield the endpoints in slices that accept new connections."""
-    for each in slices:
-        for endpoint in each.get("endpoints") or ():
+    for endpoint_slice in slices:
+        for endpoint in endpoint_slice.get("endpoints") or ():
             if field(endpoint, "conditions", "ready", default=True):
                 yield endpoint

@@ -55,11 +55,14 @@ def events_of(outcome: Outcome) -> list[RunEvent]:
         *_nodes(outcome.timeline.samples),
         *_gaps(outcome),
         *_goals(outcome),
-        *(RunEvent(each.at_s, "violation", each.text) for each in outcome.violations),
+        *(
+            RunEvent(violation.at_s, "violation", violation.text)
+            for violation in outcome.violations
+        ),
     ]
     begun = "chaos" in outcome.timeline.phases
-    events = [each for each in events if each.at_s >= 0 or not begun]
-    return sorted(events, key=lambda each: (each.at_s, _ORDER.index(each.kind)))
+    events = [event for event in events if event.at_s >= 0 or not begun]
+    return sorted(events, key=lambda event: (event.at_s, _ORDER.index(event.kind)))
 
 
 def cluster_events(timeline: Timeline) -> Iterator[RunEvent]:
@@ -79,27 +82,27 @@ def _phases(outcome: Outcome) -> Iterator[RunEvent]:
 def _faults(timeline: Timeline) -> Iterator[RunEvent]:
     for fault in timeline.faults:
         hosts = ", ".join(fault.hosts[:6]) + (", ..." if len(fault.hosts) > 6 else "")
-        what = f"{fault.kind} {hosts}".strip()
+        label = f"{fault.kind} {hosts}".strip()
         felt = "" if fault.felt else " (no effect)"
         if fault.end_s == fault.begin_s:
-            yield RunEvent(fault.begin_s, "fault", what + felt)
+            yield RunEvent(fault.begin_s, "fault", label + felt)
             continue
-        yield RunEvent(fault.begin_s, "fault", f"{what} begins{felt}")
+        yield RunEvent(fault.begin_s, "fault", f"{label} begins{felt}")
         if fault.end_s is not None:
-            yield RunEvent(fault.end_s, "fault", f"{what} ends")
+            yield RunEvent(fault.end_s, "fault", f"{label} ends")
 
 
 def _steps(outcome: Outcome) -> Iterator[RunEvent]:
     for step in outcome.timeline.steps:
-        what = step.summary or step.step
+        label = step.summary or step.step
         if not step.done:
-            text = f"{what} not done after {seconds(step.ended_s - step.begun_s)}"
+            text = f"{label} not done after {seconds(step.ended_s - step.begun_s)}"
             yield RunEvent(step.ended_s, "step", f"{text}: {step.problem}")
         elif step.ended_s - step.begun_s < 1:
-            yield RunEvent(step.begun_s, "step", what)
+            yield RunEvent(step.begun_s, "step", label)
         else:
-            yield RunEvent(step.begun_s, "step", f"{what} begins")
-            yield RunEvent(step.ended_s, "step", f"{what} done")
+            yield RunEvent(step.begun_s, "step", f"{label} begins")
+            yield RunEvent(step.ended_s, "step", f"{label} done")
 
 
 def _hosts(timeline: Timeline) -> Iterator[RunEvent]:
@@ -158,7 +161,7 @@ def _gaps(outcome: Outcome) -> Iterator[RunEvent]:
 
 def _goals(outcome: Outcome) -> Iterator[RunEvent]:
     """Yield the results of goals, except for violations."""
-    violated = {each.signature for each in outcome.violations}
+    violated = {violation.signature for violation in outcome.violations}
     for goal in outcome.goals:
         if goal.at_s is not None and f"goal: {goal.name}" not in violated:
             verb = "met" if goal.met else "broken"

@@ -57,7 +57,7 @@ class GoalChecker:
     def keep(self, goals: Iterable[Goal]) -> None:
         """Evaluate only these of the goals from now on."""
         names = [goal.name for goal in goals]
-        self._standings = [each for each in self._standings if each.goal.name in names]
+        self._standings = [standing for standing in self._standings if standing.goal.name in names]
 
     def look(self, view: View) -> None:
         """Evaluate every goal.
@@ -106,13 +106,13 @@ class GoalChecker:
     @property
     def waits(self) -> str:
         """Return the name of a pending goal and what it lacks; empty if there is none."""
-        for each in self._standings:
-            if isinstance(each.goal, Always):
-                waits = each.undecided and each.goal.applies(self._now_s)
+        for standing in self._standings:
+            if isinstance(standing.goal, Always):
+                waits = standing.undecided and standing.goal.applies(self._now_s)
             else:
-                waits = each.met_at_s is None and each.broken_at_s is None
+                waits = standing.met_at_s is None and standing.broken_at_s is None
             if waits:
-                return f"{each.goal.name}: {each.missing or 'it is too early'}"
+                return f"{standing.goal.name}: {standing.missing or 'it is too early'}"
         return ""
 
     def finish(self, now_s: float) -> None:
@@ -131,16 +131,16 @@ class GoalChecker:
 
     def outcomes(self) -> tuple[GoalOutcome, ...]:
         """Return the outcome of each goal."""
-        found = []
-        for each in self._standings:
-            broken = each.broken_at_s is not None
-            if isinstance(each.goal, Always):
-                met, at_s, judged = not broken, each.broken_at_s, broken or each.held_once
+        outcomes = []
+        for standing in self._standings:
+            broken = standing.broken_at_s is not None
+            if isinstance(standing.goal, Always):
+                met, at_s, judged = not broken, standing.broken_at_s, broken or standing.held_once
             else:
-                met, at_s = each.met_at_s is not None, each.met_at_s
+                met, at_s = standing.met_at_s is not None, standing.met_at_s
                 judged = met or broken
-            found.append(GoalOutcome(each.goal.name, met, at_s, judged))
-        return tuple(found)
+            outcomes.append(GoalOutcome(standing.goal.name, met, at_s, judged))
+        return tuple(outcomes)
 
 
 def _ask(goal: Goal, view: View) -> str:

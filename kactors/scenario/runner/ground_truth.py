@@ -93,8 +93,12 @@ class GroundTruth:
         self.on_change: list[Callable[[Change], None]] = []
         kernel = cluster.world.simulation.kernel
         self._now_ns: Callable[[], int] = lambda: kernel.now_ns
-        self._prefixes: dict[bytes, Resource] = {prefix_of(each): each for each in REGISTRY}
-        self._objects: dict[str, dict[Name, Object]] = {each.plural: {} for each in REGISTRY}
+        self._prefixes: dict[bytes, Resource] = {
+            prefix_of(resource): resource for resource in REGISTRY
+        }
+        self._objects: dict[str, dict[Name, Object]] = {
+            resource.plural: {} for resource in REGISTRY
+        }
         #: What was written at which revision to which key: its value; nothing for a deletion.
         self._written: OrderedDict[tuple[int, bytes], bytes | None] = OrderedDict()
         self._places: dict[str, tuple[object, int]] = {}
@@ -125,8 +129,8 @@ class GroundTruth:
 
     def in_namespace(self, resource: str, namespace: str) -> Iterator[Object]:
         """Yield the objects of a namespace."""
-        for (place, _), obj in self._objects[resource].items():
-            if place == namespace:
+        for (its_namespace, _), obj in self._objects[resource].items():
+            if its_namespace == namespace:
                 yield obj
 
     def resources(self) -> tuple[Resource, ...]:
@@ -142,16 +146,16 @@ class GroundTruth:
     def follow(self, host: str, store: Store) -> None:
         """Process the changes that a member has applied since the last call."""
         mvcc = store.mvcc
-        known, place = self._places.get(host, (None, 0))
+        known, revision = self._places.get(host, (None, 0))
         if known is not mvcc:  # a new life, or another's snapshot: all that it holds is looked at
-            place = 0
+            revision = 0
             if mvcc.revision > self.revision and mvcc.compacted > self.revision:
                 text = f"it begins at revision {mvcc.revision}, which no other member has reached"
                 self._contradict(host, text)
-        elif mvcc.revision == place:
+        elif mvcc.revision == revision:
             return
         known_revision = self.revision
-        for kv, _ in mvcc.log[mvcc.position(place + 1) :]:
+        for kv, _ in mvcc.log[mvcc.position(revision + 1) :]:
             self._take(host, kv, known_revision)
         self._places[host] = (mvcc, mvcc.revision)
 
@@ -217,9 +221,9 @@ class GroundTruth:
         """Return the resource of a key, by the longest matching prefix."""
         end = key.rfind(b"/")
         while end > 0:
-            found = self._prefixes.get(key[: end + 1])
-            if found is not None:
-                return found
+            resource = self._prefixes.get(key[: end + 1])
+            if resource is not None:
+                return resource
             end = key.rfind(b"/", 0, end)
         return None
 

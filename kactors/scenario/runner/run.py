@@ -101,8 +101,10 @@ def run(
         environment.come_up()
         outcome = resume(environment, scenario, seed)
         if options is not None and options.why:
-            told = [found for name in options.why for found in environment.explain(name)]
-            outcome = attrs.evolve(outcome, explanations=tuple(told))
+            explanations = [
+                explanation for name in options.why for explanation in environment.explain(name)
+            ]
+            outcome = attrs.evolve(outcome, explanations=tuple(explanations))
         return outcome, environment.world.recorder
 
 
@@ -188,7 +190,10 @@ def without_faults(
     if variant:
         faultless = attrs.evolve(faultless, later_seeds=())
     if variant > 1:
-        own = (*controller_hosts(scenario.controllers), *(one.name for one in scenario.programs))
+        own = (
+            *controller_hosts(scenario.controllers),
+            *(program.name for program in scenario.programs),
+        )
         chaos_s = scenario.chaos_s + _LATER_S
         slow = [Delay(host, "*", _SLOWER, start=At(0), end=For(chaos_s)) for host in own]
         script = [attrs.evolve(step, at_s=step.at_s + _LATER_S) for step in scenario.script]
@@ -209,29 +214,31 @@ def without_faults(
     return None if isinstance(state, Death) else state
 
 
-def is_alike_until(at_s: int, one: Scenario, other: Scenario) -> bool:
+def is_alike_until(at_s: int, scenario: Scenario, other: Scenario) -> bool:
     """Return whether runs of two scenarios with the same seed are equal up to a second of chaos.
 
     Args:
         at_s: the second, up to and including its beginning.
-        one: as `Scenario.drawn` returns it; its run has reached that second without a violation.
+        scenario: from `Scenario.drawn`; its run has reached that second without a violation.
         other: the other one, drawn, too.
     """
-    if at_s >= other.chaos_s or not set(map(repr, other.goals)) <= set(map(repr, one.goals)):
+    if at_s >= other.chaos_s or not set(map(repr, other.goals)) <= set(map(repr, scenario.goals)):
         return False
     plans = [
         [
             fault
-            for fault in each.plan
+            for fault in variant.plan
             if not isinstance(fault.start, At) or fault.start.seconds <= at_s
         ]
-        for each in (one, other)
+        for variant in (scenario, other)
     ]
-    seeds = [[pair for pair in each.later_seeds if pair[0] < at_s] for each in (one, other)]
+    seeds = [
+        [pair for pair in variant.later_seeds if pair[0] < at_s] for variant in (scenario, other)
+    ]
     return (
         plans[0] == plans[1]
         and seeds[0] == seeds[1]
-        and all(getattr(one, name) == getattr(other, name) for name in _ALIKE)
+        and all(getattr(scenario, name) == getattr(other, name) for name in _ALIKE)
     )
 
 

@@ -134,7 +134,7 @@ class RunEnvironment:
         self.world = cluster.world
         self.truth = GroundTruth(cluster)
         self.programs = Programs(cluster, self.truth, scenario.programs, self._open)
-        self._given = False
+        self._workload_applied = False
         self.traffic: dict[str, Traffic] = {}
         self.clock = ScenarioClock(cluster, self.truth)
         self.injectors: list[Injector] = []
@@ -214,11 +214,13 @@ class RunEnvironment:
     @property
     def workload(self) -> tuple[Object, ...]:
         """The scenario's workload, and the default StorageClass unless it has its own."""
-        given = self.scenario.workload
-        own = [each for each in given if each.get("kind") == "StorageClass"]
-        if default_class_of(own) or any(name_of(each) == DEFAULT_STORAGE_CLASS for each in own):
-            return given
-        return (default_storage_class(DEFAULT_STORAGE_CLASS), *given)
+        manifests = self.scenario.workload
+        own = [obj for obj in manifests if obj.get("kind") == "StorageClass"]
+        if default_class_of(own) or any(
+            name_of(storage_class) == DEFAULT_STORAGE_CLASS for storage_class in own
+        ):
+            return manifests
+        return (default_storage_class(DEFAULT_STORAGE_CLASS), *manifests)
 
     @property
     def real_images(self) -> tuple[str, ...]:
@@ -278,10 +280,10 @@ class RunEnvironment:
                 self.cluster.check_programs()
             if self.ends:
                 return
-            if not self._given:
+            if not self._workload_applied:
                 waiting = list(unready(view))
-                self._given = not waiting
-                if self._given:
+                self._workload_applied = not waiting
+                if self._workload_applied:
                     self.admin.apply(self.workload, patience_s=scenario.come_up_s)
                 continue
             waiting = [] if self.admin.pending else list(unsettled(view, scenario.goals))
@@ -343,7 +345,9 @@ class RunEnvironment:
     def _look_after_programs(self, view: View) -> None:
         self.programs.look(self.clock.now_s if self.is_up else None)
         disturbed = any(injector.active() for injector in self.injectors)
-        calm = self._given and not (self.admin.pending or disturbed or any(unready(view)))
+        calm = self._workload_applied and not (
+            self.admin.pending or disturbed or any(unready(view))
+        )
         failures = (*self.programs.panics(), *self.programs.failures(self.world.time, calm=calm))
         for signature, text in failures:
             self._found(Finding("program", signature, text, self.scene.now_ns))
@@ -382,7 +386,9 @@ class RunEnvironment:
 
     def _found(self, finding: Finding) -> None:
         signature = f"{finding.oracle}: {finding.signature}"
-        if self.keep_going and any(each.signature == signature for each in self.violations):
+        if self.keep_going and any(
+            violation.signature == signature for violation in self.violations
+        ):
             return
         self.findings.append(finding)
         at_s = self.clock.seconds(finding.at_ns)
@@ -395,7 +401,9 @@ class RunEnvironment:
         except NoSuchPod as problem:
             return [Explanation(pod, str(problem), known=False)]
         # Pods with one name share their failed connections: the last explanation lists them.
-        for name, index in {told.pod: at for at, told in enumerate(explanations)}.items():
+        for name, index in {
+            explanation.pod: at for at, explanation in enumerate(explanations)
+        }.items():
             causes = (*explanations[index].causes, *self.connections.of_pod(name))
             explanations[index] = attrs.evolve(explanations[index], causes=causes)
         return explanations
@@ -403,24 +411,32 @@ class RunEnvironment:
     def object_to(self, violation: Violation) -> None:
         """Record a violation, and explain it by the pods that it mentions and by overload."""
         named = pods_named(self.records, violation.text)[:_EXPLAINED_MAX]
-        told = [found for place, name in named for found in explain(self.records, name, place)[-1:]]
+        explanations = [
+            explanation
+            for namespace, name in named
+            for explanation in explain(self.records, name, namespace)[-1:]
+        ]
         since_s = violation.at_s - _OVERLOAD_S
         if causes := overload_causes(self.records, since_s, violation.at_s)[-_OVERLOADS_MAX:]:
             remedy = REMEDIES[causes[-1].source]
-            told.append(Explanation("", "The control plane was overloaded", (*causes,), remedy))
-        self.violations.append(attrs.evolve(violation, why=tuple(told)))
+            explanations.append(
+                Explanation("", "The control plane was overloaded", (*causes,), remedy)
+            )
+        self.violations.append(attrs.evolve(violation, why=tuple(explanations)))
 
-    def object_to_waiting(self, what: str, waiting: Sequence[Awaited]) -> None:
+    def object_to_waiting(self, failure: str, waiting: Sequence[Awaited]) -> None:
         """Record a violation for conditions that were not satisfied in time."""
         first = waiting[0] if waiting else Awaited("workload", "the workload was not applied")
-        told: list[str] = []
-        for each in waiting[:5]:
-            why = self._why_awaited(each)
-            told.append(f"{each.text} ({why})" if why and why not in "".join(told) else each.text)
-        texts = "; ".join(told) or first.text
+        reasons: list[str] = []
+        for awaited in waiting[:5]:
+            why = self._why_awaited(awaited)
+            reasons.append(
+                f"{awaited.text} ({why})" if why and why not in "".join(reasons) else awaited.text
+            )
+        texts = "; ".join(reasons) or first.text
         more = f"; and {len(waiting) - 5} more" if len(waiting) > 5 else ""
-        text = f"the cluster {what}: {texts}{more}"
-        signature = f"liveness: {what}, {first.what}"
+        text = f"the cluster {failure}: {texts}{more}"
+        signature = f"liveness: {failure}, {first.what}"
         self.object_to(Violation("liveness", signature, text, self.clock.now_s))
 
     def _why_awaited(self, awaited: Awaited) -> str:

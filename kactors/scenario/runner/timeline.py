@@ -226,14 +226,14 @@ class Sampler:
 
     def _new_calls(self, view: View) -> dict[str, dict[str, int]]:
         """Return the outcomes of the calls that ended since the last sample, by Service."""
-        found = {}
+        by_service = {}
         for service, traffic in view.traffic.items():
             now = {outcome.value: count for outcome, count in traffic.counts.items()}
             before = self._calls.get(service, {})
-            new = {each: count - before.get(each, 0) for each, count in now.items()}
-            found[service] = {each: count for each, count in new.items() if count}
+            new = {outcome: count - before.get(outcome, 0) for outcome, count in now.items()}
+            by_service[service] = {outcome: count for outcome, count in new.items() if count}
             self._calls[service] = now
-        return found
+        return by_service
 
     def _new_operations(self, view: View) -> ApiSample | None:
         """Return the outcomes of the operations since the last sample; None without any."""
@@ -241,12 +241,12 @@ class Sampler:
         self._operations = len(view.operations)
         if not new:
             return None
-        unknown = sum(each.unknown for each in new)
-        failed = sum(each.error is not None for each in new)
+        unknown = sum(operation.unknown for operation in new)
+        failed = sum(operation.error is not None for operation in new)
         took = sorted(
-            (each.return_ns - each.call_ns) / 1e6
-            for each in new
-            if each.return_ns is not None and each.error is None
+            (operation.return_ns - operation.call_ns) / 1e6
+            for operation in new
+            if operation.return_ns is not None and operation.error is None
         )
         p50, p99 = (took[len(took) // 2], took[len(took) * 99 // 100]) if took else (None, None)
         return ApiSample(len(took), failed, unknown, p50, p99)
@@ -275,23 +275,23 @@ class HostSpans:
         """Include another host."""
         self._world.hosts[host].machine.on_change.append(partial(self._changed, host))
 
-    def _changed(self, host: str, what: str) -> None:
+    def _changed(self, host: str, event: str) -> None:
         now_ns = self._kernel.now_ns
-        for ended in _ENDS.get(what, ()):
+        for ended in _ENDS.get(event, ()):
             begin_ns = self._open.pop((host, ended), None)
             if begin_ns is not None:
                 self._done.append((host, ended, begin_ns, now_ns))
-        if what in _BEGINS:
-            self._open.setdefault((host, _BEGINS[what]), now_ns)
+        if event in _BEGINS:
+            self._open.setdefault((host, _BEGINS[event]), now_ns)
 
     def finish(self) -> list[HostSpan]:
         """Return all periods in chronological order."""
         seconds = self._clock.seconds
-        still = [(host, what, begin, None) for (host, what), begin in self._open.items()]
+        still = [(host, state, begin, None) for (host, state), begin in self._open.items()]
         spans = sorted([*self._done, *still], key=lambda span: (span[2], span[0]))
         return [
-            HostSpan(host, what, seconds(begin), None if end is None else seconds(end))
-            for host, what, begin, end in spans
+            HostSpan(host, state, seconds(begin), None if end is None else seconds(end))
+            for host, state, begin, end in spans
         ]
 
 

@@ -78,7 +78,7 @@ class Administrator:
 
         They are applied separately, so that one that has to wait does not delay the others.
         """
-        self.start([Apply((each,), at_s=0.0, patience_s=patience_s) for each in manifests])
+        self.start([Apply((manifest,), at_s=0.0, patience_s=patience_s) for manifest in manifests])
 
     def start(self, script: Iterable[AnyStep]) -> None:
         """Start to execute each step at its time, in the background."""

@@ -65,8 +65,8 @@ class ScriptStep:
     @property
     def summary(self) -> str:
         """A short description for reports."""
-        whom = (getattr(self, name, "") for name in ("name", "node", "host"))
-        return f"{type(self).__name__} {next(filter(None, whom), '')}".strip()
+        targets = (getattr(self, name, "") for name in ("name", "node", "host"))
+        return f"{type(self).__name__} {next(filter(None, targets), '')}".strip()
 
 
 @attrs.frozen(repr=False, kw_only=True)
@@ -78,8 +78,8 @@ class Step(ScriptStep, ABC):
         """Carry out the step. Raises: what the client raises."""
 
 
-def _tuple(given: Object | Iterable[Object]) -> tuple[Object, ...]:
-    return (given,) if isinstance(given, dict) else tuple(given)
+def _tuple(objects: Object | Iterable[Object]) -> tuple[Object, ...]:
+    return (objects,) if isinstance(objects, dict) else tuple(objects)
 
 
 @attrs.frozen(repr=False)
@@ -97,7 +97,7 @@ class Apply(Step):
     @property
     def summary(self) -> str:
         """The kinds and names of the objects."""
-        names = [f"{each.get('kind')} {name_of(each)}" for each in self.manifests]
+        names = [f"{manifest.get('kind')} {name_of(manifest)}" for manifest in self.manifests]
         return f"Apply {', '.join(names[:3])}" + (
             f" and {len(names) - 3} more" if names[3:] else ""
         )
@@ -128,10 +128,10 @@ class _OfObject(Step):
         try:
             return client.resource(self.kind), self.namespace
         except UnknownKind as problem:
-            found = await custom_resource(client, self.kind)
-            if found is None:
+            custom = await custom_resource(client, self.kind)
+            if custom is None:
                 raise problem from None
-            return client.resource(found[0]), self.namespace if found[1] else ""
+            return client.resource(custom[0]), self.namespace if custom[1] else ""
 
 
 @attrs.frozen(repr=False)
@@ -225,8 +225,8 @@ class SetImage(_OfObject):
     async def perform(self, client: Client) -> None:
         """Change the image in the pod template."""
         objects = client.resource(self.kind)
-        found = await objects.get(self.name, self.namespace)
-        container = field(found, "spec", "template", "spec", "containers")[0]
+        workload = await objects.get(self.name, self.namespace)
+        container = field(workload, "spec", "template", "spec", "containers")[0]
         change = {"containers": [{"name": container["name"], "image": self.image}]}
         template: Object = {"spec": change}
         if self.behaviour:
@@ -245,10 +245,12 @@ class RollBack(Step):
     async def perform(self, client: Client) -> None:
         """Restore the template of the previous ReplicaSet."""
         deployments = client.resource("deployments")
-        found = await deployments.get(self.name, self.namespace)
+        deployment = await deployments.get(self.name, self.namespace)
         listed = await client.resource("replicasets").list(self.namespace)
-        owned = [each for each in listed.items if is_controlled_by(each, found)]
-        owned.sort(key=lambda each: int(annotations_of(each).get(_REVISION, "0")))
+        owned = [
+            replica_set for replica_set in listed.items if is_controlled_by(replica_set, deployment)
+        ]
+        owned.sort(key=lambda replica_set: int(annotations_of(replica_set).get(_REVISION, "0")))
         if len(owned) < 2:
             raise NotFound("controllerrevisions", self.name, group="apps")
         template = without(owned[-2]["spec"]["template"], "metadata", "labels", "pod-template-hash")

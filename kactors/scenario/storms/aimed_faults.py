@@ -72,8 +72,8 @@ class Case:
 
 def written(target: Target, verb: str, resource: str, occurrence: int, delay: float = 0.0) -> When:
     """Return the trigger for the arrival of a program's write at an apiserver."""
-    where = {"verb": verb, "resource": resource}
-    request = Delivered("api.request", target.writers, f"*/{APISERVER}*", where)
+    fields = {"verb": verb, "resource": resource}
+    request = Delivered("api.request", target.writers, f"*/{APISERVER}*", fields)
     return When(request, occurrence, delay)
 
 
@@ -112,7 +112,7 @@ def aimed_cases(
     """
     orders = [_of_part(number, steps, target_of, replicas) for number, steps in enumerate(parts)]
     rounds = zip_longest(*orders)
-    return [case for each in rounds for case in each if case is not None]
+    return [case for cases in rounds for case in cases if case is not None]
 
 
 def _of_part(
@@ -128,14 +128,14 @@ def _of_part(
         for step in steps
         if step.occurrence <= _FIRST or step.occurrence == last[step.verb, step.resource]
     ]
-    writes = [(each, target_of(each.host)) for each in chosen if each.verb not in (ANSWER, GONE)]
+    writes = [(step, target_of(step.host)) for step in chosen if step.verb not in (ANSWER, GONE)]
     known = [(step, target) for step, target in writes if target is not None]
     hosts = dict.fromkeys(step.host for step in steps if step.host)
-    answers = [each for each in chosen if each.verb == ANSWER]
-    gone = [each for each in chosen if each.verb == GONE and each.occurrence == 1]
-    creations = [each for each in known if each[0].verb == "create"]
+    answers = [step for step in chosen if step.verb == ANSWER]
+    gone = [step for step in chosen if step.verb == GONE and step.occurrence == 1]
+    creations = [pair for pair in known if pair[0].verb == "create"]
     led = creations if replicas else []
-    updates = [each for each in known if each[0].verb == "update" and each[0].occurrence == 1]
+    updates = [pair for pair in known if pair[0].verb == "update" and pair[0].occurrence == 1]
     kinds: list[Iterator[Case]] = [
         (_crash(part, step, target) for step, target in known),
         (_lost_answer(part, step) for step in answers),
@@ -145,7 +145,7 @@ def _of_part(
         (_conflicts(part, step, target, steps[-1].at_s) for step, target in updates),
         (_two_leaders(part, step, target) for step, target in led),
     ]
-    yield from (case for each in zip_longest(*kinds) for case in each if case is not None)
+    yield from (case for cases in zip_longest(*kinds) for case in cases if case is not None)
 
 
 def _name(step: ProgramStep) -> str:
@@ -196,8 +196,8 @@ def _conflicts(part: int, step: ProgramStep, target: Target, last_s: float) -> C
 
 def _two_leaders(part: int, step: ProgramStep, target: Target) -> Case:
     """Return the case in which a write arrives after another replica has become the leader."""
-    where = {"verb": step.verb, "resource": step.resource}
-    request = Messages("api.request", target.writers, f"*/{APISERVER}*", where)
+    fields = {"verb": step.verb, "resource": step.resource}
+    request = Messages("api.request", target.writers, f"*/{APISERVER}*", fields)
     start = At(round(max(0.0, step.at_s - _ON_ITS_WAY_S), 6))
     plan = FaultPlan(
         (

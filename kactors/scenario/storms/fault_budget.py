@@ -63,11 +63,11 @@ class FaultBudget:
             return True
         claim = _Claim(host, begin_s, end_s + _RECOVERY_S, alone, forgets)
         overlapping = [
-            each
-            for each in self._claims
-            if each.begin_s < claim.end_s and claim.begin_s < each.end_s
+            other
+            for other in self._claims
+            if other.begin_s < claim.end_s and claim.begin_s < other.end_s
         ]
-        if any(each.host == host and (alone or each.alone) for each in overlapping):
+        if any(other.host == host and (alone or other.alone) for other in overlapping):
             return False
         if not self._bearable(claim, overlapping):
             return False
@@ -76,12 +76,12 @@ class FaultBudget:
 
     def forget_after(self, at_s: float) -> None:
         """Take back the permissions for what would begin after a time."""
-        self._claims = [each for each in self._claims if each.begin_s <= at_s]
+        self._claims = [claim for claim in self._claims if claim.begin_s <= at_s]
 
     def _bearable(self, claim: _Claim, overlapping: Sequence[_Claim]) -> bool:
         """Return whether a quorum of masters with intact disks is always left, or at least one."""
-        forgetful = dict.fromkeys(each.host for each in (*self._claims, claim) if each.forgets)
+        forgetful = dict.fromkeys(other.host for other in (*self._claims, claim) if other.forgets)
         if self._unlimited:
             return len(forgetful) < len(self._masters)
-        down = dict.fromkeys(each.host for each in (*overlapping, claim))
+        down = dict.fromkeys(other.host for other in (*overlapping, claim))
         return len(down) <= self._minority and len(forgetful) <= self._minority

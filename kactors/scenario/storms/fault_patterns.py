@@ -29,14 +29,14 @@ _JUMPS_S: Final = (0.5, 5.0, 60.0, 3600.0)
 
 def _link(draw: Draw) -> tuple[str, str]:
     """Return the random ends of a link: masters, a master and a node, or one host and all."""
-    one = draw.named_master()
-    others = [name for name in draw.topology.master_names if name != one]
+    master = draw.named_master()
+    others = [name for name in draw.topology.master_names if name != master]
     nodes = draw.topology.node_names
     match draw.chance.below(3):
         case 0 if others:
-            return one, draw.pick(others)
+            return master, draw.pick(others)
         case 1 if nodes:
-            return one, draw.pick(nodes)
+            return master, draw.pick(nodes)
     return "*", draw.host()
 
 
@@ -60,15 +60,15 @@ def _partition(draw: Draw) -> tuple[Fault, ...]:
     everybody = (*masters, *nodes)
     match draw.chance.below(3):
         case 0 if nodes:
-            some = tuple(name for name in nodes if draw.chance.below(2))
-            groups = (masters, draw.pick((some, nodes)))
+            subset = tuple(name for name in nodes if draw.chance.below(2))
+            groups = (masters, draw.pick((subset, nodes)))
         case 1 if len(draw.topology.zones) > 1:
             zone = draw.pick(draw.topology.zones)
             inside = tuple(n for n in everybody if draw.topology.zone(int(n[1:])) == zone)
             groups = (inside, tuple(name for name in everybody if name not in inside))
         case _:
-            some = tuple(name for name in masters if draw.chance.below(2))
-            groups = (some, tuple(name for name in masters if name not in some))
+            subset = tuple(name for name in masters if draw.chance.below(2))
+            groups = (subset, tuple(name for name in masters if name not in subset))
     if not all(groups):
         return ()
     one_way = not draw.chance.below(4)

@@ -40,9 +40,9 @@ def lost_answers(draw: Draw) -> tuple[Fault, ...]:
     These are all responses, or only those to the creation of a pod, a binding or an event.
     """
     begin, end = draw.span()
-    where: dict[str, FieldValue] = draw.pick(({}, {"code": 201}))
+    fields: dict[str, FieldValue] = draw.pick(({}, {"code": 201}))
     # A controller is a child of its manager, and sends its own requests.
-    answers = Messages("api.response", f"*/{APISERVER}", f"*/{draw.pick(_WRITERS)}*", where)
+    answers = Messages("api.response", f"*/{APISERVER}", f"*/{draw.pick(_WRITERS)}*", fields)
     return (message.Drop(answers, count=1 + draw.chance.below(20), start=begin, end=end),)
 
 

@@ -48,7 +48,7 @@ def outage(draw: Draw, moments: Sequence[Moment]) -> tuple[Fault, ...]:
     """
     length_s = draw.chaos_s - draw.begin_s
     begin_s, host = draw.begin_s + _EARLY * length_s * draw.chance.random(), ""
-    later = [each for each in moments if each.at_s > draw.begin_s]
+    later = [moment for moment in moments if moment.at_s > draw.begin_s]
     if later and draw.chance.below(2):
         moment = draw.pick(later)
         begin_s = max(begin_s, moment.at_s - _BEFORE_S * draw.chance.random())

@@ -69,8 +69,8 @@ class Writer:
 
     def created(self) -> Delivered:
         """Return the trigger for the response to a created object."""
-        where = {"code": _CREATED}
-        return Delivered("api.response", f"*/{APISERVER}*", self.readers, where, before=True)
+        fields = {"code": _CREATED}
+        return Delivered("api.response", f"*/{APISERVER}*", self.readers, fields, before=True)
 
     def changes(self, verb: str) -> Delivered:
         """Return the trigger for a request that changes an object."""
@@ -96,14 +96,16 @@ def program_faults(
     if not writers:
         return FaultPlan()
     chance = stream(seed, "program faults", part)
-    verbs = tuple(dict.fromkeys(each.verb for each in steps if each.verb not in (ANSWER, GONE)))
-    writers = [attrs.evolve(each, verbs=verbs or each.verbs) for each in writers]
+    verbs = tuple(dict.fromkeys(step.verb for step in steps if step.verb not in (ANSWER, GONE)))
+    writers = [attrs.evolve(writer, verbs=verbs or writer.verbs) for writer in writers]
     count = 1 + chance.below(_MOST)
     faults: list[Fault] = []
     for _ in range(count):
         writer = writers[chance.below(len(writers))]
         kind = _KINDS[chance.below(len(_KINDS))]
-        faults += (each for each in kind(chance, writer, topology, chaos_s) if each not in faults)
+        faults += (
+            fault for fault in kind(chance, writer, topology, chaos_s) if fault not in faults
+        )
     return FaultPlan(tuple(faults))
 
 
@@ -199,16 +201,16 @@ def _late_watch(chance: Random, writer: Writer, _: Topology, __: float) -> Fault
 
 def _late_write(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
     """Return a fault that delays a program's write by seconds, even past its restart."""
-    where = {"verb": _verb(chance, writer)}
-    late = Messages("api.request", writer.writers, f"*/{APISERVER}*", where)
+    fields = {"verb": _verb(chance, writer)}
+    late = Messages("api.request", writer.writers, f"*/{APISERVER}*", fields)
     return (Hold(late, start=_time(chance, chaos_s), end=For(1.0 + _seconds(chance, 7.0))),)
 
 
 def _after_event(chance: Random, writer: Writer, _: Topology, __: float) -> Faults:
     """Return a fault that strikes a program while it processes an event."""
-    told = Delivered("api.watch-batch", f"*/{APISERVER}*", writer.readers)
+    delivery = Delivered("api.watch-batch", f"*/{APISERVER}*", writer.readers)
     delay = _HANDLING_S[chance.below(len(_HANDLING_S))]
-    start = When(told, 1 + int(_WRITES * chance.random() ** 2), delay)
+    start = When(delivery, 1 + int(_WRITES * chance.random() ** 2), delay)
     kind = (Bounce, Isolate, Pause)[chance.below(3)]
     return (kind(writer.host, start=start, end=For(0.5 + _seconds(chance, 4.5))),)
 

@@ -58,8 +58,8 @@ class Drawn:
     knobs: tuple[tuple[str, Any], ...]
 
 
-def _names(given: Iterable[str]) -> tuple[str, ...]:
-    return tuple(given)
+def _names(names: Iterable[str]) -> tuple[str, ...]:
+    return tuple(names)
 
 
 @attrs.frozen(repr=False)
@@ -191,8 +191,8 @@ def _fits(topology: Topology, knobs: dict[str, Any]) -> bool:
     try:
         blueprint = Blueprint(attrs.evolve(topology, knobs=knobs), TokenAuthority.from_seed(0))
         blueprint.check_knobs()
-        for made in (masters, nodes):
-            next(iter(made(blueprint)), None)
+        for make_faults in (masters, nodes):
+            next(iter(make_faults(blueprint)), None)
     except InvalidTopology:
         return False
     return True

@@ -48,17 +48,17 @@ def call_problem(records: Records, call: Call) -> str:
 
 def api_problem(records: Records, begin_s: float, end_s: float) -> str:
     """Return the problems of masters, or between them, in a time span; empty if there were none."""
-    found: dict[str, None] = {}
+    texts: dict[str, None] = {}
     for master in records.masters:
         for cause in host_down(records, master, begin_s, end_s):
             if cause.source == "host":
-                found[cause.text] = None
+                texts[cause.text] = None
     for fault in records.faults_between(begin_s, end_s):
         if any(fault.parts(master, records.masters) for master in records.masters):
-            found[f"the fault {fault.text} parted masters"] = None
+            texts[f"the fault {fault.text} parted masters"] = None
     for cause in reversed(overload_causes(records, begin_s, end_s)):
-        found[cause.text] = None
-    return "; ".join([*found][:_NAMED_MAX])
+        texts[cause.text] = None
+    return "; ".join([*texts][:_NAMED_MAX])
 
 
 def way_problem(records: Records, source: str, host: str, begin_s: float, end_s: float) -> str:
@@ -82,7 +82,7 @@ def _node_of(records: Records, source: str) -> str:
     """Return the node of a client, which is a node itself or a pod ``namespace/name``."""
     namespace, _, name = source.rpartition("/")
     history = records.history("pods", namespace, name) if namespace else ()
-    pods = [each.after or each.before or {} for each in history]
+    pods = [change.after or change.before or {} for change in history]
     return str(field(pods[-1], "spec", "nodeName", default="")) if pods else source
 
 
@@ -91,8 +91,8 @@ def _no_such_name(records: Records, called: str) -> str:
     namespace = rest.partition(".")[0] or "default"
     for change in reversed(records.history("services", namespace, name)):
         if marks(change):
-            who, at = author_text(records.author(change)), records.seconds(change.at_ns)
-            return f"no such name: {who} deleted Service {name} {at_text(at)}"
+            author, at = author_text(records.author(change)), records.seconds(change.at_ns)
+            return f"no such name: {author} deleted Service {name} {at_text(at)}"
     if records.history("services", namespace, name):
         return f"no such name: the DNS servers did not know Service {name} yet"
     return f"no such name: there is no Service {name} in namespace {namespace}"
@@ -125,8 +125,8 @@ class _Way:
         pod = self._pod_at(destination)
         if pod is None:
             trouble = self._trouble(attempt.host)
-            where = f"{destination.ip}:{destination.port}" if destination.ip else self._node
-            return trouble or attempt.problem or f"{where}: {outcome.value}"
+            target = f"{destination.ip}:{destination.port}" if destination.ip else self._node
+            return trouble or attempt.problem or f"{target}: {outcome.value}"
         name, host = name_of(pod), field(pod, "spec", "nodeName", default=attempt.host)
         gone = self._gone(pod)
         if gone:
@@ -143,31 +143,31 @@ class _Way:
     def _no_address(self, service: str) -> str:
         """Return why the proxy table had no endpoint for a Service."""
         namespace, _, name = service.rpartition("/")
-        what = f"no address behind Service {_short(service)}"
+        problem = f"no address behind Service {_short(service)}"
         pods = list(self._selected(namespace, name))
         ready = [
             name_of(pod) for pod in pods if is_true(pod, "Ready") and not is_being_deleted(pod)
         ]
         if ready:
-            return f"{what} in {self.stale}; pod {ready[0]} was ready"
+            return f"{problem} in {self.stale}; pod {ready[0]} was ready"
         if not pods:
-            return f"{what}: {self._last_selected(namespace, name) or 'it selects no pod'}"
-        told = [state_of(self._records, pod) for pod in pods[:_NAMED_MAX]]
-        return f"{what}: no pod was ready: {'; '.join(told)}"
+            return f"{problem}: {self._last_selected(namespace, name) or 'it selects no pod'}"
+        states = [state_of(self._records, pod) for pod in pods[:_NAMED_MAX]]
+        return f"{problem}: no pod was ready: {'; '.join(states)}"
 
     def _selector(self, namespace: str, service: str) -> Mapping[str, str]:
         history = self._records.history("services", namespace, service)
-        found: Mapping[str, str] | None = None
+        selector: Mapping[str, str] | None = None
         if history:
-            found = field(history[-1].after or {}, "spec", "selector")
-        return found or {}
+            selector = field(history[-1].after or {}, "spec", "selector")
+        return selector or {}
 
     def _selected(self, namespace: str, service: str) -> Iterator[Object]:
         """Yield the pods of a Service at the time of the call."""
         selector = self._selector(namespace, service)
-        for place, name in self._records.names("pods"):
-            if place == namespace and selector:
-                pod = self._as_it_was(place, name)
+        for pod_namespace, name in self._records.names("pods"):
+            if pod_namespace == namespace and selector:
+                pod = self._as_it_was(pod_namespace, name)
                 if pod is not None and selector.items() <= labels_of(pod).items():
                     yield pod
 
@@ -176,25 +176,25 @@ class _Way:
         selector = self._selector(namespace, service)
         ends = [
             (change.at_ns, name)
-            for place, name in self._records.names("pods")
-            if place == namespace and selector
-            for change in self._records.history("pods", place, name)
+            for pod_namespace, name in self._records.names("pods")
+            if pod_namespace == namespace and selector
+            for change in self._records.history("pods", pod_namespace, name)
             if marks(change) and selector.items() <= labels_of(change.before or {}).items()
         ]
         return explain(self._records, max(ends)[1], namespace)[-1].text if ends else ""
 
     def _as_it_was(self, namespace: str, name: str) -> Object | None:
-        found = None
+        pod = None
         for change in self._records.history("pods", namespace, name):
             if self._records.seconds(change.at_ns) <= self._end_s:
-                found = change.after
-        return found
+                pod = change.after
+        return pod
 
     def _pod_at(self, destination: Destination) -> Object | None:
         """Return the last known state of the pod at the destination."""
         uid = destination.endpoint.pod_uid if destination.endpoint is not None else ""
-        for place, name in self._records.names("pods"):
-            for change in reversed(self._records.history("pods", place, name)):
+        for namespace, name in self._records.names("pods"):
+            for change in reversed(self._records.history("pods", namespace, name)):
                 pod = change.after or change.before or {}
                 if uid and uid_of(pod) == uid:
                     return pod

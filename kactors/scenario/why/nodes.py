@@ -22,21 +22,23 @@ def taints(records: Records, node: str, at_ns: int) -> list[Cause]:
     for change in reversed(records.history("nodes", "", node)):
         if change.at_ns > at_ns:
             continue
-        new = [each for each in _no_execute(change.after) if each not in _no_execute(change.before)]
+        new = [
+            taint for taint in _no_execute(change.after) if taint not in _no_execute(change.before)
+        ]
         if not new:
             continue
         author = records.author(change)
         at_s, named = records.seconds(change.at_ns), " and ".join(map(_taint_text, new))
         text = f"{author_text(author)} gave node {node} the taint {named}"
-        lost = any(each["key"].startswith("node.kubernetes.io/") for each in new)
+        lost = any(taint["key"].startswith("node.kubernetes.io/") for taint in new)
         before = not_ready(records, node, change.at_ns) if lost else []
         return [*before, Cause(at_s, text, "audit" if author else "etcd")]
     return []
 
 
 def _no_execute(node: Object | None) -> list[Object]:
-    found = field(node or {}, "spec", "taints", default=())
-    return [each for each in found if each.get("effect") == _NO_EXECUTE]
+    all_taints = field(node or {}, "spec", "taints", default=())
+    return [taint for taint in all_taints if taint.get("effect") == _NO_EXECUTE]
 
 
 def _taint_text(taint: Object) -> str:
@@ -62,7 +64,9 @@ def not_ready(records: Records, node: str, at_ns: int) -> list[Cause]:
 def gone(records: Records, node: str, at_ns: int) -> list[Cause]:
     """Return the causes of a node's deletion before a time."""
     ends: list[Change] = [
-        each for each in records.history("nodes", "", node) if marks(each) and each.at_ns <= at_ns
+        change
+        for change in records.history("nodes", "", node)
+        if marks(change) and change.at_ns <= at_ns
     ]
     return deletion(records, ends[-1]) if ends else []
 
@@ -74,9 +78,9 @@ def silence(records: Records, host: str, begin_s: float, end_s: float) -> list[C
     failures of masters, then their overload.
     """
     faults = records.faults_between(begin_s, end_s)
-    found = [*host_down(records, host, begin_s, end_s), *_cut(records, faults, host)]
-    if found:
-        return found
+    causes = [*host_down(records, host, begin_s, end_s), *_cut(records, faults, host)]
+    if causes:
+        return causes
     others = [name for name in records.masters if name != host]
     down = [cause for name in others for cause in host_down(records, name, begin_s, end_s)]
     return down or overload_causes(records, begin_s, end_s)
@@ -84,7 +88,7 @@ def silence(records: Records, host: str, begin_s: float, end_s: float) -> list[C
 
 def host_down(records: Records, host: str, begin_s: float, end_s: float) -> list[Cause]:
     """Return the periods in which a host was down or paused, preceded by the faults."""
-    found: list[Cause] = []
+    causes: list[Cause] = []
     for span in records.host_spans():
         over = span.end_s is not None and span.end_s < begin_s
         if span.host != host or span.begin_s > end_s or over:
@@ -92,11 +96,11 @@ def host_down(records: Records, host: str, begin_s: float, end_s: float) -> list
         for fault in records.faults():
             same = abs(fault.begin_s - span.begin_s) <= _SAME_S
             if same and host in fault.fault.hosts():
-                found.append(Cause(fault.begin_s, f"the fault {fault.text} struck", "fault"))
+                causes.append(Cause(fault.begin_s, f"the fault {fault.text} struck", "fault"))
                 break
         until = "" if span.end_s is None else f" until {span.end_s:.1f} s"
-        found.append(Cause(span.begin_s, f"host {host} was {span.what}{until}", "host"))
-    return found
+        causes.append(Cause(span.begin_s, f"host {host} was {span.what}{until}", "host"))
+    return causes
 
 
 def _cut(records: Records, faults: list[FaultPeriod], host: str) -> Iterator[Cause]:

@@ -95,8 +95,8 @@ def thing(resource: str, namespace: str, name: str, obj: Object | None = None) -
             kind = REGISTRY.by_name(resource).kind
         except UnknownKind:
             kind = resource
-    where = "" if namespace in {"", "default"} else f"{namespace}/"
-    return f"{'pod' if kind == 'Pod' else 'node' if kind == 'Node' else kind} {where}{name}"
+    prefix = "" if namespace in {"", "default"} else f"{namespace}/"
+    return f"{'pod' if kind == 'Pod' else 'node' if kind == 'Node' else kind} {prefix}{name}"
 
 
 def of_change(change: Change) -> str:
@@ -122,26 +122,28 @@ def deletion(records: Records, change: Change, depth: int = 0) -> list[Cause]:
         change: the change that marked the object for deletion, or deleted it.
         depth: the number of objects in the chain so far.
     """
-    author, what = records.author(change), of_change(change)
+    author, subject = records.author(change), of_change(change)
     at_s, account = records.seconds(change.at_ns), _account(author)
     obj = change.after or change.before or {}
     if author is None:
-        text = f"{what} was deleted; no record tells by whom"
+        text = f"{subject} was deleted; no record tells by whom"
         return [Cause(at_s, text, "etcd")]
     if author.subresource == "eviction":
-        return [Cause(at_s, f"{author_text(author)} evicted {what}", "audit")]
+        return [Cause(at_s, f"{author_text(author)} evicted {subject}", "audit")]
     if depth < _DEPTH_MAX and account == _COLLECTOR:
         return _collected(records, change, obj, depth)
     if depth < _DEPTH_MAX and account == _NAMESPACES:
         before = _ended("namespaces", "", change.namespace, records, change.at_ns)
-        text = f"{author_text(author)} deleted {what}, as namespace {change.namespace} was going"
+        text = f"{author_text(author)} deleted {subject}, as namespace {change.namespace} was going"
         first = deletion(records, before, depth + 1) if before is not None else []
         return [*first, Cause(at_s, text, "audit")]
-    text = f"{author_text(author)} deleted {what}"
+    text = f"{author_text(author)} deleted {subject}"
     if author.user == FAULT_INJECTOR:
-        struck = [each for each in records.faults() if isinstance(each.fault, DeletePods)]
-        found = [each for each in struck if each.begin_s <= at_s][-1:]
-        causes = [Cause(each.begin_s, f"the fault {each.text} struck", "fault") for each in found]
+        struck = [fault for fault in records.faults() if isinstance(fault.fault, DeletePods)]
+        latest = [fault for fault in struck if fault.begin_s <= at_s][-1:]
+        causes = [
+            Cause(fault.begin_s, f"the fault {fault.text} struck", "fault") for fault in latest
+        ]
         return [*causes, Cause(at_s, text, "audit")]
     first = _decisions(records, obj, change.at_ns, depth + 1) if account else []
     return [*first, Cause(at_s, text, "audit")]
@@ -149,32 +151,34 @@ def deletion(records: Records, change: Change, depth: int = 0) -> list[Cause]:
 
 def _collected(records: Records, change: Change, obj: Object, depth: int) -> list[Cause]:
     """Return the causes of a deletion by the garbage collector, which follows that of an owner."""
-    at_s, what = records.seconds(change.at_ns), of_change(change)
+    at_s, subject = records.seconds(change.at_ns), of_change(change)
     for owner in owners_of(obj):
-        place = _place_of(owner, change.namespace)
-        gone = place and _ended(*place, records, change.at_ns, owner.get("uid", ""))
+        owner_key = _place_of(owner, change.namespace)
+        gone = owner_key and _ended(*owner_key, records, change.at_ns, owner.get("uid", ""))
         if gone:
-            text = f"the garbage collector deleted {what}, as its owner {of_change(gone)} was gone"
+            text = (
+                f"the garbage collector deleted {subject}, as its owner {of_change(gone)} was gone"
+            )
             return [*deletion(records, gone, depth + 1), Cause(at_s, text, "audit")]
-    return [Cause(at_s, f"the garbage collector deleted {what}", "audit")]
+    return [Cause(at_s, f"the garbage collector deleted {subject}", "audit")]
 
 
 def _place_of(owner: Object, namespace: str) -> tuple[str, str, str] | None:
-    found = REGISTRY.find_kind(owner.get("apiVersion", ""), owner.get("kind", ""))
-    if found is None:  # a custom resource is stored under a name that is nearly always this
+    resource = REGISTRY.find_kind(owner.get("apiVersion", ""), owner.get("kind", ""))
+    if resource is None:  # a custom resource is stored under a name that is nearly always this
         return f"{owner.get('kind', '').lower()}s", namespace, owner.get("name", "")
-    return found.plural, namespace if found.namespaced else "", owner.get("name", "")
+    return resource.plural, namespace if resource.namespaced else "", owner.get("name", "")
 
 
 def _ended(
     resource: str, namespace: str, name: str, records: Records, until_ns: int, uid: str = ""
 ) -> Change | None:
     """Return the change that began an object's deletion before a time; None if there is none."""
-    for each in records.history(resource, namespace, name):
-        if each.at_ns > until_ns or (uid and uid != uid_of(each.before or each.after or {})):
+    for change in records.history(resource, namespace, name):
+        if change.at_ns > until_ns or (uid and uid != uid_of(change.before or change.after or {})):
             continue
-        if marks(each):
-            return each
+        if marks(change):
+            return change
     return None
 
 
@@ -198,12 +202,12 @@ def _decisions(records: Records, obj: Object, at_ns: int, depth: int = 0) -> lis
         depth: the number of objects in the chain so far.
     """
     namespace = field(obj, "metadata", "namespace", default="")
-    owner = next((each for each in owners_of(obj) if each.get("controller")), None)
-    place = owner and _place_of(owner, namespace)
-    if owner is None or place is None or depth > _DEPTH_MAX:
+    owner = next((owner for owner in owners_of(obj) if owner.get("controller")), None)
+    owner_key = owner and _place_of(owner, namespace)
+    if owner is None or owner_key is None or depth > _DEPTH_MAX:
         return []
     created_ns = _created_ns(records, obj)
-    for change in reversed(records.history(*place)):
+    for change in reversed(records.history(*owner_key)):
         before, after = change.before, change.after
         if change.at_ns > at_ns or before is None or after is None:
             continue
@@ -219,10 +223,10 @@ def _created_ns(records: Records, obj: Object) -> int:
     resource = REGISTRY.find_kind(obj.get("apiVersion") or "v1", kind_of(obj) or "Pod")
     if resource is None:
         return 0
-    place = (
+    key = (
         field(obj, "metadata", "namespace", default=""), field(obj, "metadata", "name", default="")
     )  # fmt: skip
-    for change in records.history(resource.plural, *place):
+    for change in records.history(resource.plural, *key):
         if change.before is None and uid_of(change.after or {}) == uid_of(obj):
             return change.at_ns
     return 0
@@ -232,9 +236,9 @@ def _changed(records: Records, change: Change, depth: int) -> list[Cause]:
     """Return the causes of a changed spec, ending with the change."""
     author = records.author(change)
     before, after = change.before or {}, change.after or {}
-    found = list(differences(before.get("spec"), after.get("spec"), "spec"))
-    changes = [f"{path} from {_shown(old)} to {_shown(new)}" for path, old, new in found[:2]]
-    more = f" and {len(found) - 2} more fields" if len(found) > 2 else ""
+    fields = list(differences(before.get("spec"), after.get("spec"), "spec"))
+    changes = [f"{path} from {_shown(old)} to {_shown(new)}" for path, old, new in fields[:2]]
+    more = f" and {len(fields) - 2} more fields" if len(fields) > 2 else ""
     text = f"{author_text(author)} changed {' and '.join(changes) or 'the spec'}{more}"
     cause = Cause(records.seconds(change.at_ns), f"{text} of {of_change(change)}", "audit")
     account = _account(author)
@@ -271,11 +275,11 @@ def differences(before: Any, after: Any, path: str = "") -> Iterator[tuple[str, 
     elif isinstance(before, Sequence) and isinstance(after, Sequence) and not (
         isinstance(before, str) or isinstance(after, str)
     ):  # fmt: skip
-        for place in range(max(len(before), len(after))):
-            old = before[place] if place < len(before) else None
-            new = after[place] if place < len(after) else None
+        for index in range(max(len(before), len(after))):
+            old = before[index] if index < len(before) else None
+            new = after[index] if index < len(after) else None
             named = new or old
             name = (named.get("type") or named.get("name")) if isinstance(named, dict) else None
-            yield from differences(old, new, f"{path}[{name or place}]")
+            yield from differences(old, new, f"{path}[{name or index}]")
     else:
         yield path, before, after

@@ -64,10 +64,10 @@ class Explanation:
         return attrs.asdict(self)
 
 
-def explanation_of(given: Mapping[str, Any]) -> Explanation:
+def explanation_of(document: Mapping[str, Any]) -> Explanation:
     """Return the explanation from a JSON object."""
-    causes = tuple(Cause(**cause) for cause in given["causes"])
-    return Explanation(**{**given, "causes": causes})
+    causes = tuple(Cause(**cause) for cause in document["causes"])
+    return Explanation(**{**document, "causes": causes})
 
 
 @attrs.frozen
@@ -94,14 +94,14 @@ class _Life:
     @property
     def mark(self) -> Change | None:
         """The change that marked the pod for deletion, or deleted it."""
-        return next((each for each in self.changes if marks(each)), None)
+        return next((change for change in self.changes if marks(change)), None)
 
 
 def _lives(records: Records, namespace: str, name: str) -> list[_Life]:
-    found: dict[str, list[Change]] = {}
+    by_uid: dict[str, list[Change]] = {}
     for change in records.history("pods", namespace, name):
-        found.setdefault(uid_of(change.after or change.before or {}), []).append(change)
-    return [_Life(tuple(changes)) for changes in found.values()]
+        by_uid.setdefault(uid_of(change.after or change.before or {}), []).append(change)
+    return [_Life(tuple(changes)) for changes in by_uid.values()]
 
 
 def explain(records: Records, name: str, namespace: str = "default") -> list[Explanation]:
@@ -116,18 +116,20 @@ def explain(records: Records, name: str, namespace: str = "default") -> list[Exp
     """
     namespace, _, name = f"{namespace}/{name}".rpartition("/")
     namespace = namespace.rpartition("/")[2] or "default"
-    known = sorted(each for place, each in records.names("pods") if place == namespace)
-    chosen = [name] if name in known else [each for each in known if each.startswith(f"{name}-")]
+    known = sorted(
+        pod for pod_namespace, pod in records.names("pods") if pod_namespace == namespace
+    )
+    chosen = [name] if name in known else [pod for pod in known if pod.startswith(f"{name}-")]
     if not chosen:
         raise NoSuchPod(_no_pod(records, namespace, name, known))
-    found = [
-        told
-        for each in chosen
-        for life in _lives(records, namespace, each)
-        for told in _explained(records, life)
+    explanations = [
+        explanation
+        for pod in chosen
+        for life in _lives(records, namespace, pod)
+        for explanation in _explained(records, life)
     ]
     missing = "" if chosen == [name] else not_created(records, namespace, name)
-    return [*found, *([Explanation(name, missing)] if missing else [])]
+    return [*explanations, *([Explanation(name, missing)] if missing else [])]
 
 
 def troubled(records: Records, most: int) -> list[Explanation]:
@@ -136,14 +138,16 @@ def troubled(records: Records, most: int) -> list[Explanation]:
     Args:
         most: the maximum number of explanations.
     """
-    found: list[Explanation] = []
+    explanations: list[Explanation] = []
     for namespace, name in records.names("pods"):
         for life in _lives(records, namespace, name):
-            if len(found) >= most:
-                return found
+            if len(explanations) >= most:
+                return explanations
             if records.seconds(life.changes[-1].at_ns) > 0 and not _is_well(life):
-                found += [each for each in _explained(records, life) if not each.fine]
-    return found
+                explanations += [
+                    explanation for explanation in _explained(records, life) if not explanation.fine
+                ]
+    return explanations
 
 
 def _is_well(life: _Life) -> bool:
@@ -151,7 +155,7 @@ def _is_well(life: _Life) -> bool:
     statuses = field(life.last, "status", "containerStatuses", default=())
     return (
         life.mark is None
-        and not any(each.get("restartCount") for each in statuses)
+        and not any(status.get("restartCount") for status in statuses)
         and (is_true(life.last, "Ready") or field(life.last, "status", "phase") == "Succeeded")
     )
 
@@ -187,9 +191,9 @@ def _explained(records: Records, life: _Life) -> Iterator[Explanation]:
 def _deleted(records: Records, life: _Life, mark: Change) -> Explanation:
     """Explain a deletion by the condition ``DisruptionTarget``, or by its author."""
     pod, node = mark.after or mark.before or {}, life.node
-    at_s, who = records.seconds(mark.at_ns), author_text(records.author(mark))
-    found = get_condition(pod, "DisruptionTarget") or {}
-    reason = found.get("reason") if found.get("status") == "True" else ""
+    at_s, author = records.seconds(mark.at_ns), author_text(records.author(mark))
+    condition = get_condition(pod, "DisruptionTarget") or {}
+    reason = condition.get("reason") if condition.get("status") == "True" else ""
     verb, because = "deleted", ""
     match reason:
         case "DeletionByTaintManager":
@@ -200,16 +204,16 @@ def _deleted(records: Records, life: _Life, mark: Change) -> Explanation:
             verb, because = "preempted", f" on node {node}"
         case "EvictionByEvictionAPI":
             causes = _cordoned(records, node, mark.at_ns)
-            verb, because = "evicted", f" from node {node} by {who}"
+            verb, because = "evicted", f" from node {node} by {author}"
         case "DeletionByPodGC":
             causes = gone(records, node, mark.at_ns)
             because = f", as its node {node} was gone"
         case _:
             causes = deletion(records, mark)
-            because = f" by {who}" if records.author(mark) else ""
+            because = f" by {author}" if records.author(mark) else ""
     if reason:
-        said = f"{who} {verb} pod {life.called} ({found.get('message')})"
-        causes = [*causes, Cause(at_s, said, f"condition {reason}")]
+        sentence = f"{author} {verb} pod {life.called} ({condition.get('message')})"
+        causes = [*causes, Cause(at_s, sentence, f"condition {reason}")]
     text = f"pod {life.called} was {verb} {at_text(at_s)}{because}"
     root = f": {causes[0].text}" if len(causes) > 1 else ""
     remedy = ""
@@ -226,8 +230,8 @@ def _preemptor(records: Records, life: _Life, at_s: float) -> list[Cause]:
         if event.reason != "Preempted":
             continue
         uid = event.message.removeprefix("Preempted by pod ").partition(" ")[0]
-        for place, other in records.names("pods"):
-            for change in records.history("pods", place, other):
+        for other_namespace, other in records.names("pods"):
+            for change in records.history("pods", other_namespace, other):
                 pod = change.after or {}
                 if uid_of(pod) == uid:
                     mine = field(life.last, "spec", "priority", default=0)
@@ -256,7 +260,9 @@ def _failed(records: Records, life: _Life) -> Explanation:
     status: Object = pod["status"]
     reason, message = status.get("reason") or "", (status.get("message") or "").strip()
     change = next(
-        each for each in life.changes if field(each.after or pod, "status", "phase") == "Failed"
+        change
+        for change in life.changes
+        if field(change.after or pod, "status", "phase") == "Failed"
     )
     at_s = records.seconds(change.at_ns)
     disruption = get_condition(pod, "DisruptionTarget") or {}
@@ -274,9 +280,9 @@ def _failed(records: Records, life: _Life) -> Explanation:
         text = f"pod {life.called} {verbs.get(reason, 'was refused by')} the kubelet of {node}"
         cause = Cause(at_s, f"{reason}: {message}", "status of the pod")
         return Explanation(life.called, f"{text}: {message}", (cause,), remedy_for(message))
-    ends = [termination(each) for each in field(pod, "status", "containerStatuses", default=())]
-    told = "; ".join(filter(None, ends)) or "its containers failed"
-    return Explanation(life.called, f"pod {life.called} failed {at_text(at_s)}: {told}")
+    ends = [termination(status) for status in field(pod, "status", "containerStatuses", default=())]
+    endings = "; ".join(filter(None, ends)) or "its containers failed"
+    return Explanation(life.called, f"pod {life.called} failed {at_text(at_s)}: {endings}")
 
 
 # -- restarts --------------------------------------------------------------------------------------
@@ -284,17 +290,17 @@ def _failed(records: Records, life: _Life) -> Explanation:
 
 def _restarts(records: Records, life: _Life) -> Iterator[Explanation]:
     """Yield explanations of the latest container restarts."""
-    found: list[Explanation] = []
+    explanations: list[Explanation] = []
     counts: dict[str, int] = {}
     since_s = records.seconds(life.changes[0].at_ns)
     for change in life.changes:
         for status in field(change.after or {}, "status", "containerStatuses", default=()):
             name, count = status["name"], status.get("restartCount", 0)
             if count > counts.get(name, 0):
-                found.append(_restarted(records, life, change, status, since_s))
+                explanations.append(_restarted(records, life, change, status, since_s))
                 since_s = records.seconds(change.at_ns)
             counts[name] = max(count, counts.get(name, 0))
-    yield from found[-_RESTARTS_TOLD:]
+    yield from explanations[-_RESTARTS_TOLD:]
 
 
 def _restarted(
@@ -306,19 +312,19 @@ def _restarted(
     reboot = host_down(records, node, since_s, at_s)
     if reboot:
         return Explanation(life.called, f"{text}, as host {node} had been down", tuple(reboot))
-    told = tuple(
+    probe_failures = tuple(
         Cause(event.at_s, f"{event.reason}: {event.message}", f"event {event.reason}")
         for event in records.events("Pod", namespace_of(life.last), name_of(life.last))
         if since_s <= event.at_s <= at_s and "probe" in event.message
     )[-2:]
-    if told:
-        return Explanation(life.called, f"{text}, as its probe had failed", told)
+    if probe_failures:
+        return Explanation(life.called, f"{text}, as its probe had failed", probe_failures)
     killed = [
-        Cause(each.begin_s, f"the fault {each.text} struck", "fault")
-        for each in records.faults_between(since_s, at_s)
-        if isinstance(each.fault, KillContainers | KillProcess | OutOfMemory)
-        and each.fault.container in {"", name}
-        and PodQuery.parse(each.fault.pods).matches(life.last)
+        Cause(fault.begin_s, f"the fault {fault.text} struck", "fault")
+        for fault in records.faults_between(since_s, at_s)
+        if isinstance(fault.fault, KillContainers | KillProcess | OutOfMemory)
+        and fault.fault.container in {"", name}
+        and PodQuery.parse(fault.fault.pods).matches(life.last)
     ]
     ended = termination(status)
     text = f"{text}, as it was killed" if killed else f"{text}: {ended}" if ended else text

@@ -132,13 +132,22 @@ def _state(resource: str, obj: Object) -> object:
             is_being_deleted(obj),
             [status.get("phase"), status.get("reason")],
             [
-                [each["type"], each["status"], each.get("reason"), each.get("message")]
-                for each in status.get("conditions") or ()
+                [
+                    condition["type"],
+                    condition["status"],
+                    condition.get("reason"),
+                    condition.get("message"),
+                ]
+                for condition in status.get("conditions") or ()
             ],
             [
-                [each.get("restartCount"), *(each.get("state") or {}), _waits_for(each)]
+                [
+                    container.get("restartCount"),
+                    *(container.get("state") or {}),
+                    _waits_for(container),
+                ]
                 for part in ("initContainerStatuses", "containerStatuses")
-                for each in status.get(part) or ()
+                for container in status.get(part) or ()
             ],
         )
     if resource == "nodes":  # without a generation, and with signs of life
@@ -235,9 +244,9 @@ class Records:
         self._order.append(key)
         if len(self._order) > _CHANGES_MAX:
             oldest = self._order.popleft()
-            kept = self._changes[oldest]
-            kept.popleft()
-            if not kept:
+            changes = self._changes[oldest]
+            changes.popleft()
+            if not changes:
                 del self._changes[oldest]
                 self._deletions.pop(oldest, None)
 
@@ -279,12 +288,12 @@ class Records:
         if change.after is not None and not is_being_deleted(change.after):
             return None
         asked = [
-            each
+            deletion
             for name in (change.name, "")  # a deletion of all objects names none
-            for each in self._deletions.get((change.resource, change.namespace, name), ())
-            if each.at_ns >= change.at_ns
+            for deletion in self._deletions.get((change.resource, change.namespace, name), ())
+            if deletion.at_ns >= change.at_ns
         ]
-        return min(asked, key=lambda each: each.at_ns, default=None)
+        return min(asked, key=lambda deletion: deletion.at_ns, default=None)
 
     def events(self, kind: str, namespace: str, name: str) -> list[RecordedEvent]:
         """Return the latest Events about an object, including repetitions, oldest first."""
@@ -299,7 +308,7 @@ class Records:
     def faults_between(self, begin_s: float, end_s: float) -> list[FaultPeriod]:
         """Return the faults that were active at some time in a span."""
         return [
-            each
-            for each in self.faults()
-            if each.begin_s <= end_s and (each.end_s is None or each.end_s >= begin_s)
+            fault
+            for fault in self.faults()
+            if fault.begin_s <= end_s and (fault.end_s is None or fault.end_s >= begin_s)
         ]

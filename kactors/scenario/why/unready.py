@@ -55,7 +55,7 @@ def remedy_for(message: str) -> str:
 
 def claim_problems(records: Records, pod: Object) -> list[tuple[str, str]]:
     """Return why claims of a pod are not bound, each with a remedy."""
-    namespace, found = namespace_of(pod), []
+    namespace, problems = namespace_of(pod), []
     for volume in field(pod, "spec", "volumes", default=()):
         name = field(volume, "persistentVolumeClaim", "claimName", default="")
         if "ephemeral" in volume:
@@ -65,15 +65,17 @@ def claim_problems(records: Records, pod: Object) -> list[tuple[str, str]]:
         history = records.history("persistentvolumeclaims", namespace, name)
         claim = history[-1].after if history else None
         if claim is None:
-            found.append((f"there is no claim {name}", f"create the PersistentVolumeClaim {name}"))
+            problems.append(
+                (f"there is no claim {name}", f"create the PersistentVolumeClaim {name}")
+            )
             continue
         if field(claim, "spec", "volumeName"):
             continue
         wanted = field(claim, "spec", "storageClassName")
         events = records.events("PersistentVolumeClaim", namespace, name)
-        said = f": {events[-1].message}" if events else ""
-        found.append((f"claim {name} is not bound{said}", _for_claim(wanted)))
-    return found
+        detail = f": {events[-1].message}" if events else ""
+        problems.append((f"claim {name} is not bound{detail}", _for_claim(wanted)))
+    return problems
 
 
 def _for_claim(wanted: str | None) -> str:
@@ -142,16 +144,16 @@ def _without_node(records: Records, pod: Object) -> tuple[str, str]:
 def not_created(records: Records, namespace: str, name: str) -> str:
     """Return why pods of a workload were not created; empty if it is unknown."""
     for kind in ("ReplicaSet", "StatefulSet", "DaemonSet", "Job"):
-        for place, owner in records.names(f"{kind.lower()}s"):
-            if place != namespace or not (owner == name or owner.startswith(f"{name}-")):
+        for owner_namespace, owner in records.names(f"{kind.lower()}s"):
+            if owner_namespace != namespace or not (owner == name or owner.startswith(f"{name}-")):
                 continue
-            told = [
+            events = [
                 event
                 for event in records.events(kind, namespace, owner)
                 if event.reason in {"FailedCreate", "SuccessfulCreate"}
             ]
-            if told and told[-1].reason == "FailedCreate":
-                message = told[-1].message.removeprefix("(combined from similar events): ")
+            if events and events[-1].reason == "FailedCreate":
+                message = events[-1].message.removeprefix("(combined from similar events): ")
                 return f"{kind} {owner} could not create a pod: {message}"
     return ""
 

@@ -283,8 +283,8 @@ class Allocator:
         ]
         if sign > 0 and any(left.get(counter, 0) < amount for counter, amount in amounts):
             return False
-        for each, amount in amounts:
-            left[each] = left.get(each, 0) - sign * amount
+        for counter, amount in amounts:
+            left[counter] = left.get(counter, 0) - sign * amount
         return True
 
     def _share(self, wanted: _Wanted, device: Device) -> dict[str, int] | None:
@@ -340,8 +340,10 @@ def _keeps(rule: Object, chosen: Chosen, mine: Sequence[Chosen]) -> bool:
     """Return whether a device satisfies a constraint together with the claim's other devices."""
     requests = rule.get("requests") or ()
 
-    def concerned(each: Chosen) -> bool:
-        return not requests or each.request in requests or each.request.split("/")[0] in requests
+    def concerned(choice: Chosen) -> bool:
+        return (
+            not requests or choice.request in requests or choice.request.split("/")[0] in requests
+        )
 
     if not concerned(chosen):
         return True

@@ -110,12 +110,12 @@ def _node_selector(chosen: Sequence[Chosen]) -> Object | None:
     """Return the selector of the nodes that can access all devices; None for all nodes."""
     expressions: dict[tuple[str, str, tuple[str, ...]], None] = {}
     for choice in chosen:
-        place: Place = choice.device.place
-        if place.node:
-            names = {"key": "metadata.name", "operator": "In", "values": [place.node]}
+        location: Place = choice.device.place
+        if location.node:
+            names = {"key": "metadata.name", "operator": "In", "values": [location.node]}
             return {"nodeSelectorTerms": [{"matchFields": [names]}]}
-        if place.selector is not None and place.selector.terms:
-            for requirement in place.selector.terms[0].expressions:
+        if location.selector is not None and location.selector.terms:
+            for requirement in location.selector.terms[0].expressions:
                 expressions[requirement.key, requirement.operator, requirement.values] = None
     if not expressions:
         return None

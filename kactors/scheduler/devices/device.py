@@ -85,11 +85,13 @@ class Device:
     capacity: Amounts | None = None
 
     @classmethod
-    def of(cls, driver: str, pool: str, place: Place, device: Object, rules: Any = ()) -> "Device":
+    def of(
+        cls, driver: str, pool: str, location: Place, device: Object, rules: Any = ()
+    ) -> "Device":
         """Parse a device in a ResourceSlice.
 
         Args:
-            place: the nodes of the ResourceSlice.
+            location: the nodes of the ResourceSlice.
             device: the entry in the ResourceSlice.
             rules: the DeviceTaintRules of the cluster.
         """
@@ -106,7 +108,7 @@ class Device:
             id=(driver, pool, device["name"]),
             obj=device,
             kind=packed,
-            place=place,
+            place=location,
             taints=tuple(taints),
             consumes=tuple(
                 (counter["counterSet"], amounts_of(counter.get("counters") or {}))

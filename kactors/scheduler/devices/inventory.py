@@ -106,7 +106,7 @@ class Inventory:
             return node.name if self._of_node.get(node.name) else "", ()
         if None in self._places:  # each device says which nodes reach it, perhaps by their labels
             return node.name, (node,)
-        places = tuple(place for place in self._places if place and place.reaches(node))
+        places = tuple(location for location in self._places if location and location.reaches(node))
         return node.name if self._of_node.get(node.name) else "", places
 
     def likeness(self, node: str) -> object:
@@ -129,8 +129,8 @@ class Inventory:
     def pools_for(self, node: NodeFacts) -> list[Pool]:
         """Return the pools that are accessible from a node, its own first."""
         pools = [self._pool(key) for key in self._of_node.get(node.name, ())]
-        for place, keys in self._places.items():
-            if place is None or place.reaches(node):
+        for location, keys in self._places.items():
+            if location is None or location.reaches(node):
                 pools += [self._pool(key) for key in keys]
         return pools
 
@@ -177,9 +177,9 @@ class Inventory:
         elif nodes:
             places = dict.fromkeys(Place.of(spec) for spec in specs)
             mixed = len(places) > 1 or any(spec.get("perDeviceNodeSelection") for spec in specs)
-            place = None if mixed else next(iter(places))
-            self._shared[key] = place
-            self._places.setdefault(place, {})[key] = None
+            location = None if mixed else next(iter(places))
+            self._shared[key] = location
+            self._places.setdefault(location, {})[key] = None
         for name in nodes:
             self._see(name)
 
@@ -207,9 +207,9 @@ class Inventory:
         rules = self._view.all_of("DeviceTaintRule")
         devices = []
         for spec in current:
-            place = Place.of(spec)
+            location = Place.of(spec)
             for device in spec.get("devices") or ():
-                device_place = Place.of(device) if spec.get("perDeviceNodeSelection") else place
+                device_place = Place.of(device) if spec.get("perDeviceNodeSelection") else location
                 devices.append(Device.of(driver, name, device_place, device, rules))
         counters = {
             counter["name"]: amounts_of(counter.get("counters") or {})

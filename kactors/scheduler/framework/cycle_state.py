@@ -54,16 +54,16 @@ class Shortcut(Protocol):
 class _Later:
     """A value that is computed when it is first read."""
 
-    __slots__ = ("_found", "_make")
+    __slots__ = ("_cached", "_make")
 
     def __init__(self, make: Callable[[], Any]) -> None:
         self._make = make
-        self._found: Any = None
+        self._cached: Any = None
 
     def get(self) -> Any:
-        if self._found is None:
-            self._found = self._make()
-        return self._found
+        if self._cached is None:
+            self._cached = self._make()
+        return self._cached
 
     def clone(self) -> "_Later":
         return _Later(lambda: self.get().clone())

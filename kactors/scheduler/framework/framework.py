@@ -95,11 +95,15 @@ class PluginTable:
         self.reserve = tuple(
             plugin for plugin in at["reserve"] if isinstance(plugin, ReservePlugin)
         )
-        self.permit = tuple(each for each in at["permit"] if isinstance(each, PermitPlugin))
-        self.pre_bind = tuple(each for each in at["preBind"] if isinstance(each, PreBindPlugin))
-        self.bind = tuple(each for each in at["bind"] if isinstance(each, BindPlugin))
-        self.post_bind = tuple(each for each in at["postBind"] if isinstance(each, PostBindPlugin))
-        self._all = {each.name: each for chosen in at.values() for each in chosen}
+        self.permit = tuple(plugin for plugin in at["permit"] if isinstance(plugin, PermitPlugin))
+        self.pre_bind = tuple(
+            plugin for plugin in at["preBind"] if isinstance(plugin, PreBindPlugin)
+        )
+        self.bind = tuple(plugin for plugin in at["bind"] if isinstance(plugin, BindPlugin))
+        self.post_bind = tuple(
+            plugin for plugin in at["postBind"] if isinstance(plugin, PostBindPlugin)
+        )
+        self._all = {plugin.name: plugin for chosen in at.values() for plugin in chosen}
 
     def __iter__(self) -> Iterator[Plugin]:
         """Yield every plugin once, in the order of its first extension point."""
@@ -150,9 +154,11 @@ class Framework:
         self.plugins = plugins
         self.handle = handle
         handle.framework = self
-        found = (each for each in plugins.pre_enqueue if isinstance(each, GangScheduling))
-        self.gangs: GangScheduling | None = next(found, None)
-        self._always_reserve = tuple(each for each in plugins.reserve if not each.needs_state)
+        gang_plugins = (
+            plugin for plugin in plugins.pre_enqueue if isinstance(plugin, GangScheduling)
+        )
+        self.gangs: GangScheduling | None = next(gang_plugins, None)
+        self._always_reserve = tuple(plugin for plugin in plugins.reserve if not plugin.needs_state)
         self._always_pre_bind = tuple(
             plugin for plugin in plugins.pre_bind if not plugin.needs_state
         )

@@ -190,35 +190,35 @@ class DynamicResources(
         """Reject the node if allocated devices are not accessible, or no suitable ones are free."""
         device_claims = state.read(self.name, DeviceClaims)
         facts = node.known
-        for claim, place in zip(device_claims.ready, device_claims.places, strict=True):
-            if place is not None and not place.matches(facts.labels, facts.name):
+        for claim, selector in zip(device_claims.ready, device_claims.places, strict=True):
+            if selector is not None and not selector.matches(facts.labels, facts.name):
                 device_claims.unavailable[name_of(claim)] = None
                 return self.ELSEWHERE
         answer = self.allocate(device_claims, pod, node)
         return answer if isinstance(answer, Status) else None
 
     def allocate(
-        self, found: DeviceClaims, pod: PodInfo, node: NodeInfo
+        self, device_claims: DeviceClaims, pod: PodInfo, node: NodeInfo
     ) -> tuple[Sequence[Object], list[list[Chosen]]] | Status:
         """Return the unallocated claims with their new devices on a node, or a rejection."""
         facts = node.known
         missing: tuple[str, ...] = ()
-        if found.extended:
+        if device_claims.extended:
             there = facts.allocatable.scalars
-            missing = tuple(name for name in found.extended if not there.get(name))
-        if not found.waiting and not missing:
+            missing = tuple(name for name in device_claims.extended if not there.get(name))
+        if not device_claims.waiting and not missing:
             return (), []
-        claims = found.claims.get(missing)
+        claims = device_claims.claims.get(missing)
         if claims is None:
-            claims = found.waiting
+            claims = device_claims.waiting
             if missing:
-                classes = {name: found.extended[name] for name in missing}
+                classes = {name: device_claims.extended[name] for name in missing}
                 claims = (*claims, extended_claim(pod, classes))
-            found.claims[missing] = claims
+            device_claims.claims[missing] = claims
         name, places = self.inventory.reach(facts)
         answers = self.inventory.answers.setdefault(name, {})
-        which = tuple(name in missing for name in found.extended)
-        key = (found.kind, which, places)
+        is_missing = tuple(name in missing for name in device_claims.extended)
+        key = (device_claims.kind, is_missing, places)
         answer = answers.get(key)
         if answer is None:
             answer = self._search(claims, node)

@@ -316,8 +316,10 @@ class PodTopologySpread(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlug
             return Hint.SKIP
         rules = self.rules(pod, hard=True)
         if was is None or is_now is None:
-            one = was or is_now
-            counted = one is not None and all(rule.selector.matches(one.labels) for rule in rules)
+            known_pod = was or is_now
+            counted = known_pod is not None and all(
+                rule.selector.matches(known_pod.labels) for rule in rules
+            )
             return Hint.QUEUE if counted else Hint.SKIP
         heeds_taints = any(rule.constraint.honour_taints for rule in rules)
         if (

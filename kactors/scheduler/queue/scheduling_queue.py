@@ -82,23 +82,23 @@ class SchedulingQueue:
             self._nominator.update(pod, queued.pod)
             queued.pod = pod
             return
-        found = self._active.get(uid)
-        if found is not None:
-            self._nominator.update(pod, found.pod)
-            found.pod = pod
-            self._active.add(uid, self._sort.sort_key(found), found)
+        waiting = self._active.get(uid)
+        if waiting is not None:
+            self._nominator.update(pod, waiting.pod)
+            waiting.pod = pod
+            self._active.add(uid, self._sort.sort_key(waiting), waiting)
             return
-        found = self._backoff.get(uid)
-        if found is not None:
-            self._nominator.update(pod, found.pod)
-            found.pod = pod
-            self._backoff.add(found)
+        waiting = self._backoff.get(uid)
+        if waiting is not None:
+            self._nominator.update(pod, waiting.pod)
+            waiting.pod = pod
+            self._backoff.add(waiting)
             return
-        found = self._waiting.get(uid)
-        if found is not None:
-            old, found.pod = found.pod, pod
+        waiting = self._waiting.get(uid)
+        if waiting is not None:
+            old, waiting.pod = waiting.pod, pod
             self._nominator.update(pod, old)
-            self._update_waiting(found, old, now_ns)
+            self._update_waiting(waiting, old, now_ns)
             return
         self.add(pod, now_ns)
 
@@ -142,8 +142,8 @@ class SchedulingQueue:
 
         Gated pods are not returned.
         """
-        found = self._waiting.get(uid)
-        if found is not None and found.gated_by:
+        waiting = self._waiting.get(uid)
+        if waiting is not None and waiting.gated_by:
             return None
         queued = self._active.remove(uid) or self._backoff.remove(uid) or self._waiting.remove(uid)
         return None if queued is None else self._to_flight(queued)

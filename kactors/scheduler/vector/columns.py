@@ -329,6 +329,8 @@ class RowAnswers:
             for row in unknown:
                 self.answers[row] = question(int(row))
             return
-        _, examples, which = np.unique(self.alike[unknown], return_index=True, return_inverse=True)
+        _, examples, example_of = np.unique(
+            self.alike[unknown], return_index=True, return_inverse=True
+        )
         replies = [question(row) for row in unknown[examples].tolist()]
-        self.answers[unknown] = np.array(replies, np.int8)[which]
+        self.answers[unknown] = np.array(replies, np.int8)[example_of]

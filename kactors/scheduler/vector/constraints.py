@@ -168,8 +168,8 @@ class Constraints:
         They may satisfy the incoming pod's affinity, so that the result depends on whether they
         come, or may exclude it by terms that no pod on a node has.
         """
-        which = self.kinds.amounts("pods" if self.near else "anti-affinity")
-        mask: Mask = more(which) > 0
+        amounts = self.kinds.amounts("pods" if self.near else "anti-affinity")
+        mask: Mask = more(amounts) > 0
         return mask if self.near or self.apart else np.zeros_like(mask)
 
     @staticmethod

@@ -257,9 +257,9 @@ def _disks(in_use: bool, pod: PodInfo, nodes: Sequence[NodeInfo]) -> RowAnswers:
 def _ready(device_claims: DeviceClaims, count: int, masks: SelectorMasks) -> RowAnswers:
     """Return the rows from which allocated devices are accessible, unknown if claims are open."""
     reasons = np.zeros(count, np.int64)
-    for number, place in enumerate(device_claims.places, 1):
-        if place is not None:
-            reasons[(reasons == 0) & ~masks.of(place)] = number
+    for number, selector in enumerate(device_claims.places, 1):
+        if selector is not None:
+            reasons[(reasons == 0) & ~masks.of(selector)] = number
     good = UNKNOWN if device_claims.waiting or device_claims.extended else 1
     return RowAnswers(np.where(reasons == 0, good, 0).astype(np.int8), reasons)
 

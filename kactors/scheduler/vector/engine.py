@@ -105,20 +105,20 @@ class Engine:
         if plugin is None:
             return None
         needs = pod.needs
-        which: Any
+        constraints_key: Any
         if needs.spread:
-            which = tuple(
+            constraints_key = tuple(
                 pod.labels.get(key)
                 for constraint in needs.spread
                 for key in constraint.match_label_keys
             )
         elif plugin.has_defaults(hard=hard):
-            which = plugin.view.default_selector(pod)
-            if which is NOTHING:
+            constraints_key = plugin.view.default_selector(pod)
+            if constraints_key is NOTHING:
                 return None
         else:
             return None
-        key = (plugin, hard, needs, pod.namespace, which)
+        key = (plugin, hard, needs, pod.namespace, constraints_key)
         if key in self._spreads:
             return self._spreads[key]
         if len(self._spreads) >= self.KEPT_MAX:

@@ -53,16 +53,16 @@ class PodKinds:
         """Return the number of a pod's kind."""
         needs = pod.needs
         key = (needs, pod.namespace, *pod.labels.items())
-        found = self._numbers.get(key)
-        if found is None:
-            found = self._numbers[key] = len(self.examples)
+        kind_number = self._numbers.get(key)
+        if kind_number is None:
+            kind_number = self._numbers[key] = len(self.examples)
             self.examples.append(pod)
-            self._labels.add(pod, found)
-            self._of_needs.setdefault(needs, []).append(found)
+            self._labels.add(pod, kind_number)
+            self._of_needs.setdefault(needs, []).append(kind_number)
             for protocol, _, number in needs.host_ports:
-                self._ports.setdefault((protocol, number), []).append(found)
-            self._write(found, needs)
-        return found
+                self._ports.setdefault((protocol, number), []).append(kind_number)
+            self._write(kind_number, needs)
+        return kind_number
 
     def _write(self, number: int, needs: Requirements) -> None:
         wanted = needs.requests
@@ -238,7 +238,7 @@ class Nominations:
         self._places: dict[str, int] = {}
         self._free: list[int] = []
         self._nodes: list[str] = []
-        self._found: Numbers = np.full((3, self._FIRST), _NOWHERE, np.int64)
+        self._table: Numbers = np.full((3, self._FIRST), _NOWHERE, np.int64)
         for node in tuple(nominator.nodes()):
             for pod in nominator.pods_of(node):
                 self._put(pod, node)
@@ -247,7 +247,7 @@ class Nominations:
     def beside(self, pod: PodInfo, snapshot: ClusterSnapshot) -> tuple[Numbers, Numbers]:
         """Return the row and kind of each nominated pod at least as important as ``pod``."""
         self._refresh(snapshot)
-        rows, kinds, priorities = self._found[:, : len(self._nodes)]
+        rows, kinds, priorities = self._table[:, : len(self._nodes)]
         counts = (rows >= 0) & (priorities >= pod.priority)
         own = self._places.get(pod.uid)
         if own is not None:
@@ -281,20 +281,20 @@ class Nominations:
         else:
             slot = len(self._nodes)
             self._nodes.append(node)
-            if slot >= self._found.shape[1]:
-                more = np.full_like(self._found, _NOWHERE)
-                self._found = np.concatenate((self._found, more), axis=1)
+            if slot >= self._table.shape[1]:
+                more = np.full_like(self._table, _NOWHERE)
+                self._table = np.concatenate((self._table, more), axis=1)
         self._places[pod.uid] = slot
-        self._found[1:, slot] = self._kinds.of(pod), pod.priority
+        self._table[1:, slot] = self._kinds.of(pod), pod.priority
 
     def _locate(self, slot: int, snapshot: ClusterSnapshot) -> None:
         node = snapshot.get(self._nodes[slot])
-        self._found[0, slot] = _NOWHERE if node is None else node.row
+        self._table[0, slot] = _NOWHERE if node is None else node.row
 
     def _drop(self, uid: str) -> None:
         slot = self._places.pop(uid, None)
         if slot is not None:
-            self._found[0, slot] = _NOWHERE
+            self._table[0, slot] = _NOWHERE
             self._free.append(slot)
 
 
@@ -305,11 +305,11 @@ def more_beside(beside: tuple[Numbers, Numbers], rows: Numbers, count: int) -> M
         beside: the result of `Nominations.beside`.
         count: the number of all rows.
     """
-    where, kinds = beside
+    indices, kinds = beside
 
     def more(table: Table) -> Numbers:
         sums = np.zeros(count, np.int64)
-        np.add.at(sums, where, table[kinds])
+        np.add.at(sums, indices, table[kinds])
         return sums[rows]
 
     return more

@@ -105,22 +105,24 @@ class BudgetTable:
         layer, pod = (budgets >= 0).nonzero()
         if not len(pod):
             return violating
-        which = budgets[layer, pod]
+        budget_numbers = budgets[layer, pod]
         if self._disrupted:
             counts = [
                 budget not in self._disrupted
                 or occupants.pods[rows[candidates[index]]][slots[index]].name
                 not in self._disrupted[budget]
-                for budget, index in zip(which.tolist(), pod.tolist(), strict=True)
+                for budget, index in zip(budget_numbers.tolist(), pod.tolist(), strict=True)
             ]
-            pod, which = pod[counts], which[counts]
-        order = np.lexsort((pod, which, candidates[pod]))
-        pod, which = pod[order], which[order]
+            pod, budget_numbers = pod[counts], budget_numbers[counts]
+        order = np.lexsort((pod, budget_numbers, candidates[pod]))
+        pod, budget_numbers = pod[order], budget_numbers[order]
         first = np.ones(len(pod), bool)
-        first[1:] = (which[1:] != which[:-1]) | (candidates[pod[1:]] != candidates[pod[:-1]])
+        first[1:] = (budget_numbers[1:] != budget_numbers[:-1]) | (
+            candidates[pod[1:]] != candidates[pod[:-1]]
+        )
         position = np.arange(len(pod))
         before = position - np.maximum.accumulate(np.where(first, position, 0))
-        breaks = pod[before >= np.array(self._allowed)[which]]
+        breaks = pod[before >= np.array(self._allowed)[budget_numbers]]
         violating[candidates[breaks], slots[breaks]] = True
         return violating
 

@@ -141,20 +141,20 @@ class VictimSearch:
             even.append((constraint, counts, constraint.domains.least_elsewhere(rows), included))
         lower = removed.lower.sum(axis=1)
         for step in range(int(lower[removed.helps].max(initial=0))):
-            place = removed.order[:, step]
-            kind = slots[index, place]
-            fits = removed.helps & (step < lower) & ~barred[index, place]
+            slot = removed.order[:, step]
+            kind = slots[index, slot]
+            fits = removed.helps & (step < lower) & ~barred[index, slot]
             takes = [amount.table[kind] for amount in constraints.amounts]
             for left, taken in zip(rest, takes, strict=True):
                 fits &= taken <= left
-            for each, counts, elsewhere, included in even:
-                counted = each.table[kind] * included
-                fits &= (counted == 0) | each.allows(counts + counted, elsewhere)
+            for spread, counts, elsewhere, included in even:
+                counted = spread.table[kind] * included
+                fits &= (counted == 0) | spread.allows(counts + counted, elsewhere)
             for left, taken in zip(rest, takes, strict=True):
                 left -= taken * fits
-            for each, counts, _, included in even:
-                counts += each.table[kind] * included * fits
-            spared[index, place] |= fits
+            for spread, counts, _, included in even:
+                counts += spread.table[kind] * included * fits
+            spared[index, slot] |= fits
         return spared
 
     def _harm(self, rows: Rows, victims: Mask, violating: Mask, priorities: Numbers) -> Numbers:

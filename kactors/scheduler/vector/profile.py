@@ -89,17 +89,19 @@ class VectorProfile:
             *table.filter,
             *table.pre_filter,
             *table.pre_score,
-            *(each for each, _ in table.score),
+            *(plugin for plugin, _ in table.score),
         ]
-        if any(type(each) not in _KNOWN for each in involved):
+        if any(type(plugin) not in _KNOWN for plugin in involved):
             return None
 
         def filtering(kind: type[P]) -> P | None:
-            return next((each for each in table.filter if isinstance(each, kind)), None)
+            return next((plugin for plugin in table.filter if isinstance(plugin, kind)), None)
 
         def scoring(kind: type[P]) -> tuple[P, int] | None:
-            found = ((each, weight) for each, weight in table.score if isinstance(each, kind))
-            return next(found, None)
+            scorers = (
+                (plugin, weight) for plugin, weight in table.score if isinstance(plugin, kind)
+            )
+            return next(scorers, None)
 
         taints, fit = scoring(TaintToleration), scoring(NodeResourcesFit)
         balance = scoring(NodeResourcesBalancedAllocation)
@@ -121,11 +123,13 @@ class VectorProfile:
             balance_score=balance,
             image_score=scoring(ImageLocality),
             any_score=bool(table.score),
-            demanding=tuple(each for each in table.pre_filter if isinstance(each, DEMANDING)),
+            demanding=tuple(plugin for plugin in table.pre_filter if isinstance(plugin, DEMANDING)),
             scored=frozenset(resource.name for resource in resources),
-            alone=tuple(each for each in table.filter if not isinstance(each, _LATE)),
+            alone=tuple(plugin for plugin in table.filter if not isinstance(plugin, _LATE)),
             late=tuple(
-                each for each in table.filter if isinstance(each, (*_LATE, NodeDeclaredFeatures))
+                plugin
+                for plugin in table.filter
+                if isinstance(plugin, (*_LATE, NodeDeclaredFeatures))
             ),
             ordered=_is_ordered(table.filter),
         )
@@ -133,5 +137,7 @@ class VectorProfile:
 
 def _is_ordered(filters: Sequence[FilterPlugin]) -> bool:
     """Return whether filters that only depend on the node come first."""
-    about = [isinstance(each, _LATE) for each in filters if type(each) is not NodeDeclaredFeatures]
+    about = [
+        isinstance(plugin, _LATE) for plugin in filters if type(plugin) is not NodeDeclaredFeatures
+    ]
     return about == sorted(about)

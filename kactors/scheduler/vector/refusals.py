@@ -44,9 +44,9 @@ def find_refusals(
     remaining = np.flatnonzero(left)
     for plugin in shortcut.profile.late:
         if len(remaining):
-            said = _objections(plugin, remaining, shortcut, state, pod, table)
-            rows[remaining] = said
-            remaining = remaining[said < 0]
+            numbers = _objections(plugin, remaining, shortcut, state, pod, table)
+            rows[remaining] = numbers
+            remaining = remaining[numbers < 0]
     _see_nominated(rows, table, shortcut, state, pod)
     assert (rows >= 0).all(), f"the plain form would put {pod.key} on a node"
     return RowStatuses(shortcut.snapshot, rows, table)
@@ -95,21 +95,21 @@ def _of_demand(
     table: StatusTable,
 ) -> Numbers:
     """Return the rejections of a plugin for volumes or devices."""
-    found, nodes = np.full(len(rows), -1, np.int32), shortcut.snapshot.nodes
-    for each, answers in shortcut.demands:
-        if each is not plugin:
+    numbers, nodes = np.full(len(rows), -1, np.int32), shortcut.snapshot.nodes
+    for demanding, answers in shortcut.demands:
+        if demanding is not plugin:
             continue
         answers.ask(rows, partial(passes, plugin, state, pod, nodes))
         refused = np.flatnonzero(answers.answers[rows] == 0)
         kinds = rows if answers.reasons is None else answers.reasons[rows]
-        _, examples, which = np.unique(kinds[refused], return_index=True, return_inverse=True)
-        said = []
+        _, examples, example_of = np.unique(kinds[refused], return_index=True, return_inverse=True)
+        of_examples = []
         for row in rows[refused[examples]].tolist():
             status = plugin.filter(state, pod, nodes[row])
             assert status is not None, f"{plugin.name} has refused {nodes[row].name}"
-            said.append(table.number(status.named(plugin.name)))
-        found[refused] = np.array(said, np.int32)[which]
-    return found
+            of_examples.append(table.number(status.named(plugin.name)))
+        numbers[refused] = np.array(of_examples, np.int32)[example_of]
+    return numbers
 
 
 def _see_nominated(
@@ -121,14 +121,16 @@ def _see_nominated(
         return
     beside = shortcut.engine.pods.beside(framework.handle.nominator, pod, shortcut.snapshot)
     wanted = np.unique(beside[0])
-    late = [each.name for each in shortcut.profile.late]
-    about = np.array([each.plugin in _ABOUT_PODS or each.plugin in late for each in table.known])
+    late = [plugin.name for plugin in shortcut.profile.late]
+    about = np.array(
+        [refusal.plugin in _ABOUT_PODS or refusal.plugin in late for refusal in table.known]
+    )
     wanted = wanted[about[rows[wanted]] | (rows[wanted] < 0)] if len(about) else wanted
     if not len(wanted):
         return
     constraints = shortcut.constraints(pod)
     more = more_beside(beside, wanted, len(nodes))
-    short = [each < 0 for each in constraints.rest(wanted, more)]
+    short = [number < 0 for number in constraints.rest(wanted, more)]
     facts = [
         *short,
         *(shortage[wanted] for shortage in shortages(pod.needs, shortcut.engine.columns)),
@@ -139,10 +141,10 @@ def _see_nominated(
     # Where there is room nevertheless, the other plugins have to be asked about each node.
     lacks = np.logical_or.reduce(short) if short else np.zeros(len(wanted), bool)
     kinds = np.where(lacks, kinds, -1 - np.arange(len(wanted)))
-    _, examples, which = np.unique(kinds, return_index=True, return_inverse=True)
-    said = []
+    _, examples, example_of = np.unique(kinds, return_index=True, return_inverse=True)
+    of_examples = []
     for row in wanted[examples].tolist():
         status = framework.run_filters_with_nominated_pods(state, pod, nodes[row])
         assert status is not None, f"the plain form would put {pod.key} on {nodes[row].name}"
-        said.append(table.number(status))
-    rows[wanted] = np.array(said, np.int32)[which]
+        of_examples.append(table.number(status))
+    rows[wanted] = np.array(of_examples, np.int32)[example_of]

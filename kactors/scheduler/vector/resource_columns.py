@@ -34,8 +34,8 @@ def fit_mask(
             there, used = columns.scalar(name)
             fits = amount <= there[rows] - used[rows]
             mask &= fits | (there[rows] == 0) if plugin.is_device(name) else fits
-    found: NDArray[np.bool_] = mask
-    return found
+    fitting: NDArray[np.bool_] = mask
+    return fitting
 
 
 def shortages(needs: Requirements, columns: Columns) -> Iterator[NDArray[np.bool_]]:

@@ -110,13 +110,13 @@ class RowShortcut:
 
     def spread_state(self, pod: PodInfo) -> Callable[[], FilterState] | None:
         """Return what makes the state of PodTopologySpread; None without hard constraints."""
-        found = self.spread(pod)
-        return None if found is None else found.filter_state
+        spread = self.spread(pod)
+        return None if spread is None else spread.filter_state
 
     def affinity_state(self, pod: PodInfo) -> Callable[[], AffinityFilterState] | None:
         """Return what makes the state of InterPodAffinity; None if no pod matters."""
-        found = self.around(pod)
-        return found.filter_state if found is not None and found.matters() else None
+        around = self.around(pod)
+        return around.filter_state if around is not None and around.matters() else None
 
     # -- preemption ------------------------------------------------------------------------
 
@@ -171,11 +171,11 @@ class RowShortcut:
 
     def _ruled_out(self, rows: Rows) -> Mask:
         """Return the rows that volumes or devices make infeasible, whichever pods are evicted."""
-        found = np.zeros(len(rows), bool)
+        ruled_out = np.zeros(len(rows), bool)
         for plugin, answers in self.demands:
             if answers.open and not isinstance(plugin, _ABOUT_PODS):
-                found |= answers.answers[rows] == 0
-        return found
+                ruled_out |= answers.answers[rows] == 0
+        return ruled_out
 
     def _unsure(self, tried: Tried, state: CycleState, pod: PodInfo, search: VictimSearch) -> Mask:
         """Return the nodes for which the plain plugin has to find the victims.
@@ -232,13 +232,13 @@ class _Choice:
         """Add further nodes, in search order."""
         for index in np.flatnonzero(unsure).tolist():
             row = int(tried.rows[index])
-            found = self._ask(row)
-            tried.helps[index] = isinstance(found, Candidate)
-            if isinstance(found, Candidate):
-                self.asked[row] = found
-                tried.harm[:, index] = [max(each, -NOT_STARTED) for each in found.harm]
+            answer = self._ask(row)
+            tried.helps[index] = isinstance(answer, Candidate)
+            if isinstance(answer, Candidate):
+                self.asked[row] = answer
+                tried.harm[:, index] = [max(harm, -NOT_STARTED) for harm in answer.harm]
             else:
-                self._refuse(found, 1)
+                self._refuse(answer, 1)
         self._tried.append((tried, unsure))
         violates = tried.harm[0] > 0
         harmless = self._harmless + np.cumsum(tried.helps & ~violates)
@@ -272,21 +272,21 @@ class _Choice:
             rows = tried.rows[left]
             _, examples, counts = np.unique(kinds[left], return_index=True, return_counts=True)
             for example, count in zip(rows[examples].tolist(), counts.tolist(), strict=True):
-                found = self._ask(example)
-                assert isinstance(found, Status), "the plain form finds victims there"
-                self._refuse(found, count)
+                status = self._ask(example)
+                assert isinstance(status, Status), "the plain form finds victims there"
+                self._refuse(status, count)
         return self._refused
 
 
 def _least(harm: NDArray[np.int64], counted: Mask) -> int:
     """Return the index of the least harmful candidate among the counted nodes."""
-    found: Rows = np.flatnonzero(counted)
+    rows: Rows = np.flatnonzero(counted)
     for column in harm:
-        values = column[found]
-        found = found[values == values.min()]
-    return int(found[0])
+        values = column[rows]
+        rows = rows[values == values.min()]
+    return int(rows[0])
 
 
 def _harm(tried: Tried, index: int) -> list[int]:
-    found: list[int] = tried.harm[:, index].tolist()
-    return found
+    harm: list[int] = tried.harm[:, index].tolist()
+    return harm

@@ -98,7 +98,7 @@ class Signature:
         self.closed = len(nodes)
         self.local: Ints = np.zeros(len(nodes), np.int64)
         self._image_scores = self._score_images()
-        self._said: Numbers | None = None
+        self._status_numbers: Numbers | None = None
         self._statuses = StatusTable()
         self._outdated: dict[NodeInfo, None] = {}
         self._compute(slice(None))
@@ -109,38 +109,38 @@ class Signature:
         """Return the rejection of each infeasible node by name; see `objections`."""
         del framework, state  # the filters that are asked need neither
         rows, table = self.objections(masks)
-        found = NodeStatuses()
+        statuses = NodeStatuses()
         for node, number in zip(self._nodes, rows.tolist(), strict=True):
             if number >= 0:
-                found.set(node.name, table.known[number])
-        return found
+                statuses.set(node.name, table.known[number])
+        return statuses
 
     def objections(self, masks: NodeMasks | None = None) -> tuple[Numbers, StatusTable]:
         """Return the number of each row's rejection, and the statuses; -1 for feasible rows.
 
         Only nodes that have changed since the last call are evaluated again.
         """
-        said = self._said
-        if said is None:
-            said = self._said = self._first_refusals(masks or masks_of(self._nodes))
+        numbers = self._status_numbers
+        if numbers is None:
+            numbers = self._status_numbers = self._first_refusals(masks or masks_of(self._nodes))
         else:
             for node in self._outdated:
                 row = node.row
                 if row >= 0:
-                    said[row] = -1 if self.feasible[row] else self._refusal(node)
+                    numbers[row] = -1 if self.feasible[row] else self._refusal(node)
         self._outdated = {}
-        return said.copy(), self._statuses
+        return numbers.copy(), self._statuses
 
     def _first_refusals(self, masks: NodeMasks) -> Numbers:
         """Run the filters on one node of each group that is rejected for the same reason."""
-        found = np.full(len(self._nodes), -1, np.int32)
+        numbers = np.full(len(self._nodes), -1, np.int32)
         rows = np.flatnonzero(~self.feasible)
         kinds = self._kinds(masks)[rows]
-        _, examples, which = np.unique(kinds, return_index=True, return_inverse=True)
+        _, examples, example_of = np.unique(kinds, return_index=True, return_inverse=True)
         nodes = self._nodes
-        said = [self._refusal(nodes[row]) for row in rows[examples].tolist()]
-        found[rows] = np.array(said, np.int32)[which]
-        return found
+        of_examples = [self._refusal(nodes[row]) for row in rows[examples].tolist()]
+        numbers[rows] = np.array(of_examples, np.int32)[example_of]
+        return numbers
 
     def _kinds(self, masks: NodeMasks) -> Ints:
         """Number the rows so that rows with equal numbers have the same rejection."""
@@ -204,8 +204,8 @@ class Signature:
             self.preferences = self.preferences[take]
         if self._image_scores is not None:
             self._image_scores = self._image_scores[take]
-        if self._said is not None:
-            self._said = self._said[take]
+        if self._status_numbers is not None:
+            self._status_numbers = self._status_numbers[take]
         for row in change.fresh:
             self._outdated[change.nodes[row]] = None
             self.update_node(row)
@@ -214,8 +214,8 @@ class Signature:
         """Update a row after its node object has changed."""
         pod, profile, node = self._pod, self._profile, self._nodes[row]
         self._static[row] = all(
-            each is None or each.filter(_NO_STATE, pod, node) is None
-            for each in (
+            plugin is None or plugin.filter(_NO_STATE, pod, node) is None
+            for plugin in (
                 profile.cordon_filter,
                 profile.taint_filter,
                 profile.affinity_filter,
@@ -305,12 +305,12 @@ class Signature:
         )
         for name in self._extended:
             key += (node.scalars.get(name, 0), there.scalars.get(name, 0))
-        found = states.get(key)
-        if found is None:
+        state = states.get(key)
+        if state is None:
             if len(states) >= self.STATES_MAX:
                 states.clear()
-            found = states[key] = self._ask_about_resources(node)
-        return found
+            state = states[key] = self._ask_about_resources(node)
+        return state
 
     def _ask_about_resources(self, node: NodeInfo) -> tuple[bool, int]:
         pod, profile = self._pod, self._profile
@@ -341,5 +341,5 @@ class Signature:
             # The same steps as in `spread_size`, so that the results are the same.
             sizes += (self._columns.image(image) * (known[image] / count)).astype(np.int64)
         largest = LARGEST * needs.containers
-        found: Ints = 100 * (sizes.clip(SMALLEST, largest) - SMALLEST) // (largest - SMALLEST)
-        return weight * found
+        scores: Ints = 100 * (sizes.clip(SMALLEST, largest) - SMALLEST) // (largest - SMALLEST)
+        return weight * scores

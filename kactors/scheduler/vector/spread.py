@@ -48,24 +48,24 @@ class SpreadTopology:
 
     def column(self, key: str) -> TopologyColumn:
         """Return the domains of a topology key."""
-        found = self._columns.get(key)
-        if found is None:
-            found = self._columns[key] = TopologyColumn(key, self.nodes)
-        return found
+        column = self._columns.get(key)
+        if column is None:
+            column = self._columns[key] = TopologyColumn(key, self.nodes)
+        return column
 
     def matches(self, namespace: str, rule: SpreadRule) -> MatchCounts:
         """Return the number of pods that match a constraint, for each row."""
         key = (namespace, rule.selector)
-        found = self._matches.get(key)
-        if found is None:
-            found = self._matches[key] = MatchCounts(
+        matches = self._matches.get(key)
+        if matches is None:
+            matches = self._matches[key] = MatchCounts(
                 namespace,
                 rule.selector,
                 len(self.nodes),
                 self._cache.candidates((namespace,), rule.selector),
             )
-            self._selectors.add((namespace,), rule.selector, found)
-        return found
+            self._selectors.add((namespace,), rule.selector, matches)
+        return matches
 
     def changed(self, node: NodeInfo) -> "SpreadTopology":
         """Return a topology with the same counts after a change of one node's labels."""
@@ -156,17 +156,21 @@ class SpreadCounts:
 
     def objections(self, pod: PodInfo) -> NDArray[np.int8]:
         """Return for each row the index of the plugin's objection in `OBJECTIONS`; 0 for none."""
-        found: NDArray[np.int8] | None = None
+        reasons: NDArray[np.int8] | None = None
         own = self._own_matches(pod)
         for rule, domains, mine in zip(self.rules, self._domains, own, strict=True):
             domains.refresh()
             constraint, domain = rule.constraint, domains.column.domain
             limit = constraint.max_skew - mine + domains.least(constraint.min_domains)
-            each = np.where(domains.counts > limit, 2, 0).astype(np.int8)
-            each[0] = 1
-            found = each[domain] if found is None else np.where(found == 0, each[domain], found)
-        assert found is not None, "constraints without a constraint"
-        return found
+            by_domain = np.where(domains.counts > limit, 2, 0).astype(np.int8)
+            by_domain[0] = 1
+            reasons = (
+                by_domain[domain]
+                if reasons is None
+                else np.where(reasons == 0, by_domain[domain], reasons)
+            )
+        assert reasons is not None, "constraints without a constraint"
+        return reasons
 
     def constraints(self, pod: PodInfo) -> Iterator[tuple[SpreadRule, DomainCounts, int]]:
         """Yield each constraint with its counts, and 1 if it also selects the pod itself."""
@@ -178,14 +182,14 @@ class SpreadCounts:
 
     def _own_matches(self, pod: PodInfo) -> tuple[int, ...]:
         key = tuple(pod.labels.items())
-        found = self._own.get(key)
-        if found is None:
+        matches = self._own.get(key)
+        if matches is None:
             if len(self._own) >= 1000:
                 self._own.clear()
-            found = self._own[key] = tuple(
+            matches = self._own[key] = tuple(
                 int(rule.selector.matches(pod.labels)) for rule in self.rules
             )
-        return found
+        return matches
 
     # -- soft constraints ------------------------------------------------------------------
 

@@ -31,8 +31,8 @@ class TopologyColumn:
         self._numbers: list[int | None] = [None]
         labels = [{} if node.facts is None else node.facts.labels for node in nodes]
         values = [label[key] if key in label else None for label in labels]  # noqa: SIM401
-        found = [value for value in dict.fromkeys(values) if value is not None]
-        self._known: dict[str, int] = {value: number for number, value in enumerate(found, 1)}
+        distinct = [value for value in dict.fromkeys(values) if value is not None]
+        self._known: dict[str, int] = {value: number for number, value in enumerate(distinct, 1)}
         known = self._known
         self._set(np.array([0 if value is None else known[value] for value in values], np.intp))
 
@@ -61,8 +61,8 @@ class TopologyColumn:
         for value in values:
             wanted[self._known.get(value, 0)] = True
         wanted[0] = False
-        found: NDArray[np.bool_] = wanted[self.domain]
-        return found
+        mask: NDArray[np.bool_] = wanted[self.domain]
+        return mask
 
     def values(self) -> Iterable[str]:
         """Return the values of the label, in the order of their domains, from domain 1 on."""
@@ -70,8 +70,8 @@ class TopologyColumn:
 
     def present(self) -> NDArray[np.bool_]:
         """Return for each row whether it has the label."""
-        found: NDArray[np.bool_] = self.domain > 0
-        return found
+        mask: NDArray[np.bool_] = self.domain > 0
+        return mask
 
     def compared(self, bound: int, sign: int) -> NDArray[np.bool_]:
         """Return for each row whether the label is a number above or below a bound.
@@ -81,12 +81,12 @@ class TopologyColumn:
         """
         numbers = self._numbers
         if len(numbers) <= len(self._known):
-            numbers += [integer(each) for each in [*self._known][len(numbers) - 1 :]]
+            numbers += [integer(text) for text in [*self._known][len(numbers) - 1 :]]
         wanted = np.array(
             [number is not None and sign * number > sign * bound for number in numbers]
         )
-        found: NDArray[np.bool_] = wanted[self.domain]
-        return found
+        mask: NDArray[np.bool_] = wanted[self.domain]
+        return mask
 
     def _domain_of(self, node: NodeInfo) -> int:
         value = node.known.labels.get(self.key)
@@ -166,12 +166,12 @@ class MatchCounts(RowCounts):
         if pod.terminating or self._selector.everything:
             return False
         key = tuple(pod.labels.items())
-        found = self._known.get(key)
-        if found is None:
+        counts = self._known.get(key)
+        if counts is None:
             if len(self._known) >= 1000:
                 self._known.clear()
-            found = self._known[key] = self._selector.matches(pod.labels)
-        return found
+            counts = self._known[key] = self._selector.matches(pod.labels)
+        return counts
 
 
 class DomainCounts:
@@ -220,9 +220,9 @@ class DomainCounts:
     def taken(self) -> NDArray[np.bool_]:
         """Return for each domain whether it has any of the pods; False for domain 0."""
         self.refresh()
-        found: NDArray[np.bool_] = self.counts > 0
-        found[0] = False
-        return found
+        mask: NDArray[np.bool_] = self.counts > 0
+        mask[0] = False
+        return mask
 
     def by_value(self) -> dict[str, int]:
         """Return the counts of the included domains by the value of the label."""
@@ -241,13 +241,13 @@ class DomainCounts:
             return np.full(len(rows), self._largest)
         smallest, second = np.partition(self._comparable, 1)[:2]
         first = int(self._comparable.argmin())
-        found: NDArray[np.int64] = np.where(self.column.domain[rows] == first, second, smallest)
-        return found
+        least: NDArray[np.int64] = np.where(self.column.domain[rows] == first, second, smallest)
+        return least
 
     def includes(self, rows: NDArray[np.intp]) -> NDArray[np.bool_]:
         """Return for each row whether its pods are counted."""
-        found: NDArray[np.bool_] = self._included[rows]
-        return found
+        mask: NDArray[np.bool_] = self._included[rows]
+        return mask
 
     def least(self, min_domains: int) -> int:
         """Return the smallest count of a domain; 0 if there are fewer than ``min_domains``."""

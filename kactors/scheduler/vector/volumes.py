@@ -50,12 +50,14 @@ def volume_places(
             reasons[reasons == 0] = number
         elif selector is not None:
             reasons[(reasons == 0) & ~masks.of(selector)] = number
-    if any(claims.volumes) or any(SELECTED_NODE in annotations_of(each) for each in claims.delayed):
+    if any(claims.volumes) or any(
+        SELECTED_NODE in annotations_of(claim) for claim in claims.delayed
+    ):
         return RowAnswers(np.where(reasons == 0, UNKNOWN, 0).astype(np.int8))
     missing = np.zeros(count, np.int64)
     for number, claim in enumerate(claims.delayed):
-        place, space = _can_be_made(claim, view, masks, count)
-        missing[(missing == 0) & ~place] = 2 * number + 1
+        allowed, space = _can_be_made(claim, view, masks, count)
+        missing[(missing == 0) & ~allowed] = 2 * number + 1
         missing[(missing == 0) & ~space] = 2 * number + 2
     reasons = reasons * (2 * len(claims.delayed) + 1) + missing
     return RowAnswers(reasons == 0, reasons)
@@ -66,33 +68,33 @@ def _can_be_made(
 ) -> tuple[Mask, Mask]:
     """Return where a class can provision volumes, and where its driver has enough capacity."""
     everywhere, nowhere = np.ones(count, bool), np.zeros(count, bool)
-    found = view.get("StorageClass", "", class_of(claim))
-    if found is None or not has_provisioner(found):
+    storage_class = view.get("StorageClass", "", class_of(claim))
+    if storage_class is None or not has_provisioner(storage_class):
         return nowhere, everywhere
-    place, space = everywhere, everywhere
-    topologies = found.get("allowedTopologies") or ()
+    allowed, space = everywhere, everywhere
+    topologies = storage_class.get("allowedTopologies") or ()
     if topologies:
-        place = nowhere.copy()
+        allowed = nowhere.copy()
         for term in topologies:
             fits = everywhere.copy()
             for expression in term.get("matchLabelExpressions") or ():
                 fits &= masks.among(expression["key"], expression["values"])
-            place |= fits
-    driver, size = view.get("CSIDriver", "", found["provisioner"]), size_of(claim)
+            allowed |= fits
+    driver, size = view.get("CSIDriver", "", storage_class["provisioner"]), size_of(claim)
     if driver is not None and driver["spec"].get("storageCapacity") and size:
         space = nowhere.copy()
         for capacity in view.all_of("CSIStorageCapacity"):
             most = capacity.get("maximumVolumeSize") or capacity.get("capacity")
             topology = capacity.get("nodeTopology")
             if (
-                capacity.get("storageClassName") == name_of(found)
+                capacity.get("storageClassName") == name_of(storage_class)
                 and most is not None
                 and value(most) >= size
                 and topology is not None
             ):
                 selector = LabelSelector.from_object(topology)
                 space |= nowhere if selector.nothing else masks.all_of(selector.requirements)
-    return place, space
+    return allowed, space
 
 
 _NO_LIMIT: Final = 2**31
@@ -137,19 +139,19 @@ class Attachments:
     def answers(self, pod: PodInfo) -> RowAnswers:
         """Return the nodes to which a pod's volumes can be attached."""
         self._refresh()
-        found = np.ones(len(self._nodes), np.int8)
+        fits = np.ones(len(self._nodes), np.int8)
         for rows in self._migrated.values():  # what a disk counts for depends on the node
             storage = self._view.get("CSINode", "", self._nodes[next(iter(rows))].name)
             new = dict.fromkeys(attached(pod, self._view, storage))
             alike: Any = [*rows] if len(self._migrated) > 1 else slice(None)
             for driver, count in Counter(driver for driver, _ in new).items():
                 if driver in self._room:
-                    found[alike] &= self._room[driver][alike] >= count
+                    fits[alike] &= self._room[driver][alike] >= count
             for volume in new:
                 for row in self._holders.get(volume, ()):
                     if row in rows:
-                        found[row] = UNKNOWN  # it is there already, and does not count again
-        return RowAnswers(found, np.zeros(len(self._nodes), np.int64))
+                        fits[row] = UNKNOWN  # it is there already, and does not count again
+        return RowAnswers(fits, np.zeros(len(self._nodes), np.int64))
 
     # -- keeping up ------------------------------------------------------------------------
 
@@ -196,7 +198,7 @@ class Attachments:
 
     def _read_limits(self, row: int) -> None:
         storage = self._view.get("CSINode", "", self._nodes[row].name)
-        for plugins in [each for each, rows in self._migrated.items() if row in rows]:
+        for plugins in [driver for driver, rows in self._migrated.items() if row in rows]:
             del self._migrated[plugins][row]
             if not self._migrated[plugins]:
                 del self._migrated[plugins]
@@ -228,7 +230,7 @@ class Attachments:
         for volume in there:
             self._holders.setdefault(volume, {})[row] = None
         self._there[row] = there
-        kept = dict.fromkeys(still_attached(self._view, node.name))
-        counts = self._counts[row] = Counter(driver for driver, _ in {**there, **kept})
+        leftover = dict.fromkeys(still_attached(self._view, node.name))
+        counts = self._counts[row] = Counter(driver for driver, _ in {**there, **leftover})
         for driver, limit in self._limits[row].items():
             self._room[driver][row] = limit - counts[driver]

@@ -239,7 +239,7 @@ LITMUS_VARIABLES: Final[Mapping[str, Use]] = {
 }
 
 
-def notes(uses: Mapping[str, Use], given: Mapping[str, Any], what: str) -> Iterator[str]:
+def notes(uses: Mapping[str, Use], spec: Mapping[str, Any], prefix: str) -> Iterator[str]:
     """Yield messages about ignored fields, grouped by reason.
 
     Args:
@@ -249,7 +249,7 @@ def notes(uses: Mapping[str, Use], given: Mapping[str, Any], what: str) -> Itera
         InvalidManifest: the manifest has an unknown field.
     """
     reasons: dict[str, list[str]] = {}
-    for path, value in _leaves(uses, given, what):
+    for path, value in _leaves(uses, spec, prefix):
         use = uses[path]
         if not use.acts and str(value) not in use.silent:
             reasons.setdefault(use.text, []).append(path)

@@ -69,14 +69,14 @@ class Experiment:
 
 
 def _network(action: str, field: str, variable: str, unit: str = "") -> "Translator":
-    def faults(found: Experiment, span: Span) -> Iterator[Result]:
-        settings = {field: f"{found.values[variable]}{unit}"}
-        if jitter := found.values.get("JITTER"):
+    def faults(experiment: Experiment, span: Span) -> Iterator[Result]:
+        settings = {field: f"{experiment.values[variable]}{unit}"}
+        if jitter := experiment.values.get("JITTER"):
             settings["jitter"] = f"{whole(jitter, 'JITTER')}ms"
-        if limit := found.values.get("LIMIT"):
+        if limit := experiment.values.get("LIMIT"):
             settings["limit"] = str(_bytes(limit))
         return network_chaos(
-            {"action": action, action: settings}, found.selection, found.targets, span
+            {"action": action, action: settings}, experiment.selection, experiment.targets, span
         )
 
     return faults

@@ -89,11 +89,11 @@ def read_fault_file(text: str, hosts: Sequence[str], until_s: float) -> ChaosPla
 
 def _items(documents: Sequence[Any]) -> list[Any]:
     """Return the manifests, including those in lists, with Litmus' defaults first."""
-    found = []
+    flattened = []
     for document in documents:
         inner = document.get("items") if isinstance(document, Mapping) else None
-        found += _items(inner) if isinstance(inner, list) else [document]
-    return sorted(found, key=lambda document: not _is_of_kind(document, "ChaosExperiment"))
+        flattened += _items(inner) if isinstance(inner, list) else [document]
+    return sorted(flattened, key=lambda document: not _is_of_kind(document, "ChaosExperiment"))
 
 
 def _is_of_kind(document: Any, kind: str) -> bool:

@@ -163,13 +163,15 @@ def _imports(source: bytes) -> Iterator[str]:
 
 def _with_copies(arguments: tuple[Any, ...], copies: dict[str, str]) -> tuple[Any, ...]:
     """Return the arguments with the paths of the worker's copies of files."""
-    found: list[Any] = []
+    replaced: list[Any] = []
     for argument in arguments:
         if isinstance(argument, tuple):
-            found.append(_with_copies(argument, copies))
+            replaced.append(_with_copies(argument, copies))
         else:
-            found.append(copies.get(argument, argument) if isinstance(argument, str) else argument)
-    return tuple(found)
+            replaced.append(
+                copies.get(argument, argument) if isinstance(argument, str) else argument
+            )
+    return tuple(replaced)
 
 
 def _work(

@@ -152,16 +152,20 @@ class Hunt(Generic[OutcomeT]):
             setattr(self, field.name, plus(getattr(self, field.name), getattr(other, field.name)))
 
 
-def plus(one: Any, other: Any) -> Any:
+def plus(first: Any, other: Any) -> Any:
     """Add numbers, values of numbers, and mappings to any of these."""
-    if isinstance(one, Mapping):
-        return {**one, **other, **{key: plus(one[key], other[key]) for key in one if key in other}}
-    if attrs.has(type(one)):
-        pairs = ((field.name, field.alias) for field in attrs.fields(type(one)))
-        return type(one)(
-            **{alias: plus(getattr(one, name), getattr(other, name)) for name, alias in pairs}
+    if isinstance(first, Mapping):
+        return {
+            **first,
+            **other,
+            **{key: plus(first[key], other[key]) for key in first if key in other},
+        }
+    if attrs.has(type(first)):
+        pairs = ((field.name, field.alias) for field in attrs.fields(type(first)))
+        return type(first)(
+            **{alias: plus(getattr(first, name), getattr(other, name)) for name, alias in pairs}
         )
-    return one + other
+    return first + other
 
 
 def explore(

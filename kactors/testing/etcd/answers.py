@@ -127,8 +127,8 @@ class Answers:
         moments = [(asked.call_ns, 0, index) for index, asked in enumerate(self.answered)]
         moments += [(asked.return_ns or 0, 1, index) for index, asked in enumerate(self.answered)]
         floor, answered = 0, self.answered
-        for now_ns, is_return, place in sorted(moments):
-            asked = answered[place]
+        for now_ns, is_return, index in sorted(moments):
+            asked = answered[index]
             revision = asked.answer.header.revision
             if is_return:
                 floor = max(floor, revision)

@@ -70,7 +70,7 @@ class _Script:
         index = leader.machine.index
         for process in self.world.running:
             self.wait(
-                lambda each=process: each.machine.index >= index,  # type: ignore[misc]
+                lambda process=process: process.machine.index >= index,  # type: ignore[misc]
                 f"member {process.member} does not learn of a committed write",
             )
 

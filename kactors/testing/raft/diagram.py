@@ -130,16 +130,16 @@ def _stretches(
             present[happening.member] = None
     began = dict.fromkeys(members, float(_LEFT))
     stretches = []
-    for count, each in enumerate(shown):
-        if each.what not in ("view", "stop"):
+    for count, event in enumerate(shown):
+        if event.what not in ("view", "stop"):
             continue
-        view = present[each.member]
-        if view is not None and each.what == "view" and each.detail[:4] == view[:4]:
+        view = present[event.member]
+        if view is not None and event.what == "view" and event.detail[:4] == view[:4]:
             continue  # a longer log is no new period
         if view is not None:
-            stretches.append(Stretch(each.member, began[each.member], places[count], view))
-        present[each.member] = each.detail if each.what == "view" else None
-        began[each.member] = places[count]
+            stretches.append(Stretch(event.member, began[event.member], places[count], view))
+        present[event.member] = event.detail if event.what == "view" else None
+        began[event.member] = places[count]
     for member, view in present.items():
         if view is not None:
             stretches.append(Stretch(member, began[member], width, view))

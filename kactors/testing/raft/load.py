@@ -20,11 +20,11 @@ _WANTED: Final = ("name", "capabilities", "bootstrap", "empty", "start", "promis
 _ADAPTER: Final = ("bootstrap", "new_disk", "capabilities", "promises")
 
 
-def implementation_of(found: Implementation | type[Any]) -> Implementation:
+def implementation_of(loaded: Implementation | type[Any]) -> Implementation:
     """Return an implementation unchanged; adapt a plain class."""
-    if isinstance(found, type):
-        return _adapted(found)  # type: ignore[arg-type]  # classes have hashes
-    return found
+    if isinstance(loaded, type):
+        return _adapted(loaded)  # type: ignore[arg-type]  # classes have hashes
+    return loaded
 
 
 @cache

@@ -38,9 +38,9 @@ class StateMachine:
         self.index = index
         if data:
             number = number_of(data)
-            place = number % REGISTERS
+            register = number % REGISTERS
             registers = self.registers
-            self.registers = (*registers[:place], number, *registers[place + 1 :])
+            self.registers = (*registers[:register], number, *registers[register + 1 :])
             self.digest = zlib.crc32(data, self.digest)
 
     def save(self) -> bytes:

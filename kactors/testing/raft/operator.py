@@ -57,7 +57,7 @@ class Operator:
 
     def _wanted(self, leader: Process, view: "MemberView", pick: int) -> Change | None:
         world = self._world
-        kind, style, which = pick % 8, pick // 8 % 3, pick // 24
+        kind, style, choice = pick % 8, pick // 8 % 3, pick // 24
         voters, learners = view.voters, view.learners
         others = [voter for voter in voters if voter != leader.member]
         if view.outgoing or kind == 7:
@@ -65,24 +65,24 @@ class Operator:
         match kind:
             case 0:
                 idle = [m for m in world.processes if m not in voters and m not in learners]
-                if idle and which % 2:
-                    return Change(learners=(idle[which % len(idle)],), style=style)
+                if idle and choice % 2:
+                    return Change(learners=(idle[choice % len(idle)],), style=style)
                 if len(world.processes) < _MOST_MEMBERS:
                     return Change(learners=(world.add_member().member,), style=style)
             case 1 if learners:
-                return Change(voters=(learners[which % len(learners)],), style=style)
+                return Change(voters=(learners[choice % len(learners)],), style=style)
             case 2 if others:
-                return Change(removed=(others[which % len(others)],), style=style)
+                return Change(removed=(others[choice % len(others)],), style=style)
             case 3 if others:
                 return Change(removed=(leader.member,), style=style)
             case 4 if len(others) > 1:
-                return Change(learners=(others[which % len(others)],), style=style)
+                return Change(learners=(others[choice % len(others)],), style=style)
             case 5 if learners and others:
-                return Change(voters=learners, removed=(others[which % len(others)],), style=style)
+                return Change(voters=learners, removed=(others[choice % len(others)],), style=style)
             case 6 if learners and others:
                 # The leader itself goes, and a learner comes.
                 return Change(
-                    voters=(learners[which % len(learners)],),
+                    voters=(learners[choice % len(learners)],),
                     removed=(leader.member,),
                     style=style,
                 )

@@ -60,11 +60,11 @@ class Recorder:
         _, number = self._alive.get((id(message), source, target), (message, 0))
         self._add(Happening(at_ns, "receive", target, source, number, message))
 
-    def event(self, at_ns: int, member: int, what: str, text: Any) -> None:
+    def event(self, at_ns: int, member: int, kind: str, text: Any) -> None:
         """Record another event."""
-        if what == "stop":
+        if kind == "stop":
             self._views.pop(member, None)
-        self._add(Happening(at_ns, what, member, detail=text))
+        self._add(Happening(at_ns, kind, member, detail=text))
 
     def viewed(self, at_ns: int, member: int, view: Any, rewritten: range = range(0)) -> None:
         """Record the state of a member, if it has changed.

@@ -22,7 +22,7 @@ def transcript(
     """
     arrived = {happening.number for happening in recorder.happenings if happening.what == "receive"}
     shown: list[str] = []
-    said: set[str] = set()
+    printed: set[str] = set()
     repeated = 0
     for happening in recorder.happenings:
         if happening.what == "send" and happening.number in arrived:
@@ -31,11 +31,11 @@ def transcript(
         if text is None:
             continue
         if happening.what not in ("send", "receive"):
-            said.clear()
-        elif text in said:
+            printed.clear()
+        elif text in printed:
             repeated += 1
             continue
-        said.add(text)
+        printed.add(text)
         shown.append(f"{happening.at_ns / 1e9:10.3f} s  {text}")
     left_out = max(0, len(shown) - most_lines)
     notes = [

@@ -259,8 +259,8 @@ def _remove(db: Database, key: bytes, count: bytes, value: bytes) -> int:
     wanted = integer(count)
     places = [index for index, item in enumerate(items) if item == value]
     chosen = places[wanted:] if wanted < 0 else places[: wanted or None]
-    for place in reversed(chosen):
-        del items[place]
+    for index in reversed(chosen):
+        del items[index]
     db.drop_empty(key)
     return len(chosen)
 

@@ -123,8 +123,8 @@ class S3:
             case "PUT" if "x-amz-copy-source" in request.headers:
                 source = unquote(request.headers["x-amz-copy-source"]).lstrip("/")
                 bucket, _, original = source.partition("/")
-                found = _found(self._objects(bucket), original)
-                stored = _store(objects, key, found.body, found.headers)
+                copied = _found(self._objects(bucket), original)
+                stored = _store(objects, key, copied.body, copied.headers)
                 return _page("CopyObjectResult", _tags({"ETag": stored.tag}))
             case "PUT":
                 _check(request.headers, objects.get(key))

@@ -217,9 +217,9 @@ class Call:
 
     def take_kept(self) -> list[bytes]:
         """Return the messages that were kept."""
-        kept = list(self._messages)
+        messages = list(self._messages)
         self._messages.clear()
-        return kept
+        return messages
 
     def on_reset(self, code: int) -> None:
         """Handle a client that has gone or has cancelled the call."""
@@ -311,7 +311,7 @@ class MessageReader:
             if message is not None:
                 return [message]
         buffer += data
-        found: list[bytes] = []
+        messages: list[bytes] = []
         at = 0
         while len(buffer) - at >= HEAD.size:
             compressed, size = HEAD.unpack_from(buffer, at)
@@ -327,10 +327,10 @@ class MessageReader:
             after = at + HEAD.size + size
             if after > len(buffer):
                 break
-            found.append(bytes(buffer[at + HEAD.size : after]))
+            messages.append(bytes(buffer[at + HEAD.size : after]))
             at = after
         del buffer[:at]
-        return found
+        return messages
 
 
 _UNITS: Final = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}

@@ -130,8 +130,8 @@ class ClientCall:
     def on_reset(self, code: int) -> None:
         """Handle the failure of the call."""
         default = StatusCode.UNAVAILABLE
-        found = next((to for reset, to in CODES_OF_RESETS.items() if reset == code), default)
-        self._finish(GrpcError(found, "the connection or the call was broken off"))
+        status = next((to for reset, to in CODES_OF_RESETS.items() if reset == code), default)
+        self._finish(GrpcError(status, "the connection or the call was broken off"))
 
     def on_room(self) -> None:
         """Let waiting senders go on."""

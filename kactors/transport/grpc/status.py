@@ -70,8 +70,8 @@ def trailers_of(code: int, text: str) -> list[tuple[str, str]]:
 
 def error_in(trailers: Headers) -> GrpcError | None:
     """Return the error in a call's trailers; None if it succeeded."""
-    said = trailers.get("grpc-status", "")
-    code = int(said) if said.isascii() and said.isdigit() and int(said) <= 16 else 2
+    status = trailers.get("grpc-status", "")
+    code = int(status) if status.isascii() and status.isdigit() and int(status) <= 16 else 2
     if code == StatusCode.OK:
         return None
     return GrpcError(code, unquote(trailers.get("grpc-message", "")))

@@ -152,8 +152,8 @@ class HttpClient:
         with fail_after(timeout):
             async with self.open(method, target, headers=headers, body=body) as answer:
                 data = await answer.read_all()
-        found = dict(answer.headers)
-        kind = found.get(b"content-type", b"").decode("latin-1")
+        response_headers = dict(answer.headers)
+        kind = response_headers.get(b"content-type", b"").decode("latin-1")
         return Response(answer.status, data, kind, tuple(answer.headers))
 
     @asynccontextmanager
@@ -173,17 +173,17 @@ class HttpClient:
         """
         message = self._message(method, target, headers, body)
         stream, parser = await self._begin(message, head=method == "HEAD")
-        kept = False
+        reusable = False
         try:
             yield Answer(parser.status, parser.headers, stream, parser)
-            kept = (
+            reusable = (
                 parser.complete
                 and parser.keep_alive
                 and not parser.pieces
                 and len(self._idle) < _IDLE_MAX
             )
         finally:
-            if kept:
+            if reusable:
                 self._idle.append(stream)
             else:
                 await stream.aclose()

@@ -43,14 +43,16 @@ class Request:
 
     def header(self, name: bytes) -> str:
         """Return the first value of a header; empty if it was not sent."""
-        for each, value in self.headers:
-            if each == name:
+        for header_name, value in self.headers:
+            if header_name == name:
                 return value.decode("latin-1")
         return ""
 
     def values(self, name: bytes) -> list[str]:
         """Return all values of a header that may be sent more than once."""
-        return [value.decode("latin-1") for each, value in self.headers if each == name]
+        return [
+            value.decode("latin-1") for header_name, value in self.headers if header_name == name
+        ]
 
 
 @attrs.frozen(slots=True)

@@ -349,8 +349,8 @@ class HttpConnection:
     ) -> None:
         """See `Exchange.respond`."""
         stream, chunks = self.stream, request.chunks
-        how = (b"transfer-encoding", b"chunked") if chunks else _CLOSE
-        await stream.send_all(head_of(status, (*headers, (b"date", self._date()), how)))
+        framing = (b"transfer-encoding", b"chunked") if chunks else _CLOSE
+        await stream.send_all(head_of(status, (*headers, (b"date", self._date()), framing)))
 
         async with open_nursery() as nursery:
             nursery.start_soon(self._await_end, nursery.cancel_scope)

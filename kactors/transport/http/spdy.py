@@ -215,13 +215,13 @@ class SpdySession:
         try:
             block = self._inflate.decompress(packed, _HEADERS_MAX)
             (count,) = struct.unpack_from(">I", block)
-            place = 4
+            offset = 4
             for _ in range(count):
                 texts = []
                 for _ in range(2):
-                    (size,) = struct.unpack_from(">I", block, place)
-                    texts.append(block[place + 4 : place + 4 + size].decode("latin-1"))
-                    place += 4 + size
+                    (size,) = struct.unpack_from(">I", block, offset)
+                    texts.append(block[offset + 4 : offset + 4 + size].decode("latin-1"))
+                    offset += 4 + size
                 yield texts[0].lower(), texts[1]
         except (zlib.error, struct.error) as problem:
             raise MalformedMessage(400, f"headers cannot be read: {problem}") from problem

@@ -473,7 +473,7 @@ class Http2Connection:
         self.closing = True
         last = f.U32.unpack_from(payload)[0] & 0x7FFFFFFF
         if self._accept is None:
-            for stream in [each for each in self._streams.values() if each.id > last]:
+            for stream in [stream for stream in self._streams.values() if stream.id > last]:
                 self.forget(stream)
                 stream.owner.on_reset(ErrorCode.REFUSED_STREAM)
 
@@ -484,7 +484,7 @@ class Http2Connection:
         if len(payload) != 5 or not number:
             raise ConnectionFault(ErrorCode.FRAME_SIZE_ERROR, "a malformed PRIORITY")
 
-    def _check_known(self, number: int, what: str) -> None:
+    def _check_known(self, number: int, frame: str) -> None:
         """Refuse a frame of a stream that never began; frames of ended streams are ignored.
 
         Raises:
@@ -492,7 +492,7 @@ class Http2Connection:
         """
         last = self._next_id - 1 if self._accept is None else self._last_id
         if not number or number > last:
-            raise protocol_fault(f"{what} of stream {number}, which never began")
+            raise protocol_fault(f"{frame} of stream {number}, which never began")
 
 
 def _ignore() -> None:

@@ -97,17 +97,17 @@ class HeaderDecoder:
             return known
         self._changed = False
         try:
-            found = self._decode(block)
+            headers = self._decode(block)
         except (HPACKError, UnicodeDecodeError, IndexError) as problem:
             raise ConnectionFault(ErrorCode.COMPRESSION_ERROR, str(problem)) from problem
         if self._changed:
             self.known.clear()
         elif len(block) <= _KNOWN_BYTES_MAX and len(self.known) < _KNOWN_MAX:
-            self.known[block] = found
-        return found
+            self.known[block] = headers
+        return headers
 
     def _decode(self, block: bytes) -> HeaderBlock:
-        found = HeaderBlock()
+        headers = HeaderBlock()
         at, end, listed = 0, len(block), 0
         while at < end:
             first = block[at]
@@ -119,20 +119,20 @@ class HeaderDecoder:
                 self._resize(size)
                 continue
             else:
-                kept = first & 0x40
-                index, at = _integer(block, at, 0x3F if kept else 0x0F)
+                indexed = first & 0x40
+                index, at = _integer(block, at, 0x3F if indexed else 0x0F)
                 if index:
                     name = self._entry(index)[0]
                 else:
                     name, at = _string(block, at)
                 value, at = _string(block, at)
-                if kept:
+                if indexed:
                     self._add(name, value)
             listed += len(name) + len(value) + _ENTRY_BYTES
             if listed > HEADER_LIST_BYTES_MAX:
                 raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "the headers are too long")
-            found[name] = f"{found[name]},{value}" if name in found else value
-        return found
+            headers[name] = f"{headers[name]},{value}" if name in headers else value
+        return headers
 
     def _entry(self, index: int) -> tuple[str, str]:
         if index <= len(_STATIC):

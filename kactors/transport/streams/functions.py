@@ -30,8 +30,8 @@ def network_of(host: Host) -> StreamNetwork:
         from kactors.transport.streams.live import LiveStreamNetwork
 
         machine.network = LiveStreamNetwork(machine)
-    found: StreamNetwork = machine.network
-    return found
+    network: StreamNetwork = machine.network
+    return network
 
 
 async def connect(

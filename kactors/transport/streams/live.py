@@ -73,10 +73,10 @@ class LiveStreamNetwork:
         """Take connections from now on; see `StreamNetwork.listen`."""
         host = host or LOOPBACK
         with _as_ours(join_endpoint(host, port)):
-            found = await self._listeners(port, host)
-        for further in found[1:]:  # `localhost` may have several addresses
+            listeners = await self._listeners(port, host)
+        for further in listeners[1:]:  # `localhost` may have several addresses
             await further.aclose()
-        listener = LiveListener(found[0], self._open)
+        listener = LiveListener(listeners[0], self._open)
         return listener if tls is None else TlsListener(listener, tls)
 
     async def _listeners(self, port: int, host: str) -> Sequence[trio.SocketListener]:
@@ -172,14 +172,14 @@ class LiveStream:
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
         """Return what has arrived; see `ByteStream.receive_some`."""
-        most, place = max_bytes or MAX_BYTES, self._stream.socket.fileno()
+        most, descriptor = max_bytes or MAX_BYTES, self._stream.socket.fileno()
         try:
-            if place >= 0:
+            if descriptor >= 0:
                 # trio would try to read first, in vain: what had come was read before.
-                await until_resumed(trio.lowlevel.wait_readable(place))
-                if self._stream.socket.fileno() == place:
+                await until_resumed(trio.lowlevel.wait_readable(descriptor))
+                if self._stream.socket.fileno() == descriptor:
                     with suppress(BlockingIOError):
-                        return os.read(place, most)
+                        return os.read(descriptor, most)
             return bytes(await until_resumed(self._stream.receive_some(most)))
         except _TROUBLE:
             with _as_ours(self.peer):
@@ -207,43 +207,43 @@ def _peer_of(connected: trio.socket.SocketType) -> str:
 
 
 @contextmanager
-def _as_ours(where: str) -> Generator[None]:
+def _as_ours(peer: str) -> Generator[None]:
     """Convert errors of trio and the system to those of `kactors.transport.streams`."""
     try:
         yield
     except trio.ClosedResourceError as error:
-        raise StreamClosed(f"{where}: this side was closed") from error
+        raise StreamClosed(f"{peer}: this side was closed") from error
     except trio.BusyResourceError as error:
-        raise StreamBusy(f"{where}: another task does the same; let one do so") from error
+        raise StreamBusy(f"{peer}: another task does the same; let one do so") from error
     except trio.BrokenResourceError as error:
-        raise _translated(error.__cause__, where) from error
+        raise _translated(error.__cause__, peer) from error
     except OSError as error:
         if error.errno in _OUT_OF_RESOURCES:
             raise
-        raise _translated(error, where) from error
+        raise _translated(error, peer) from error
 
 
-def _translated(error: BaseException | None, where: str) -> StreamError:
+def _translated(error: BaseException | None, peer: str) -> StreamError:
     """Return our error for one of the system's; of several attempts the first counts."""
     while isinstance(error, OSError) and error.errno is None and error.__cause__ is not None:
         error = error.__cause__
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     if isinstance(error, socket.gaierror):
-        return HostNotFound(f"{where}: the name does not resolve ({error.strerror}); check it")
+        return HostNotFound(f"{peer}: the name does not resolve ({error.strerror}); check it")
     match error.errno if isinstance(error, OSError) else None:
         case errno.ECONNREFUSED:
-            return ConnectionRefused(f"{where}: nothing listens there; start it first")
+            return ConnectionRefused(f"{peer}: nothing listens there; start it first")
         case errno.ETIMEDOUT:
-            return ConnectionTimedOut(f"{where}: no answer")
+            return ConnectionTimedOut(f"{peer}: no answer")
         case errno.EADDRINUSE:
             return AddressInUse(
-                f"something listens at {where} already: end it, or take another port"
+                f"something listens at {peer} already: end it, or take another port"
             )
         case errno.EADDRNOTAVAIL:
-            return HostNotFound(f"{where} is no address of this machine: give one, or none")
+            return HostNotFound(f"{peer} is no address of this machine: give one, or none")
         case errno.EACCES | errno.EPERM:
-            return PortNotAllowed(f"{where}: this user may not listen there; take a port from 1024")
+            return PortNotAllowed(f"{peer}: this user may not listen there; take a port from 1024")
         case errno.EHOSTUNREACH | errno.ENETUNREACH:
-            return HostUnreachable(f"{where}: there is no way to this address")
-    return ConnectionReset(f"{where}: the connection was reset")
+            return HostUnreachable(f"{peer}: there is no way to this address")
+    return ConnectionReset(f"{peer}: the connection was reset")

@@ -34,7 +34,7 @@ class Copy:
         """Tell a handler from now on."""
         self.handlers.append(handler)
 
-    def each(self) -> Iterator[tuple[Any, Selection, "Copy"]]:
+    def entries(self) -> Iterator[tuple[Any, Selection, "Copy"]]:
         """Yield itself, as a factory yields its informers."""
         yield find_resource("pods"), self.selection, self
 

@@ -25,7 +25,7 @@ async def main() -> None:
                 await asyncio.sleep(1.0)
 
 
-async def reconcile(services: client.CoreV1Api, what: str, deployment: Any) -> None:
+async def reconcile(services: client.CoreV1Api, event_type: str, deployment: Any) -> None:
     """Make the Service be there exactly as long as the Deployment is."""
     name, namespace = deployment.metadata.name, deployment.metadata.namespace
     service = {
@@ -36,7 +36,7 @@ async def reconcile(services: client.CoreV1Api, what: str, deployment: Any) -> N
         },
     }
     try:
-        if what == "DELETED":
+        if event_type == "DELETED":
             await services.delete_namespaced_service(name, namespace)
         else:
             await services.create_namespaced_service(namespace, service)

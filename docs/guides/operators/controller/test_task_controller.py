@@ -14,4 +14,4 @@ def test_every_task_has_one_job(cluster):
     cluster.run_controller(TaskController)
     cluster.apply(task("backup"), task("report"))
     cluster.settle()
-    assert [cluster.count("jobs", labels={"task": each}) for each in ("backup", "report")] == [1, 1]
+    assert [cluster.count("jobs", labels={"task": task}) for task in ("backup", "report")] == [1, 1]

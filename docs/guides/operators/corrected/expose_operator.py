@@ -31,7 +31,9 @@ async def main() -> None:
 
 async def clean_up(services: client.CoreV1Api, deployments: list[Any]) -> None:
     """Delete Services whose Deployments went while nobody watched."""
-    wanted = {(each.metadata.namespace, each.metadata.name) for each in deployments}
+    wanted = {
+        (deployment.metadata.namespace, deployment.metadata.name) for deployment in deployments
+    }
     for service in (await services.list_service_for_all_namespaces(label_selector="exposes")).items:
         if (service.metadata.namespace, service.metadata.name) not in wanted:
             await unless_so(
@@ -41,10 +43,10 @@ async def clean_up(services: client.CoreV1Api, deployments: list[Any]) -> None:
             )
 
 
-async def follow(services: client.CoreV1Api, what: str, deployment: Any) -> None:
+async def follow(services: client.CoreV1Api, event_type: str, deployment: Any) -> None:
     """Do what one event asks for."""
     metadata = deployment.metadata
-    if what == "DELETED":
+    if event_type == "DELETED":
         await unless_so(services.delete_namespaced_service(metadata.name, metadata.namespace))
     else:
         await expose(services, deployment)

@@ -13,7 +13,7 @@ def test_the_server_reads_its_password_from_the_secret(cluster):
     cluster.settle()
     (container,) = cluster.get("statefulset", "orders")["spec"]["template"]["spec"]["containers"]
     assert container["env"][0]["valueFrom"]["secretKeyRef"]["name"] == "orders"
-    assert len({each["data"]["password"] for each in cluster.history("secrets", "orders")}) == 1
+    assert len({secret["data"]["password"] for secret in cluster.history("secrets", "orders")}) == 1
 
 
 @pytest.mark.kactors

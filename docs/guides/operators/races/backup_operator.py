@@ -26,8 +26,8 @@ async def lead(connection: client.ApiClient) -> None:
     job = {"metadata": {**name, "labels": {"backup": "first"}}, "spec": {"template": template}}
     while True:
         try:
-            found = await jobs.list_namespaced_job("default", label_selector="backup=first")
-            if not found.items:
+            backups = await jobs.list_namespaced_job("default", label_selector="backup=first")
+            if not backups.items:
                 await jobs.create_namespaced_job("default", job)
         except PROBLEMS:
             pass

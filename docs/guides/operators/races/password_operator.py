@@ -28,14 +28,14 @@ async def rotate(name: str, namespace: str, spec: Any, **_: Any) -> None:
     async with client.ApiClient() as connection:
         api = client.CoreV1Api(connection)
         try:
-            found = await api.read_namespaced_secret(name, namespace)
+            current = await api.read_namespaced_secret(name, namespace)
         except client.ApiException as problem:
             if problem.status != 404:
                 raise
             await api.create_namespaced_secret(namespace, secret)
             return
         if CORRECTED:
-            if found.metadata.annotations.get("rotation") == number:
+            if current.metadata.annotations.get("rotation") == number:
                 return
-            secret["metadata"]["resourceVersion"] = found.metadata.resource_version
+            secret["metadata"]["resourceVersion"] = current.metadata.resource_version
         await api.patch_namespaced_secret(name, namespace, secret)

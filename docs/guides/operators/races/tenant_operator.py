@@ -19,9 +19,9 @@ def create(name: str, **_: Any) -> dict[str, str]:
     metadata = {"name": f"tenant-{name}"} if CORRECTED else {"generateName": f"tenant-{name}-"}
     namespace = {"metadata": {**metadata, "labels": {"tenant": name}}}
     try:
-        made = client.CoreV1Api().create_namespace(namespace)
+        created = client.CoreV1Api().create_namespace(namespace)
     except client.ApiException as problem:
         if problem.status != 409:
             raise
         return {"namespace": metadata["name"]}
-    return {"namespace": made.metadata.name}
+    return {"namespace": created.metadata.name}

@@ -46,11 +46,11 @@ async def reconcile(api: client.CoreV1Api, known: dict[str, Any]) -> None:
     if wanted not in images.values():
         name = {"name": wanted.replace(":", "-")} if CORRECTED else {"generateName": "shop-"}
         container = {"name": "shop", "image": wanted}
-        made = {
+        new_pod = {
             "metadata": {**name, "labels": {"app": "shop"}},
             "spec": {"containers": [container]},
         }
-        await api.create_namespaced_pod("default", made)
+        await api.create_namespaced_pod("default", new_pod)
     for name, image in images.items():
         if image != wanted:
             await api.delete_namespaced_pod(name, "default")

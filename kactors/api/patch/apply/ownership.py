@@ -171,11 +171,11 @@ class _Changes:
     def __init__(self, versions: Versions, old: Object, new: Object, writer: Writer) -> None:
         self._versions, self._writer = versions, writer
         self._old, self._new = old, new
-        self._found: dict[str, Comparison] = {}
+        self._comparisons: dict[str, Comparison] = {}
 
     def of(self, version: str) -> Comparison:
         """Return the differences in a version. Raises: MissingVersion."""
-        if version not in self._found:
+        if version not in self._comparisons:
             old, new, now = self._old, self._new, self._writer.api_version
             if version != now:
                 with _failing("failed to convert old object"):
@@ -184,8 +184,8 @@ class _Changes:
                     new = self._versions.convert(new, now, version)
             comparison = compare(self._versions.shape(version), old, new)
             comparison.keep(attrs.evolve(self._writer, api_version=version).owns)
-            self._found[version] = comparison
-        return self._found[version]
+            self._comparisons[version] = comparison
+        return self._comparisons[version]
 
     def conflicts(self, managers: Managers, me: Manager) -> Iterator[tuple[Manager, Fields]]:
         """Yield the other managers whose fields have changed, with those fields."""

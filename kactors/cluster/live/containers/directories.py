@@ -31,15 +31,15 @@ def pod_directory(root: Path, pod: Object) -> Path:
     return root / f"{namespace_of(pod)}_{name_of(pod)}_{uid_of(pod)[:8]}"
 
 
-def remove_all_but(directory: Path, kept: str) -> None:
-    """Delete the contents of a directory but ``kept``; without a name, delete the directory."""
-    if not kept:
+def remove_all_but(directory: Path, kept_name: str) -> None:
+    """Delete all of a directory but ``kept_name``; without a name, delete the directory too."""
+    if not kept_name:
         shutil.rmtree(directory, ignore_errors=True)
         return
     with suppress(FileNotFoundError):
         for entry in [*directory.iterdir()]:
             if entry.is_dir() and not entry.is_symlink():
-                if entry.name != kept:
+                if entry.name != kept_name:
                     shutil.rmtree(entry, ignore_errors=True)
             else:
                 entry.unlink(missing_ok=True)
@@ -60,14 +60,14 @@ class Mounts:
 
     @classmethod
     def of(cls, pod: Object, container: Object, contents: Mapping[str, VolumeDir], own: Path,
-           kept: Path, variables: Mapping[str, str] | None = None) -> "Mounts":  # fmt: skip
+           claims_root: Path, variables: Mapping[str, str] | None = None) -> "Mounts":  # fmt: skip
         """Return the mounts of a container.
 
         Args:
             container: the container's entry in the pod's spec.
             contents: the contents of files by path.
             own: the directory of the pod.
-            kept: the directory of volumes that outlive pods.
+            claims_root: the directory of volumes that outlive pods.
             variables: the environment variables, for ``subPathExpr``.
         """
         claims = {
@@ -86,7 +86,7 @@ class Mounts:
             if path in contents:
                 volume_path = own / "volumes" / name
                 if name in claims:
-                    volume_path = kept / f"{namespace_of(pod)}_{claims[name]}"
+                    volume_path = claims_root / f"{namespace_of(pod)}_{claims[name]}"
                 elif name in of_node:
                     volume_path = own.parent / _OF_NODE / of_node[name]
                 places[path] = volume_path / part_of_volume(mount, variables or {}).strip("/")
@@ -94,9 +94,9 @@ class Mounts:
                 (volume_path if one_file else places[path]).mkdir(parents=True, exist_ok=True)
         return cls(places, contents)
 
-    def with_file(self, path: str | None, place: Path) -> "Mounts":
+    def with_file(self, path: str | None, host_path: Path) -> "Mounts":
         """Return the mounts with the file for the termination message."""
-        return attrs.evolve(self, places={**self.places, path or DEFAULT_PATH: place})
+        return attrs.evolve(self, places={**self.places, path or DEFAULT_PATH: host_path})
 
     def refresh(self) -> None:
         """Update files after changes of ConfigMaps, Secrets and tokens."""

@@ -166,7 +166,7 @@ class ProcessRuntime(SimulatedRuntime):
         self._host = host
         self._image_table = images
         self._root = root
-        self._kept = kept
+        self._claims_root = kept
         self._table = table
         self._processes: dict[str, RunningProcess] = {}
         self._past: dict[str, _PastLogs] = {}  # by the uid of their pod
@@ -283,7 +283,7 @@ class ProcessRuntime(SimulatedRuntime):
         home.mkdir(parents=True, exist_ok=True)
         log = LogFile(own / _LOGS / f"{name}.{attempt}.log", self._clock.wall_ns)
         message = TerminationMessage.of(container, own / f"{name}.{attempt}.message", log)
-        seen = Mounts.of(pod, container, mounts, own, self._kept, environment or {})
+        seen = Mounts.of(pod, container, mounts, own, self._claims_root, environment or {})
         seen.refresh()
         seen = seen.with_file(container.get("terminationMessagePath"), message.file)
         ports = container.get("ports") or (

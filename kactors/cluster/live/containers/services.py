@@ -200,8 +200,8 @@ class ServiceForwarder(Actor):
             listener = await network_of(self.host).listen(port, host=address)
         except (StreamError, OSError):
             return  # another program has that port
-        self._ports[location] = found = _Port(location, listener)
-        self.start_soon(self._accept, found, name=f"{address}:{port}")
+        self._ports[location] = open_port = _Port(location, listener)
+        self.start_soon(self._accept, open_port, name=f"{address}:{port}")
 
     async def _accept(self, port: _Port) -> None:
         def begin(stream: ByteStream) -> None:
@@ -238,7 +238,7 @@ class ServiceForwarder(Actor):
             await client.aclose()
 
 
-async def splice(one: ByteStream, other: ByteStream) -> None:
+async def splice(first: ByteStream, other: ByteStream) -> None:
     """Copy bytes in both directions until both streams have ended; then close the second one."""
 
     async def copy(source: ByteStream, sink: ByteStream) -> None:
@@ -251,7 +251,7 @@ async def splice(one: ByteStream, other: ByteStream) -> None:
 
     try:
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(copy, one, other)
-            nursery.start_soon(copy, other, one)
+            nursery.start_soon(copy, first, other)
+            nursery.start_soon(copy, other, first)
     finally:
         await other.aclose()

@@ -150,14 +150,14 @@ def credentials_for(image: str, secrets: Iterable[Object]) -> Iterator[dict[str,
                         yield _login(login)
 
 
-def _covers(place: str, host: str, path: str) -> bool:
+def _covers(pattern: str, host: str, path: str) -> bool:
     """Return whether credentials for a place such as ``*.example.org/team`` apply to an image.
 
     A ``*`` matches a part of a name between dots; the path may be longer.
 
     Source: ``URLsMatch``.
     """
-    wanted = place.removeprefix("https://").removeprefix("http://").rstrip("/")
+    wanted = pattern.removeprefix("https://").removeprefix("http://").rstrip("/")
     wanted = wanted.removesuffix("/v1").removesuffix("/v2")
     registry, _, below = wanted.partition("/")
     if registry == "index.docker.io":
@@ -262,9 +262,9 @@ class ImageTable:
         assert failure is not None, "there was a try at least"
         raise failure
 
-    async def remove_all_but(self, kept: Iterable[str]) -> None:
-        """Remove all images but ``kept``. Raises: `GrpcError`."""
-        names = {full_reference(reference) for reference in (*kept, *self.pinned)}
+    async def remove_all_but(self, in_use: Iterable[str]) -> None:
+        """Remove all images but ``in_use``. Raises: `GrpcError`."""
+        names = {full_reference(reference) for reference in (*in_use, *self.pinned)}
         for image in [
             reference for reference in self.sizes if full_reference(reference) not in names
         ]:

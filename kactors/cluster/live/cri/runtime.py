@@ -88,7 +88,7 @@ class CriRuntime(SimulatedRuntime):
         super().__init__(host, *node_ip.split(","))
         self._host = host
         self._client = client
-        self._place = place
+        self._node_place = place
         self._services = services
         self._service_variables = variables
         self._set_ranges = set_ranges
@@ -118,7 +118,7 @@ class CriRuntime(SimulatedRuntime):
     async def _begin(self) -> None:
         """Start to monitor the runtime's containers and images."""
         self._host.spawn(self._usage.run, name="usage of containers")
-        rotation = LogRotation(self._client, self._place, self._table)
+        rotation = LogRotation(self._client, self._node_place, self._table)
         self._host.spawn(rotation.run, name="logs of containers")
         await self._follower.run()
 
@@ -191,7 +191,7 @@ class CriRuntime(SimulatedRuntime):
         """See `SimulatedRuntime.traffic`."""
         if pod_uid:
             return self._usage.traffic.get(pod_uid, ())
-        device = Path(f"/proc/{self._place.pid or 'self'}/net/dev")
+        device = Path(f"/proc/{self._node_place.pid or 'self'}/net/dev")
         return traffic_in(device.read_text("ascii"))
 
     def volume_sizes(self, pod_uid: str, volumes: Mapping[str, VolumeDir]) -> Mapping[str, int]:
@@ -230,13 +230,13 @@ class CriRuntime(SimulatedRuntime):
         policy = container.get("imagePullPolicy") or "IfNotPresent"
         await self._image_table.have(container["image"], policy, secrets)
 
-    def remove_unused_images(self, kept: Sequence[str] = ()) -> None:  # type: ignore[override]
+    def remove_unused_images(self, in_use: Sequence[str] = ()) -> None:  # type: ignore[override]
         """See `SimulatedRuntime.remove_unused_images`."""
-        used = [*kept, *(container.image for container in self.containers())]
+        used = [*in_use, *(container.image for container in self.containers())]
         self._host.spawn(self._remove_images, used, name="remove images")
 
     async def _remove_images(self, used: Sequence[str]) -> None:
-        if self._place.cgroup:  # else the images are not the cluster's own
+        if self._node_place.cgroup:  # else the images are not the cluster's own
             with suppress(GrpcError):
                 await self._image_table.remove_all_but(used)
 
@@ -251,9 +251,9 @@ class CriRuntime(SimulatedRuntime):
             self._requests.begin("StopPodSandbox", pod_sandbox_id=old.id)
         await self._volumes.prepare(pod)
         config = self._configurations.of_sandbox(pod, attempt)
-        self._place.seen(config["log_directory"]).mkdir(parents=True, exist_ok=True)
+        self._node_place.seen(config["log_directory"]).mkdir(parents=True, exist_ok=True)
         try:
-            self._place.groups.write(pod, uid)
+            self._node_place.groups.write(pod, uid)
             answer = await self._client.call(
                 "RunPodSandbox", config=config, runtime_handler=handler, seconds=_SANDBOX_SECONDS
             )
@@ -280,7 +280,7 @@ class CriRuntime(SimulatedRuntime):
         await self._requests.finish("RemovePodSandbox", pod_sandbox_id=sandbox_id)
         if pod_uid:
             await self._volumes.remove(pod_uid)
-            self._place.groups.remove(pod_uid)
+            self._node_place.groups.remove(pod_uid)
 
     async def remove_all(self) -> None:
         """Remove all pods of this node, and wait until they are gone."""
@@ -290,12 +290,12 @@ class CriRuntime(SimulatedRuntime):
 
     def logged_pods(self) -> list[str]:
         """See `SimulatedRuntime.logged_pods`."""
-        logs = self._place.seen(self._place.logs)
+        logs = self._node_place.seen(self._node_place.logs)
         return [folder.name.rpartition("_")[2] for folder in logs.glob("*_*")]
 
     def remove_logs(self, pod_uid: str) -> None:
         """See `SimulatedRuntime.remove_logs`."""
-        for folder in self._place.seen(self._place.logs).glob(f"*_{pod_uid}"):
+        for folder in self._node_place.seen(self._node_place.logs).glob(f"*_{pod_uid}"):
             remove = partial(shutil.rmtree, folder, ignore_errors=True)
             self._host.spawn(trio.to_thread.run_sync, remove, name="remove logs")
 
@@ -377,7 +377,7 @@ class CriRuntime(SimulatedRuntime):
         A container's limit must not exceed that of its pod, and the limit of a pod must not be
         below the usage of its containers.
         """
-        groups, update = self._place.groups, "UpdateContainerResources"
+        groups, update = self._node_place.groups, "UpdateContainerResources"
         with suppress(OSError):  # it is to be less than what is used
             groups.write(pod, known.pod_uid)
         limits = container_resources(pod, container, groups.controls)

@@ -190,13 +190,13 @@ class ContainerTable:
         return container
 
 
-def pod_ips(found: Sequence[str], of_node: str) -> list[str]:
+def pod_ips(addresses: Sequence[str], of_node: str) -> list[str]:
     """Return the first address of the node's IP family, and the first of the other one.
 
     Source: kubernetes pkg/kubelet/kubelet_pods.go (sortPodIPs).
     """
     first: dict[str, str] = {}
-    for address in found:
+    for address in addresses:
         first.setdefault(family_of(address), address)
     own = first.pop(family_of(of_node), None)
     return [*([] if own is None else [own]), *first.values()]

@@ -99,7 +99,7 @@ class UsageTable:
         self._usage, self._cpu = usages, cpu
         with suppress(GrpcError):  # older runtimes do not count it
             pods = (await self.client.call("ListPodSandboxStats")).stats
-            self.traffic = {each.attributes.metadata.uid: _traffic(each) for each in pods}
+            self.traffic = {pod.attributes.metadata.uid: _traffic(pod) for pod in pods}
 
 
 def _traffic(pod: Message) -> tuple[InterfaceTraffic, ...]:

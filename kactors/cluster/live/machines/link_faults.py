@@ -87,10 +87,12 @@ class SwitchRules:
         if self._spared:
             spared = _match("iifname", self._spared) + _match("oifname", self._spared)
             lines.append(f"add rule {_TABLE} forward {spared}accept")
-        for each in self._settings:
-            match = _match("iifname", each.sources) + _match("oifname", each.targets)
-            counter = f"counter name {_counter(each.owner)}"
-            lines.append(f"add rule {_TABLE} forward {match}{_condition(each.rule)}{counter} drop")
+        for setting in self._settings:
+            match = _match("iifname", setting.sources) + _match("oifname", setting.targets)
+            counter = f"counter name {_counter(setting.owner)}"
+            lines.append(
+                f"add rule {_TABLE} forward {match}{_condition(setting.rule)}{counter} drop"
+            )
         return "\n".join(lines) + "\n"
 
     def _nft(self, *arguments: str, given: str = "") -> str:

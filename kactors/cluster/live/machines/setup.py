@@ -56,24 +56,24 @@ def containers(data: DataDirectory, machine: int) -> Callable[[str], MakeRuntime
             base, claimed, archives = (
                 str(folder.resolve()) for folder in (data.node(node), data.volumes, data.images)
             )
-            place = NodePlace(machine, base, claimed, archives, cgroup="")
+            node_place = NodePlace(machine, base, claimed, archives, cgroup="")
             label = f"{node}{data.groups}".replace("/", ".")
         else:
-            place = NodePlace(
+            node_place = NodePlace(
                 machine, "/run/node", "/run/volumes", "/run/images", f"{data.groups}/{node}"
             )
 
         def set_ranges(cidr: str) -> None:
             if not guest:  # which has plugins with ranges of their own
-                write_ranges(place.seen("/run/node/cni"), cidr)
+                write_ranges(node_place.seen("/run/node/cni"), cidr)
 
         def make(host: Host, node_ip: str, services: ServiceTable) -> SimulatedRuntime:
             assert isinstance(host, LiveHost), "real containers are for clusters in real time"
             return CriRuntime(
                 host,
                 node_ip,
-                client=CriClient(host, guest or str(place.seen(SOCKET))),
-                place=place,
+                client=CriClient(host, guest or str(node_place.seen(SOCKET))),
+                place=node_place,
                 settings=NodeSettings(label, (dns_ip(settings.topology),), memory),
                 services=services,
                 variables=variables_for,

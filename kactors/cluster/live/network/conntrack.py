@@ -69,14 +69,14 @@ def _attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
         offset += size + 3 & ~3
 
 
-def _end(tuple_: bytes, family: int, which: int) -> tuple[str, int] | None:
+def _end(tuple_: bytes, family: int, side: int) -> tuple[str, int] | None:
     """Return the source (0) or target (1) of a direction; ``None`` unless it is UDP."""
     parts = dict(_attributes(tuple_))
     protocol = dict(_attributes(parts[_PROTOCOL]))
     if protocol[1][0] != _UDP:
         return None
-    address = dict(_attributes(parts[_ADDRESSES]))[_PLACES[socket.AddressFamily(family)][which]]
-    return inet_ntop(family, address), int.from_bytes(protocol[2 + which], "big")
+    address = dict(_attributes(parts[_ADDRESSES]))[_PLACES[socket.AddressFamily(family)][side]]
+    return inet_ntop(family, address), int.from_bytes(protocol[2 + side], "big")
 
 
 def _messages(data: bytes) -> Iterator[tuple[int, bytes]]:

@@ -161,13 +161,16 @@ class _Writer:
         for peer in peers:
             if "ipBlock" in peer:
                 continue
-            namespace_selector, which = peer.get("namespaceSelector"), peer.get("podSelector")
+            namespace_selector, pod_selector = (
+                peer.get("namespaceSelector"),
+                peer.get("podSelector"),
+            )
             spaces = (
                 None
                 if namespace_selector is None
                 else LabelSelector.from_object(namespace_selector)
             )
-            chosen = LabelSelector.from_object(which or {})
+            chosen = LabelSelector.from_object(pod_selector or {})
             for pod in self.pods:
                 name = namespace_of(pod)
                 near = name == namespace_of(policy) if spaces is None else spaces.matches(

@@ -134,9 +134,9 @@ _REPLACED: Final[dict[Any, Any]] = {
 }  # fmt: skip
 
 
-def replace_clocks(made: Any) -> None:
+def replace_clocks(owner: Any) -> None:
     """Replace the clocks in the modules of a class by virtual time."""
-    for kind in getattr(made, "__mro__", (made,)):
+    for kind in getattr(owner, "__mro__", (owner,)):
         module = sys.modules.get(getattr(kind, "__module__", ""))
         if module is None or module.__name__.partition(".")[0] in sys.stdlib_module_names:
             continue

@@ -69,9 +69,9 @@ def members_of(owner: Any) -> dict[str, str]:
     return {snake_case(name): name for name in sorted(names, reverse=True)}
 
 
-def missing_methods(made: type) -> str:
+def missing_methods(raft_class: type) -> str:
     """Return a text about missing methods, with the existing ones; empty if none is missing."""
-    members = members_of(made)
+    members = members_of(raft_class)
     missing = [
         names
         for kind, names in METHODS.items()
@@ -83,17 +83,17 @@ def missing_methods(made: type) -> str:
     others = [
         name
         for key, name in members.items()
-        if key not in known and callable(getattr(made, name)) and not name.startswith("_")
+        if key not in known and callable(getattr(raft_class, name)) and not name.startswith("_")
     ]
     if {"request_vote", "append_entries"} <= members.keys() and "receive" in _first(missing):
         return (
-            f"{made.__name__} answers request_vote() and append_entries() at once, but messages "
-            "take time: add receive(sender, message), which calls them and sends the answer as a "
-            "message"
+            f"{raft_class.__name__} answers request_vote() and append_entries() at once, but "
+            "messages take time: add receive(sender, message), which calls them and sends "
+            "the answer as a message"
         )
     is_adapter = " If it is an adapter, let it inherit from kactors.testing.raft.Adapter"
     return (
-        f"{made.__name__} has no method like {' or '.join(_first(missing))}; "
+        f"{raft_class.__name__} has no method like {' or '.join(_first(missing))}; "
         f"found {', '.join(sorted(others)) or 'no other'}. Rename the one that is meant, or add "
         "it: tick() for time, receive(sender, message), propose(command)."
         + (is_adapter if len(missing) == len(METHODS) else "")
@@ -122,13 +122,13 @@ def field(value: Any, names: Names, default: Any = _MISSING) -> Any:
         KeyError: the object lacks the field, and there is no default.
     """
     for name in names:
-        found = (
+        field_value = (
             value.get(name, _MISSING)
             if isinstance(value, Mapping)
             else getattr(value, name, _MISSING)
         )
-        if found is not _MISSING:
-            return found
+        if field_value is not _MISSING:
+            return field_value
     if default is _MISSING:
         raise KeyError(names[0])
     return default

@@ -20,13 +20,13 @@ def messages_of_a_former_leader(rng: Rng, timeout: int) -> list[Fault]:
 @fault_script(Kind.MUTE)
 def late_votes(rng: Rng, timeout: int) -> list[Fault]:
     """Deliver the votes for one campaign during the candidate's next one."""
-    who = 1 + 6 * rng.below(4)
+    pick = 1 + 6 * rng.below(4)
     return [
-        Fault(Kind.HOLD, Target.ANY, timeout, timeout, who),
-        Fault(Kind.RUSH, Target.ANY, pick=who),
-        Fault(Kind.MUTE, Target.ANY, rng.below(timeout // 4 + 1), 2 * timeout, who),
-        Fault(Kind.RUSH, Target.ANY, rng.below(timeout // 4 + 1), pick=who),
-        Fault(Kind.RUSH, Target.ANY, rng.below(timeout + 1), pick=who + 2),
+        Fault(Kind.HOLD, Target.ANY, timeout, timeout, pick),
+        Fault(Kind.RUSH, Target.ANY, pick=pick),
+        Fault(Kind.MUTE, Target.ANY, rng.below(timeout // 4 + 1), 2 * timeout, pick),
+        Fault(Kind.RUSH, Target.ANY, rng.below(timeout // 4 + 1), pick=pick),
+        Fault(Kind.RUSH, Target.ANY, rng.below(timeout + 1), pick=pick + 2),
     ]
 
 

@@ -85,19 +85,19 @@ def recovery_lost_in_a_power_failure(rng: Rng, timeout: int) -> list[Fault]:
     The leader's disk is slow while the member is demoted, so that the member has the entry before
     it is committed; then the member's own disk is slow.
     """
-    who = rng.below(7)
+    pick = rng.below(7)
     readmitted_ms = timeout + 1000
     early_ms = 100 + rng.below(300)
     return [
-        Fault(Kind.WIPE, Target.ANY, timeout, timeout, who),
+        Fault(Kind.WIPE, Target.ANY, timeout, timeout, pick),
         Fault(Kind.STALL_DISK, Target.LEADER, readmitted_ms - early_ms, 1200),
-        Fault(Kind.STALL_DISK, Target.ANY, early_ms + rng.below(1000), 4000 + 2 * timeout, who),
+        Fault(Kind.STALL_DISK, Target.ANY, early_ms + rng.below(1000), 4000 + 2 * timeout, pick),
         Fault(
             (Kind.BOUNCE, Kind.POWER_LOSS)[rng.below(2)],
             Target.ANY,
             1500 + rng.below(2000),
             timeout,
-            who,
+            pick,
         ),
     ]
 

@@ -116,7 +116,7 @@ class Endpoint:
     def failing_since_ns(self) -> int | None:
         """True time since which data of one side fail to arrive; None if they arrive."""
         since = (self.flow.failing_since_ns, self.peer.flow.failing_since_ns)
-        return min((each for each in since if each is not None), default=None)
+        return min((time_ns for time_ns in since if time_ns is not None), default=None)
 
     # -- the program's side --------------------------------------------------------------
 
@@ -203,10 +203,10 @@ class Endpoint:
 
     def take(self, segment: Segment) -> bool:
         """Take the next segment of the other side; return whether there is room for it."""
-        what = segment.what
-        if what is What.CONNECT:
+        kind = segment.what
+        if kind is What.CONNECT:
             return self._on_connect(segment)
-        match what:
+        match kind:
             case What.DATA if self.closed:
                 self.abort(segment)
             case What.DATA:

@@ -224,7 +224,7 @@ async def limits_of_pods(node: Node, facts: Facts) -> None:
     whole = {"limits": {"memory": "64Mi"}}
     wanted = pod("greedy", *greedy, volumes=in_memory, resources=whole)
     _, started = await node.run(wanted)
-    group = Path(f"/sys/fs/cgroup/memory{node.runtime._place.groups.of('uid-greedy')}")
+    group = Path(f"/sys/fs/cgroup/memory{node.runtime._node_place.groups.of('uid-greedy')}")
     if group.exists():  # version 1 of control groups
         for each in started:
             await node.ended(each)
