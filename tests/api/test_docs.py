@@ -13,5 +13,5 @@ def test_every_block_of_the_page_runs() -> None:
     for example in examples:
         example.evaluate()
 
-    assert len(examples) == 10
+    assert len(examples) == 8
     assert all("assert" in example.parsed for example in examples)

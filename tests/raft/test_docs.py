@@ -14,7 +14,8 @@ def test_the_driver_in_the_guide_drives() -> None:
 
 def test_the_guide_names_what_exists() -> None:
     """Every place in the table of decisions can be replaced there."""
-    table = _GUIDE.read_text().split("## Where each decision is made")[1].split("## Differences")[0]
+    page = (Path(__file__).parents[1] / "mutants" / "README.md").read_text()
+    table = page.split("makes each decision")[1].split("\n## ")[0]
     places = re.findall(r"\| ([^|]*`[^|]*) \|$", table, re.MULTILINE)
     assert len(places) > 15
 
