@@ -276,6 +276,7 @@ def maelstrom(
       1  a test has failed
       2  usage error
     """
+    from kactors.testing.maelstrom.process import why_no_tracer
     from kactors.testing.maelstrom.run import ProgramSubject, save
     from kactors.testing.maelstrom.settings import Settings
 
@@ -327,8 +328,8 @@ def maelstrom(
         save(outcome)
         if outcome.real_time:
             click.echo(
-                f"{program} has a clock of its own (it is linked statically, or there is no C "
-                "compiler): the test took as long as its time limit, and may differ when repeated.",
+                f"Warning: the test ran in real time, and may differ when it is repeated: "
+                f"{why_no_tracer()}",
                 err=True,
             )
 

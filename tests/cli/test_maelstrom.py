@@ -7,8 +7,8 @@ from click.testing import CliRunner
 
 from kactors.cli import maelstrom as command
 from kactors.cli.main import main
-from kactors.testing.maelstrom.clock_page import clock_library
 from kactors.testing.maelstrom.nemesis import NEMESES
+from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.elements import TOPOLOGIES
 
@@ -44,7 +44,7 @@ def test_a_mistake_is_a_usage_error(arguments: list[str], problem: str) -> None:
     assert problem in output
 
 
-@pytest.mark.skipif(clock_library() is None, reason="needs Linux and a C compiler")
+@pytest.mark.skipif(bool(why_no_tracer()), reason="needs Linux and a C compiler")
 def test_a_store_that_cannot_be_written_to_costs_the_files_alone(tmp_path: Path) -> None:
     """The result is on the terminal, with its own exit status."""
     (tmp_path / "file").write_text("")
@@ -57,7 +57,7 @@ def test_a_store_that_cannot_be_written_to_costs_the_files_alone(tmp_path: Path)
     assert "logs:" not in output
 
 
-@pytest.mark.skipif(clock_library() is None, reason="needs Linux and a C compiler")
+@pytest.mark.skipif(bool(why_no_tracer()), reason="needs Linux and a C compiler")
 def test_a_failure_ends_with_the_command_that_repeats_it(tmp_path: Path) -> None:
     plan = tmp_path / "plan.yaml"
     plan.write_text(

@@ -1,4 +1,4 @@
-"""The tracer of executables, and other parts in C, which are compiled on first use."""
+"""Compiles the tracer of executables on first use."""
 
 import os
 import platform
@@ -25,7 +25,7 @@ class NativeUnavailable(ProgramError):
 
 @cache
 def tracer() -> Path:
-    """Return the compiled tracer.
+    """Return the compiled tracer, which stays in the user's cache directory.
 
     Raises:
         NativeUnavailable: the machine is not Linux on x86-64, or has no C compiler.
@@ -35,25 +35,12 @@ def tracer() -> Path:
             "executables run on simulated hosts only on Linux with an x86-64 processor, and this "
             f"is {platform.system()} on {platform.machine()}; Python programs run everywhere"
         )
-    return compiled("tracer", sorted(_SOURCES.glob("*.[ch]")), _OPTIONS)
-
-
-def compiled(name: str, sources: Sequence[Path], options: Sequence[str]) -> Path:
-    """Return a file compiled from C, which stays in the user's cache directory.
-
-    Args:
-        name: the beginning of its name.
-        sources: the sources with their headers.
-        options: of the compiler, which stand behind the sources.
-
-    Raises:
-        NativeUnavailable: there is no C compiler, or it fails.
-    """
+    sources = sorted(_SOURCES.glob("*.[ch]"))
     version = sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()[:16]
-    binary = _cache() / f"{name}-{version}"
-    if not binary.exists():
-        _compile([str(file) for file in sources if file.suffix == ".c"], options, binary)
-    return binary
+    executable = _cache() / f"tracer-{version}"
+    if not executable.exists():
+        _compile([str(file) for file in sources if file.suffix == ".c"], executable)
+    return executable
 
 
 def _cache() -> Path:
@@ -74,21 +61,21 @@ def _cache() -> Path:
     )
 
 
-def _compile(sources: Sequence[str], options: Sequence[str], binary: Path) -> None:
+def _compile(sources: Sequence[str], executable: Path) -> None:
     compiler = shutil.which("cc") or shutil.which("gcc") or shutil.which("clang")
     if compiler is None:
         raise NativeUnavailable(
             "executables on simulated hosts need a C compiler, once: install gcc "
             "(on Debian and Ubuntu: apt-get install gcc libc6-dev); Python programs need none"
         )
-    with tempfile.TemporaryDirectory(dir=binary.parent) as build:
-        output = Path(build) / "made"
-        command = (compiler, "-o", str(output), *sources, *options)
+    with tempfile.TemporaryDirectory(dir=executable.parent) as build:
+        output = Path(build) / "tracer"
+        command = (compiler, "-o", str(output), *sources, *_OPTIONS)
         # What is run has no text of a user in it.
         done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
         if done.returncode:
             first = next((line for line in done.stderr.splitlines() if "error" in line), "")
             raise NativeUnavailable(
-                f"{compiler} cannot compile {binary.name}: {first or done.stderr[-500:]}"
+                f"{compiler} cannot compile {executable.name}: {first or done.stderr[-500:]}"
             )
-        output.rename(binary)
+        output.rename(executable)

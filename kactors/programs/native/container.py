@@ -143,9 +143,13 @@ class ContainerProcess(NativeProcess):
             self._supervisor.tell(Tell.CONTAINER, order, number, data)
             self.wake()
 
+    def queue_input(self, data: bytes) -> None:
+        """Send input, which waits in the tracer while the pipe is full; empty bytes end it."""
+        self._order(_Order.TAKE_INPUT if data else _Order.END_INPUT, data=data)
+
     async def write(self, data: bytes) -> None:
         """Send input, and wait until it is in the program's pipe; empty bytes end the input."""
-        self._order(_Order.TAKE_INPUT if data else _Order.END_INPUT, data=data)
+        self.queue_input(data)
         if data and not self._ended:
             await self._input_taken.wait()
 

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-import time  # noqa: TID251 - a process with a clock of its own needs real time to pass
+import time  # noqa: TID251 - without the tracer, processes need real time to pass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kactors.actors import Address, World
 from kactors.runtime import Event
-from kactors.runtime.random import derive_seed
 from kactors.testing.maelstrom.clients import Clients
 from kactors.testing.maelstrom.nemesis import draw_faults
 from kactors.testing.maelstrom.node import Node
-from kactors.testing.maelstrom.process import NodeProcess
+from kactors.testing.maelstrom.process import (
+    NodeProcess,
+    RealTimeProcess,
+    TracedProcess,
+    why_no_tracer,
+)
 from kactors.testing.maelstrom.services import SERVICES, ServiceActor
 from kactors.transport.latency import Constant, Exponential, Latency, Uniform
 
@@ -39,7 +43,8 @@ class Cluster:
         failure: the failure that ended the run early; empty if there is none.
         over: whether the run has ended.
         injector: counts the faults, once they have begun.
-        between_nodes, all_messages: the numbers of messages between nodes, and of all messages.
+        between_nodes: the number of messages between nodes.
+        real_time: whether the tracer is unavailable, so that programs have the machine's clocks.
     """
 
     starter: Final = "c0"
@@ -49,25 +54,19 @@ class Cluster:
         self.failure = ""
         self.over = False
         self.injector: Injector | None = None
-        self.between_nodes = self.all_messages = 0
-        self.real_time = False
+        self.between_nodes = 0
+        self.real_time = bool(why_no_tracer())
         self._settings = settings
         self._waiting = set(self.nodes)
-        self._real_start = 0.0
+        self._real_start = time.monotonic()
         self.world = World(settings.seed, latency_of=self._latency_of)
         self.ready = Event()
-        self.processes = [
-            NodeProcess(
-                name,
-                settings.command,
-                settings.folder / name,
-                derive_seed(settings.seed, "process", name),
-            )
-            for name in self.nodes
-        ]
-        for process in self.processes:
-            host = self.world.add_host(process.name)
-            host.machine.on_crash.append(process.kill)
+        self.processes: list[NodeProcess] = []
+        process_type = RealTimeProcess if self.real_time else TracedProcess
+        for name in self.nodes:
+            host = self.world.add_host(name)
+            process = process_type(host.machine, settings.command, settings.folder / name)
+            self.processes.append(process)
             host.deploy(partial(Node, self, process), _ACTOR)
         for name, make in SERVICES.items():
             host = self.world.add_host(name)
@@ -78,7 +77,7 @@ class Cluster:
     def run(self) -> None:
         """Run until the end of the test, or until a node fails."""
         limit = self._settings.time_limit + 120.0
-        if not self.world.run_until(lambda: self.over, timeout=limit):
+        if not self.world.run_until(self._is_over, timeout=limit):
             self.fail(f"the test has not ended after {limit:g} s of virtual time")
 
     def close(self) -> None:
@@ -93,10 +92,8 @@ class Cluster:
             return Address(name, _ACTOR)
         return Address(_CLIENTS, _ACTOR) if name[:1] == "c" and name[1:].isdecimal() else None
 
-    def count(self, source: str, target: str) -> None:
+    def count(self, target: str) -> None:
         """Count a message of a node."""
-        del source
-        self.all_messages += 1
         self.between_nodes += target in self.nodes
 
     def initialised(self, name: str) -> None:
@@ -133,15 +130,11 @@ class Cluster:
         assert self.injector is not None
         self.injector.heal()
 
-    def keep_real_time(self) -> None:
-        """Limit virtual time to the speed of real time, for a process that reads the real clock."""
-        if not self.real_time:
-            self.real_time = True
-            self._real_start = time.monotonic() - self.world.time
-
-    def wait_for_real_time(self) -> None:
-        """Wait until real time has caught up with virtual time."""
-        time.sleep(max(0.0, self._real_start + self.world.time - time.monotonic()))
+    def _is_over(self) -> bool:
+        """Return whether the run has ended; in real time, after the real clock has caught up."""
+        if self.real_time:
+            time.sleep(max(0.0, self._real_start + self.world.time - time.monotonic()))
+        return self.over
 
     def _latency_of(self, source: str, target: str) -> Latency:
         """Return no latency for clients, because it would hide anomalies."""

@@ -1,258 +1,241 @@
-"""The process of one node, which runs whenever it receives a message or a timeout expires.
+"""The process of one node: in virtual time under the tracer, or else in real time."""
 
-Virtual time stands still while a process runs. `NodeProcess.settle` updates its clock, wakes the
-threads whose timeouts have passed, and returns its output when every thread sleeps. So the result
-does not depend on the machine's speed, and waiting takes no real time.
-"""
+from __future__ import annotations
 
-import array
-import fcntl
+import errno
 import os
-import select
+import shutil
 import signal
-import subprocess  # running the user's program is what this is for
-import termios
-from collections.abc import Sequence
+import subprocess
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Any, Final
 
-from kactors.testing.maelstrom.clock_page import ClockPage, Wait, clock_library, wake
-from kactors.testing.maelstrom.messages import CannotStart, NodeFailed
-from kactors.testing.maelstrom.quiet import ThreadStates
+from kactors.programs.native.compiler import NativeUnavailable
+from kactors.programs.native.container import ContainerOptions, ContainerProcess
+from kactors.programs.native.disk import HostFolder, Launch, Sandbox
+from kactors.programs.native.installation import Installation
+from kactors.programs.native.keeper import check_available
+from kactors.programs.native.machine_disk import HOME, machine_folder
+from kactors.runtime import sleep
+from kactors.testing.maelstrom.messages import CannotStart
 
-#: Seconds of processor time after which a process is said never to wait.
-_PATIENCE_S: Final = 10.0
-#: Seconds between two looks at a process that works: the first, and the longest.
-_LOOK_S: Final = 0.000_05
-_LOOK_MAX_S: Final = 0.01
-_LOOKS_FOR_CPU: Final = 100
-#: Looks at a process that sleeps without having read its first message: some five seconds.
-_LOOKS_FOR_START: Final = 500
-_CHUNK: Final = 1 << 16
-_WAKE_SIGNAL: Final = signal.SIGRTMAX - 3
-_LAST_WORDS: Final = 3
+if TYPE_CHECKING:
+    from kactors.runtime.sim import SimHost
+
+_CHUNK_BYTES: Final = 1 << 16
+_POLL_S: Final = 0.002
+_LAST_LINES: Final = 3
 
 
-class NodeProcess:
-    """A program that runs as a node.
+def why_no_tracer() -> str:
+    """Return why programs cannot run in virtual time on this machine; empty if they can."""
+    try:
+        check_available()
+    except NativeUnavailable as problem:
+        return str(problem)
+    return ""
+
+
+class NodeProcess(ABC):
+    """The program of a node, through the lives of its host.
 
     Args:
         command: the command line.
         folder: the working directory, which survives crashes.
-        seed: the seed of its random bytes.
 
     Attributes:
-        virtual: whether its clock is that of the simulation.
+        log: the file with its standard error.
+        on_line: called with each line of its standard output.
     """
 
-    def __init__(self, name: str, command: Sequence[str], folder: Path, seed: int) -> None:
-        self.name = name
-        self.virtual = False
+    def __init__(self, host: SimHost, command: Sequence[str], folder: Path) -> None:
+        self.name = host.name
+        self.log = folder.with_suffix(".log")
+        self.on_line: Callable[[str], None] = lambda _line: None
+        self._host = host
         self._command = tuple(command)
         self._folder = folder
+        self._partial_line = b""
         folder.mkdir(parents=True, exist_ok=True)
-        self.log = folder.with_suffix(".log")
-        self._page = ClockPage(folder.with_suffix(".clock"), seed)
-        self._process: subprocess.Popen[bytes] | None = None
-        self._states: ThreadStates | None = None
-        self._unsent = bytearray()
-        self._unread = bytearray()
-        self._has_printed = False
+        self._log_file = self.log.open("ab", buffering=0)
+        host.on_crash.append(self.kill)
 
-    @property
-    def running(self) -> bool:
-        """True while the program is running."""
-        return self._process is not None
-
-    def start(self, monotonic_ns: int, wall_ns: int) -> None:
-        """Start the program at this virtual time.
+    def start(self) -> None:
+        """Start the program.
 
         Raises:
             CannotStart: the program does not exist, or is not executable.
         """
-        self._page.forget()
-        self._page.set(monotonic_ns, wall_ns)
-        environment = {**os.environ, "PYTHONHASHSEED": "0"}
-        library = clock_library()
-        if library is not None:
-            environment |= {"LD_PRELOAD": str(library), "KACTORS_CLOCK": str(self._page.path)}
-        with self.log.open("ab") as log:
-            try:
-                self._process = subprocess.Popen(  # noqa: S603 - the user has asked for it
-                    self._command,
-                    stdin=subprocess.PIPE,
-                    stdout=subprocess.PIPE,
-                    stderr=log,
-                    cwd=self._folder,
-                    env=environment,
-                    start_new_session=True,
-                )
-            except OSError as problem:
-                raise CannotStart(_why_not(self._command[0], problem)) from problem
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
-        self._stdin = self._process.stdin.fileno()
-        self._stdout = self._process.stdout.fileno()
-        os.set_blocking(self._stdin, False)
-        os.set_blocking(self._stdout, False)
-        self._unsent.clear()
-        self._unread.clear()
-        self._has_printed = False
-        self._states = ThreadStates(self._process.pid)
+        self._partial_line = b""
+        try:
+            self._start()
+        except OSError as problem:
+            raise _cannot_start(self._command[0], problem) from problem
 
+    @abstractmethod
+    def _start(self) -> None: ...
+
+    @abstractmethod
+    async def run(self) -> int:
+        """Let the program run; return its exit status, if it ends by itself."""
+
+    @abstractmethod
     def write(self, line: str) -> None:
         """Write a line to standard input."""
-        self._unsent += line.encode() + b"\n"
-        self._flush()
 
-    def settle(self, monotonic_ns: int, wall_ns: int) -> list[str]:
-        """Let the program run at a virtual time until all threads wait; return its output.
-
-        Raises:
-            NodeFailed: the program has ended, or does not become idle.
-        """
-        assert self._states is not None
-        self._page.set(monotonic_ns, wall_ns)
-        looks, pause_s = 0, _LOOK_S
-        began_s = 0.0
-        while True:
-            self._flush()
-            self._drain()
-            if self._states.quiet():
-                if self._drain() or self._wake(monotonic_ns):
-                    continue
-                if looks >= _LOOKS_FOR_START or not self._is_starting():
-                    break
-            if self._process is None or self._process.poll() is not None:
-                break
-            select.select([self._stdout], [], [], pause_s)
-            looks, pause_s = looks + 1, min(1.3 * pause_s, _LOOK_MAX_S)
-            if looks % _LOOKS_FOR_CPU == 0:
-                began_s = began_s or self._states.computed_s()
-                if self._states.computed_s() > began_s + _PATIENCE_S:
-                    raise NodeFailed(
-                        f"{self.name} has computed for {_PATIENCE_S:.0f} s without waiting for a "
-                        "message or a clock: let its main loop block, or sleep between two looks"
-                    )
-        self._raise_if_ended()
-        return self._lines()
-
-    def _is_starting(self) -> bool:
-        """Return whether the program has not read its first message yet.
-
-        On a busy machine a program also sleeps while it is loaded, because it waits for files.
-        """
-        waits = next(self._page.waits(), None) is not None
-        return not (self._has_printed or waits) and self.has_unread
-
-    def read(self) -> list[str]:
-        """Return the lines printed so far, without waiting.
-
-        Raises:
-            NodeFailed: the program has ended.
-        """
-        self._flush()
-        self._drain()
-        self._raise_if_ended()
-        return self._lines()
-
-    def next_wait(self) -> Wait | None:
-        """Return the earliest timeout of a waiting thread."""
-        self.virtual = self._page.attached
-        return min(self._page.waits(), key=lambda wait: wait.deadline_ns, default=None)
-
-    @property
-    def has_unread(self) -> bool:
-        """True if there is unread standard input."""
-        return bool(self._unsent) or self._waiting_input() > 0
-
+    @abstractmethod
     def kill(self) -> None:
         """Kill the program and its children."""
-        process, self._process = self._process, None
-        if process is None:
-            return
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
-        for file in (process.stdin, process.stdout):
-            assert file is not None
-            file.close()
-        if self._states is not None:
-            self._states.close()
 
     def close(self) -> None:
         """Kill the program permanently."""
         self.kill()
-        self._page.close()
+        self._log_file.close()
 
-    def last_words(self) -> str:
+    def last_errors(self) -> str:
         """Return the end of its standard error."""
         with self.log.open("rb") as log:
             log.seek(max(0, self.log.stat().st_size - 4096))
             lines = log.read().decode(errors="replace").strip().splitlines()
-        return "\n".join(lines[-_LAST_WORDS:])
+        return "\n".join(lines[-_LAST_LINES:])
 
-    def _wake(self, monotonic_ns: int) -> bool:
-        """Wake the threads whose timeout has expired; return whether there were any."""
-        assert self._states is not None
-        woken = False
-        for wait in self._page.waits():
-            if wait.deadline_ns <= monotonic_ns:
-                process = self._states.process_of(wait.thread)
-                if process is not None:
-                    wake(process, wait.thread, _WAKE_SIGNAL)
-                    woken = True
-        return woken
+    def _take_output(self, data: bytes, is_error: bool) -> None:
+        if is_error:
+            self._log_file.write(data)
+            return
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
+        for line in lines:
+            self.on_line(line.decode(errors="replace"))
 
-    def _waiting_input(self) -> int:
-        count = array.array("i", [0])
-        fcntl.ioctl(self._stdin, termios.FIONREAD, count)
-        return count[0]
 
-    def _flush(self) -> None:
-        while self._unsent:
-            try:
-                del self._unsent[: os.write(self._stdin, self._unsent[:_CHUNK])]
-            except BlockingIOError:
-                return
-            except BrokenPipeError:
-                self._unsent.clear()
+class TracedProcess(NodeProcess):
+    """A program with the clocks, random numbers and disk of its simulated host."""
 
-    def _drain(self) -> bool:
-        """Read available output; return whether there was any."""
-        before = len(self._unread)
-        while True:
-            try:
-                data = os.read(self._stdout, _CHUNK)
-            except BlockingIOError:
-                break
-            if not data:
-                break
-            self._unread += data
-            self._has_printed = True
-        return len(self._unread) > before
+    _process: ContainerProcess | None = None
+    _root: HostFolder | None = None
 
-    def _lines(self) -> list[str]:
-        whole, newline, rest = self._unread.rpartition(b"\n")
-        self._unread = bytearray(rest)
-        return whole.decode(errors="replace").split("\n") if newline else []
+    def _start(self) -> None:
+        host: Any = self._host
+        if not os.access(self._command[0], os.X_OK):
+            os.stat(self._command[0])  # noqa: PTH116 - raises if there is no such file
+            raise PermissionError
+        if self._root is None:
+            self._root, self._launch = self._make_root()
+            self._lives = count(1)
+        life = next(self._lives)
+        options = ContainerOptions(on_output=self._take_output, takes_input=True)
+        process = ContainerProcess(host, host.network.stack, self.name, self._root, options)
+        settings = [
+            *self._root.settings(self.name, self._launch),
+            *process.container_settings(),
+            ("lazy_polling", "1"),
+        ]
+        process.start(life, host.random("program", life).below(1 << 62), settings)
+        self._process = process
 
-    def _raise_if_ended(self) -> None:
+    def _make_root(self) -> tuple[HostFolder, Launch]:
+        """Return a host on which the program finds the user's files and variables as usual."""
+        host: Any = self._host
+        address = host.network.stack.network.names.address(self.name)
+        root = machine_folder(host, Sandbox(host, self.name, init=True), address, self._folder)
+        variables = {name: value for name, value in os.environ.items() if name != "PATH"}
+        installation = Installation(self._command, self.name, variables, self._folder)
+        # Maelstrom starts programs on the machine itself, so they load packages from anywhere in
+        # the user's project and home directory, by their real paths.
+        folders = {Path.home(), Path.cwd(), Path(self._command[0]).parent} - {Path("/")}
+        for source in sorted({*folders, *installation.shown.values()}):
+            root.show(str(source), source)
+        search_path = f"{installation.environment['PATH']}:{os.environ.get('PATH', '')}"
+        return root, Launch(self._command, {**variables, "PATH": search_path}, HOME)
+
+    async def run(self) -> int:
+        """See `NodeProcess.run`."""
         assert self._process is not None
-        status = self._process.poll()
-        if status is not None:
-            ending = f"signal {-status}" if status < 0 else f"exit status {status}"
-            words = self.last_words()
-            stderr_text = f"; it wrote to standard error:\n{words}" if words else ""
-            raise NodeFailed(f"{self.name} has ended by itself, with {ending}{stderr_text}")
+        assert self._root is not None
+        status = await self._process.run(first_only=True)
+        if problem := self._root.start_error(self.name):
+            raise _cannot_start(self._command[0], problem)
+        return status
+
+    def write(self, line: str) -> None:
+        """See `NodeProcess.write`."""
+        if self._process is not None:
+            self._process.queue_input(f"{line}\n".encode())
+
+    def kill(self) -> None:
+        """See `NodeProcess.kill`."""
+        if self._process is not None:
+            self._process.end(power=False)
+
+    def close(self) -> None:
+        """Kill the program, and copy its working directory from the host's disk."""
+        super().close()
+        if self._root is not None:
+            with suppress(OSError):  # sockets and pipes are left out
+                files = self._root.path / HOME.lstrip("/")
+                shutil.copytree(files, self._folder, symlinks=True, dirs_exist_ok=True)
 
 
-def _why_not(program: str, problem: OSError) -> str:
+class RealTimeProcess(NodeProcess):
+    """An ordinary process, whose output is polled; the world must keep to real time."""
+
+    _process: subprocess.Popen[bytes] | None = None
+
+    def _start(self) -> None:
+        self._unsent = bytearray()
+        self._process = process = subprocess.Popen(  # noqa: S603 - the user's own command
+            self._command,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._log_file,
+            cwd=self._folder,
+            start_new_session=True,
+        )
+        assert process.stdin is not None
+        assert process.stdout is not None
+        self._input, self._output = process.stdin.fileno(), process.stdout.fileno()
+        os.set_blocking(self._input, False)
+        os.set_blocking(self._output, False)
+
+    async def run(self) -> int:
+        """See `NodeProcess.run`."""
+        assert self._process is not None
+        while True:
+            status = self._process.poll()  # before reading, so that its last output is read
+            with suppress(BlockingIOError, BrokenPipeError):
+                while self._unsent:
+                    del self._unsent[: os.write(self._input, self._unsent[:_CHUNK_BYTES])]
+            with suppress(BlockingIOError):
+                while data := os.read(self._output, _CHUNK_BYTES):
+                    self._take_output(data, is_error=False)
+            if status is not None:
+                return status if status >= 0 else 128 - status
+            await sleep(_POLL_S)
+
+    def write(self, line: str) -> None:
+        """See `NodeProcess.write`."""
+        if self._process is not None:
+            self._unsent += f"{line}\n".encode()
+
+    def kill(self) -> None:
+        """See `NodeProcess.kill`."""
+        process, self._process = self._process, None
+        if process is not None:
+            with process, suppress(ProcessLookupError, PermissionError):  # macOS, for a zombie
+                os.killpg(process.pid, signal.SIGKILL)
+
+
+def _cannot_start(program: str, problem: OSError) -> CannotStart:
     if isinstance(problem, PermissionError):
-        return f"{program} cannot be run: make it executable with 'chmod +x {program}'"
-    if isinstance(problem, FileNotFoundError) and Path(program).exists():
-        return f"{program} cannot be run: the interpreter in its first line is not installed"
-    if problem.strerror == "Exec format error":
-        return f"{program} cannot be run: begin it with a line such as '#!/usr/bin/env python3'"
-    return f"{program} cannot be run: {problem.strerror}"
+        reason = f"make it executable with 'chmod +x {program}'"
+    elif isinstance(problem, FileNotFoundError) and Path(program).exists():
+        reason = "the interpreter in its first line is not installed"
+    elif problem.errno == errno.ENOEXEC:
+        reason = "begin it with a line such as '#!/usr/bin/env python3'"
+    else:
+        reason = str(problem.strerror)
+    return CannotStart(f"{program} cannot be run: {reason}")

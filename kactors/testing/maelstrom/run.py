@@ -30,7 +30,7 @@ class MaelstromOutcome:
         facts: numbers about the run.
         events: the history.
         virtual_s: how long it took in virtual time.
-        real_time: whether a process had a clock of its own, and the test took as long.
+        real_time: whether the programs had the machine's clocks, so that the test took as long.
     """
 
     settings: Settings

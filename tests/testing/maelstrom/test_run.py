@@ -6,67 +6,45 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors.faults import At, FaultPlan, For, Partition
-from kactors.testing.maelstrom.clock_page import clock_library
-from kactors.testing.maelstrom.messages import CannotStart
-from kactors.testing.maelstrom.process import NodeProcess
+from kactors.faults import At, Bounce, FaultPlan, For, Partition
+from kactors.testing.maelstrom import cluster
+from kactors.testing.maelstrom.process import why_no_tracer
 from kactors.testing.maelstrom.run import run_test
 from kactors.testing.maelstrom.settings import Settings
 
 EXAMPLES = Path(__file__).parents[3] / "docs" / "guides" / "maelstrom"
-SECOND = 1_000_000_000
 
-pytestmark = pytest.mark.skipif(clock_library() is None, reason="needs Linux and a C compiler")
+#: A node that polls its input, counts its starts in a file, and logs how often it has polled.
+POLLING_NODE = """
+import json, os, select, sys, time
+polls = 0
+while True:
+    polls += 1
+    if not select.select([sys.stdin], [], [], 0)[0]:
+        if "sleep" in sys.argv:
+            time.sleep(0.001)
+        continue
+    request = json.loads(sys.stdin.readline())
+    body = request["body"]
+    answer = {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"]}
+    if "echo" in body:
+        answer["echo"] = body["echo"]
+    else:
+        with open("starts", "a") as file:
+            print(os.environ.get("NOTE"), file=file)
+    print(polls, file=sys.stderr)
+    print(json.dumps({"src": request["dest"], "dest": request["src"], "body": answer}), flush=True)
+"""
 
-
-def program(tmp_path: Path, source: str) -> NodeProcess:
-    """Return a node that runs some Python."""
-    return NodeProcess("n0", (sys.executable, "-c", source), tmp_path / "n0", seed=1)
-
-
-def test_a_process_lives_in_virtual_time(tmp_path: Path) -> None:
-    """Sleeps, timeouts of locks and of loops, and a loop that only looks, wait for the clock."""
-    process = program(
-        tmp_path,
-        "import asyncio, random, select, sys, threading, time\n"
-        "def tell(*what): print(*what, flush=True)\n"
-        "tell(time.time(), random.random())\n"
-        "time.sleep(3600)\n"
-        "lock = threading.Lock(); lock.acquire(); lock.acquire(timeout=60)\n"
-        "asyncio.run(asyncio.sleep(60))\n"
-        "tell(time.monotonic())\n"
-        "while not select.select([sys.stdin], [], [], 0)[0]: pass\n"
-        "tell(sys.stdin.readline().strip(), time.monotonic())\n"
-        "sys.stdin.read()\n",
-    )
-    now_ns = SECOND
-    try:
-        process.start(now_ns, 1_700_000_000 * SECOND)
-        first = process.settle(now_ns, 1_700_000_000 * SECOND)
-        while not (second := process.settle(now_ns, now_ns)):
-            wait = process.next_wait()
-            assert wait is not None
-            now_ns = wait.deadline_ns
-        process.write("hello")
-        third = process.settle(now_ns, now_ns)
-    finally:
-        process.close()
-
-    assert first[0].startswith("1700000000.0 ")
-    assert second == ["3721.0"]
-    assert third == ["hello 3721.0"]
+pytestmark = pytest.mark.skipif(bool(why_no_tracer()), reason="needs Linux and a C compiler")
 
 
-def test_a_program_that_cannot_run_is_named_with_the_remedy(tmp_path: Path) -> None:
-    file = tmp_path / "node"
-    file.write_text("print()")
-    process = NodeProcess("n0", (str(file),), tmp_path / "n0", seed=1)
-    with pytest.raises(CannotStart, match=r"chmod \+x"):
-        process.start(0, 0)
-    file.chmod(0o755)
-    with pytest.raises(CannotStart, match="#!/usr/bin/env python3"):
-        process.start(0, 0)
-    process.close()
+@pytest.fixture(params=["virtual time", "real time"])
+def real_time(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> bool:
+    """Run a test with the tracer, and as on a machine without one."""
+    if request.param == "real time":
+        monkeypatch.setattr(cluster, "why_no_tracer", lambda: "there is no compiler")
+    return request.param == "real time"
 
 
 def settings(folder: Path, name: str, **changes: object) -> Settings:
@@ -84,6 +62,63 @@ def settings(folder: Path, name: str, **changes: object) -> Settings:
     return attrs.evolve(base, **changes)  # type: ignore[arg-type]
 
 
+def echo_settings(folder: Path, *arguments: str, **changes: object) -> Settings:
+    """Return the settings of a test of one `POLLING_NODE`."""
+    command = (sys.executable, "-S", "-c", POLLING_NODE, *arguments)
+    return settings(folder, "echo", command=command, node_count=1, concurrency=1, **changes)
+
+
+@pytest.mark.parametrize("pause", ["sleep", "none"])
+def test_an_idle_loop_polls_rarely_and_still_answers_at_once(tmp_path: Path, pause: str) -> None:
+    outcome = run_test(echo_settings(tmp_path, pause, time_limit=20.0, rate=0.5))
+    requests, answers = outcome.events[::2], outcome.events[1::2]
+    waits_ns = [ok.time_ns - call.time_ns for call, ok in zip(requests, answers, strict=True)]
+
+    assert outcome.problems == ()
+    assert int((tmp_path / "n0.log").read_text().split()[-1]) < 2000  # instead of 20,000 or more
+    assert max(waits_ns) < 2_000_000
+
+
+def test_a_node_has_the_users_variables_and_keeps_its_files_when_it_is_killed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("NOTE", "started")
+    plan = FaultPlan((Bounce("n0", start=At(1), end=For(1)),))
+    run_test(echo_settings(tmp_path, "sleep", plan=plan))
+
+    assert (tmp_path / "n0" / "starts").read_text() == "started\nstarted\n"
+
+
+def test_requests_are_answered_with_and_without_the_tracer(tmp_path: Path, real_time: bool) -> None:
+    outcome = run_test(echo_settings(tmp_path, "sleep", time_limit=0.5))
+
+    assert outcome.problems == ()
+    assert outcome.answered > 0
+    assert outcome.real_time == real_time
+
+
+@pytest.mark.usefixtures("real_time")
+@pytest.mark.parametrize(
+    ("text", "mode", "problem"),
+    [
+        ("print()", 0o644, "make it executable with 'chmod +x"),
+        ("print()", 0o755, "begin it with a line such as '#!/usr/bin/env python3'"),
+        ("#!/usr/bin/absent\n", 0o755, "the interpreter in its first line is not installed"),
+        ("#!/bin/sh\necho I am up; read line", 0o755, "a line that is not JSON"),
+        ("#!/bin/sh\necho oops >&2; exit 3", 0o755, "status 3; it wrote to standard error:\noops"),
+    ],
+)
+def test_a_broken_program_ends_the_test_with_the_reason(
+    tmp_path: Path, text: str, mode: int, problem: str
+) -> None:
+    program = tmp_path / "node"
+    program.write_text(text)
+    program.chmod(mode)
+    outcome = run_test(settings(tmp_path / "run", "echo", command=(str(program),), node_count=1))
+
+    assert problem in outcome.problems[0]
+
+
 def test_a_message_that_is_sent_once_is_lost_in_a_partition(tmp_path: Path) -> None:
     cut = FaultPlan((Partition((("n0",), ("n1", "n2")), start=At(1), end=For(2)),))
     healthy = run_test(settings(tmp_path / "a", "broadcast", plan=FaultPlan()))
@@ -93,17 +128,6 @@ def test_a_message_that_is_sent_once_is_lost_in_a_partition(tmp_path: Path) -> N
     assert healthy.problems == ()
     assert broken.problems[0].startswith("lost: ")
     assert again.events == broken.events
-
-
-def test_what_breaks_the_protocol_ends_the_test(tmp_path: Path) -> None:
-    program = tmp_path / "node.py"
-    program.write_text(
-        f"#!{sys.executable}\nimport sys\nsys.stdin.readline()\nprint('I am up', flush=True)\n"
-    )
-    program.chmod(0o755)
-    outcome = run_test(settings(tmp_path / "run", "echo", command=(str(program),)))
-
-    assert "a line that is not JSON" in outcome.problems[0] or "has ended" in outcome.problems[0]
 
 
 @pytest.mark.slow

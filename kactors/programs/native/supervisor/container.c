@@ -4,6 +4,7 @@
 
 void read_container_setting(const char *key, const char *value) {
   if (!strcmp(key, "input")) stream_settings.input = true;
+  else if (!strcmp(key, "lazy_polling")) stream_settings.lazy_polling = true;
   else if (!strcmp(key, "output")) stream_settings.output = atoi(value);
   else if (!strcmp(key, "memory")) set_memory_limit(strtoll(value, NULL, 10));
 }

@@ -16,7 +16,7 @@ enum container_order { TAKE_INPUT = 1, END_INPUT, RESIZE_TERMINAL, HOLD_OUTPUT, 
 enum container_news { STARTED = 1, PRINTED, PRINTED_ERROR, INPUT_TAKEN, OUT_OF_MEMORY, RESULT, VOLUME_REFUSED, SIGNALED };
 
 /* streams.c */
-extern struct stream_settings { enum { TO_FILE, ONE_PIPE, TWO_PIPES, PSEUDO_TERMINAL } output; bool input; } stream_settings;
+extern struct stream_settings { enum { TO_FILE, ONE_PIPE, TWO_PIPES, PSEUDO_TERMINAL } output; bool input, lazy_polling; } stream_settings;
 void open_streams(void);
 int take_streams(uint32_t user);
 void keep_streams(void);

@@ -197,6 +197,7 @@ static int64_t timeout_of(struct process *p, const struct user_regs_struct *r) {
 void on_poll(struct thread *t) {
   struct process *p = &processes[t->process];
   int64_t ns = timeout_of(p, &t->regs);
+  if (!ns) ns = polling_timeout(t);
   if (ns <= 0) return; /* it does not wait, or the kernel refuses it */
   /* Go leaves out the part of a millisecond that is left until its next timer, and then waits for one more. */
   if (p->go && t->regs.orig_rax == SYS_epoll_pwait && ns != NEVER && ns > 1000000) ns += 999999;

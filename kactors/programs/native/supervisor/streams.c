@@ -8,6 +8,9 @@
 #include <sys/socket.h>
 
 #define PIPE_BYTES 65536
+#define MILLISECOND 1000000
+#define LONGEST_DELAY (40 * MILLISECOND)
+#define POLLS_WITHOUT_WAIT 16
 
 struct stream_settings stream_settings;
 static int ours[3] = {-1, -1, -1}, theirs[3] = {-1, -1, -1}; /* the ends of the program's descriptors 0 to 2 */
@@ -15,6 +18,7 @@ static int handover[2];                                      /* local sockets fo
 static char *input;
 static size_t input_size, input_taken;
 static bool input_ends, output_held;
+static int64_t active_ns; /* when the program had its last input or output */
 
 static bool is_terminal(void) { return stream_settings.output == PSEUDO_TERMINAL; }
 
@@ -102,6 +106,7 @@ static bool write_input(void) {
   ssize_t size = write(ours[0], input + input_taken, is_terminal() && left > 256 ? 256 : left);
   if (size < 0 && (errno == EAGAIN || errno == EINTR)) return errno == EINTR;
   if (is_terminal()) settle_terminal(ours[0]);
+  active_ns = clocks[NOW];
   input_taken += size < 0 ? left : (size_t)size; /* input that nobody can read is dropped */
   if (input_taken == input_size) {
     input_size = input_taken = 0;
@@ -115,6 +120,7 @@ static bool read_output(int fd) {
   size_t size = 0;
   for (ssize_t more = 1; ours[fd] >= 0 && size < sizeof data && (more > 0 || (more < 0 && errno == EINTR));)
     if ((more = read(ours[fd], data + size, sizeof data - size)) > 0) size += (size_t)more;
+  if (size && fd == 1) active_ns = clocks[NOW];
   if (size) tell(FROM_CONTAINER, fd == 1 ? PRINTED : PRINTED_ERROR, 0, data, size);
   return size;
 }
@@ -131,3 +137,19 @@ bool pump_streams(void) {
   changes += moved;
   return moved;
 }
+
+/* -- lazy polling ------------------------------------------------------------------------- */
+
+/* Many programs for Maelstrom, its own examples too, poll their input in a loop that sleeps for a millisecond or not at all.
+ * Such a loop would take most of a run. So its waits get longer while nothing happens, and input ends that at once. */
+
+/* Returns by how much a thread's short sleep or poll ends late: as long as the program has been idle, up to a limit. */
+int64_t polling_delay(const struct thread *t) {
+  bool polls = t->wait == FOR_TIME || (t->wait == FOR_FILES && t->repeats > POLLS_WITHOUT_WAIT);
+  int64_t idle = t->since - active_ns;
+  if (!stream_settings.lazy_polling || !polls || t->end - t->since > LONGEST_DELAY / 4 || idle < 0) return 0;
+  return idle < LONGEST_DELAY ? idle : LONGEST_DELAY;
+}
+
+/* Returns the timeout for a poll that has none. */
+int64_t polling_timeout(const struct thread *t) { return stream_settings.lazy_polling && t->repeats > POLLS_WITHOUT_WAIT ? MILLISECOND : 0; }

@@ -204,7 +204,8 @@ static bool is_waiting(const struct thread *t) { return t->state == PARKED || t-
  */
 static int64_t deadline_of(const struct thread *t) {
   int64_t late = SECOND;
-  if (t->end == NEVER || t->number != processes[t->process].monitor) return t->end;
+  if (t->end == NEVER) return NEVER;
+  if (t->number != processes[t->process].monitor) return t->end + polling_delay(t);
   for (int i = 0; i < thread_count; i++) {
     const struct thread *other = &threads[i];
     bool idle = other->state == PARKED && (other->wait == FOR_FUTEX || (other->wait == FOR_FILES && other->fd < 0));
