@@ -1,5 +1,6 @@
 """Settings for all tests."""
 
+import gc
 import os
 from collections.abc import Generator
 from typing import Any
@@ -16,29 +17,16 @@ settings.register_profile("quick", settings.get_profile("kactors"), max_examples
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "kactors"))
 
 
-#: Tests that depend on how busy the machine is, and why; each has two more tries. All others have
-#: one: a failure that goes away by itself is a race.
-RETRIED: dict[str, str] = {
-    "tests/cluster/live/test_up.py::test_a_cluster_bears_kills_and_goes_on_after_a_stop": (
-        "processes of seven hosts start within minutes of real time, beside other tests"
-    ),
-    "tests/actors/test_life_over.py::test_a_request_and_a_stream_under_way_fail_at_once": (
-        "a crash is noticed within a second of real time"
-    ),
-    "tests/etcd/test_live.py::test_a_put_under_way_to_a_killed_member_ends_at_once": (
-        "the end of a process is noticed within a second of real time"
-    ),
-    "tests/etcd/test_live.py::test_kill_of_the_leader": (
-        "processes elect a leader within two election timeouts of real time"
-    ),
-}
-
-
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Repeat the tests of `RETRIED` if they fail."""
-    for item in items:
-        if item.nodeid.partition("[")[0] in RETRIED:
-            item.add_marker(pytest.mark.flaky(reruns=2))
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Keep modules and collected tests out of garbage collection: they are millions of objects."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.set_threshold(50_000)  # as in simulations; Python's 700 is slow with large heaps
+        gc.enable()
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

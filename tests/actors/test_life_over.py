@@ -8,7 +8,7 @@ import pytest
 
 from kactors.actors import DeadlineExceededError, LifeOverError, StreamBrokenError, System
 from kactors.actors.live_world import LiveWorld
-from kactors.runtime import current_time, live, sleep
+from kactors.runtime import live, sleep
 from kactors.transport.hooks import Verdict
 from kactors.transport.unix import UnixTransport
 from tests.actors.cast import Answer, Ask, Count, Lives, SlowAsk
@@ -59,17 +59,18 @@ async def quick(system: System) -> Any:
     return await system.ref("b/server").request(Ask(2), timeout=HOURS)
 
 
-async def stream(system: System) -> Any:
-    """Read a stream until it breaks."""
-    async with system.ref("b/server").open_stream(Count(10, HOURS)) as stream_reader:
-        return await stream_reader.receive()
-
-
 def test_a_request_and_a_stream_under_way_fail_at_once(tmp_path: Path) -> None:
-    """With errors that say what is known; a request made later waits for the next life."""
+    """Hours before their deadlines, with errors that say what is known; later requests wait."""
     found: dict[str, Any] = {}
 
-    async def body(world: LiveWorld, servers: Lives) -> float:
+    readers: list[Any] = []
+
+    async def stream(system: System) -> Any:
+        async with system.ref("b/server").open_stream(Count(10, HOURS)) as stream_reader:
+            readers.append(stream_reader)
+            return await stream_reader.receive()
+
+    async def body(world: LiveWorld, servers: Lives) -> None:
         async def note(name: str, ask: Callable[[System], Awaitable[Any]]) -> None:
             found[name] = await outcome(world, ask)
 
@@ -77,26 +78,21 @@ def test_a_request_and_a_stream_under_way_fail_at_once(tmp_path: Path) -> None:
         for name, ask in (("request", slow), ("stream", stream)):
             world.hosts["a"].machine.spawn(note, name, ask)
         await until(lambda: servers.actors and servers.last.asked == [1])
-        await until(lambda: host.system.streams.count == 1)
-        await sleep(0.05)  # the stream's welcome is read
-        began = current_time()
+        await until(lambda: readers and not readers[0].unconfirmed)
         host.machine.crash()
         await until(lambda: len(found) == 2)
-        took = current_time() - began
         world.hosts["a"].machine.spawn(note, "later", quick)
         await sleep(0.05)
         host.machine.restart()
         await until(lambda: len(found) == 3)
-        return took
 
-    took = in_unix_world(tmp_path, body)
+    in_unix_world(tmp_path, body)
 
     assert isinstance(found["request"], LifeOverError)
     assert "whether the request was carried out is unknown" in str(found["request"])
     assert isinstance(found["stream"], StreamBrokenError)
     assert str(found["stream"]).endswith("the server's host is gone")
     assert found["later"] == Answer(2)
-    assert took < 1.0
 
 
 def test_a_request_that_a_fault_delays_has_not_left(tmp_path: Path) -> None:

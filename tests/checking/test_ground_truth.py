@@ -27,6 +27,7 @@ from kactors.checking.model import action_of
 from kactors.checking.operation import Operation
 from kactors.runtime.random import stream
 from tests.checking.histories import load, op
+from tests.seeds import for_seeds
 
 LOG = [
     Applied(revision=2, action=Put("x", 1), at_ns=10),
@@ -101,7 +102,7 @@ def test_an_honest_history_breaks_nothing() -> None:
     assert breaches(LOG, HONEST) == []
 
 
-@pytest.mark.parametrize("seed", range(30))
+@for_seeds(range(30))
 def test_recorded_runs_break_nothing(seed: int) -> None:
     """Neither does a long run, with every kind of operation and with timeouts."""
     log, history = recorded(seed)
@@ -111,7 +112,7 @@ def test_recorded_runs_break_nothing(seed: int) -> None:
     assert breaches(untimed, history) == []
 
 
-@pytest.mark.parametrize("seed", range(60))
+@for_seeds(range(60))
 def test_whatever_it_lets_pass_is_linearizable(seed: int) -> None:
     """A damaged history that the ground truth accepts, the search accepts too."""
     log, history = recorded(seed, size=40)

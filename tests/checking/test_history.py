@@ -16,6 +16,7 @@ from kactors.checking.history import parse_history, read_history, to_json, write
 from kactors.checking.operation import Operation
 from kactors.runtime.random import Random, stream
 from tests.checking.histories import op, small_history
+from tests.seeds import for_seeds
 
 GOOD: dict[str, Json] = {
     "client": "a",
@@ -46,7 +47,7 @@ def parse_one(**fields: Json) -> Operation:
     return operation
 
 
-@pytest.mark.parametrize("seed", range(100))
+@for_seeds(range(100))
 def test_what_is_written_is_read(seed: int) -> None:
     """Reading inverts writing."""
     history = small_history(stream(seed))

@@ -1,6 +1,5 @@
-"""The linearizability checker against brute force, against history, and against the clock."""
+"""The linearizability checker against brute force, against history, and on large inputs."""
 
-import resource
 from collections.abc import Sequence
 
 import attrs
@@ -24,12 +23,7 @@ from tests.checking.histories import (
     respects_real_time,
     small_history,
 )
-
-
-def cpu_s() -> float:
-    """CPU seconds of this process: other processes on the machine do not count."""
-    usage = resource.getrusage(resource.RUSAGE_SELF)
-    return usage.ru_utime + usage.ru_stime
+from tests.seeds import for_seeds
 
 
 def agree(history: Sequence[Operation]) -> Verdict:
@@ -62,7 +56,7 @@ def test_agreement_with_brute_force_as_hypothesis_draws(chance: Random) -> None:
     agree(small_history(Random(chance.getrandbits(64))))
 
 
-@pytest.mark.parametrize("seed", range(20))
+@for_seeds(range(20))
 def test_a_store_that_is_correct_passes(seed: int) -> None:
     """A history made by letting each operation act at one instant is linearizable."""
     history = load(stream(seed), operations=400, clients=8, keys=5, values=4, cas=0.2)
@@ -252,14 +246,13 @@ def test_trailing_timeouts_among_swaps_do_not_explode() -> None:
 
 
 @pytest.mark.parametrize(("values", "cas"), [(0, 0.0), (5, 0.2)])
-def test_ten_thousand_operations_on_many_keys_take_seconds(values: int, cas: float) -> None:
+def test_ten_thousand_operations_on_many_keys_take_few_steps(values: int, cas: float) -> None:
     """Ten thousand operations of twenty clients on a hundred keys are decided, right or wrong."""
     history = load(stream(9), operations=10_000, clients=20, keys=100, values=values, cas=cas)
     reads = [n for n, operation in enumerate(history) if isinstance(operation.action, Get)]
     late = next(n for n in reads[len(reads) // 2 :] if history[n].return_ns is not None)
     broken = list(history)
     broken[late] = attrs.evolve(history[late], result="nobody wrote this")
-    began = cpu_s()
 
     right, wrong = check(history), check(broken)
 
@@ -267,7 +260,7 @@ def test_ten_thousand_operations_on_many_keys_take_seconds(values: int, cas: flo
     assert wrong.verdict is Verdict.NOT_LINEARIZABLE
     assert wrong.failure is not None
     assert wrong.failure.blocked == broken[late]
-    assert cpu_s() - began < 10
+    assert right.steps + wrong.steps < 30_000
 
 
 def test_a_long_history_of_one_key_does_not_recurse() -> None:

@@ -3,7 +3,6 @@
 from collections.abc import Hashable
 
 import attrs
-import pytest
 
 from kactors.checking.actions import Get, Key, Put, Value, perform
 from kactors.checking.linearizability import Verdict, check
@@ -11,6 +10,7 @@ from kactors.checking.model import REFUSED, Impossible, KeyValue, Model, Registe
 from kactors.checking.operation import Operation
 from kactors.runtime.random import stream
 from tests.checking.histories import op, small_history
+from tests.seeds import for_seeds
 
 
 class Queue(Model[tuple[int, ...]]):
@@ -57,7 +57,7 @@ def test_models_do_not_judge_what_was_refused() -> None:
     assert check([refused, call(("pop",), 20, 30)], Queue()).verdict is Verdict.LINEARIZABLE
 
 
-@pytest.mark.parametrize("seed", range(300))
+@for_seeds(range(300))
 def test_a_register_is_a_store_of_one_key(seed: int) -> None:
     """The quick model of one key takes every step that the general one takes."""
     register, store = Register("x"), KeyValue(("x",))

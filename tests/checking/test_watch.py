@@ -14,6 +14,7 @@ from kactors.checking.watch import (
     true_events,
 )
 from kactors.runtime.random import Random, stream
+from tests.seeds import for_seeds
 
 TRUTH = true_events(
     [
@@ -107,13 +108,13 @@ def honest(rng: Random) -> Watch:
     return attrs.evolve(asked, responses=tuple(responses))
 
 
-@pytest.mark.parametrize("seed", range(200))
+@for_seeds(range(200))
 def test_random_honest_watches_break_nothing(seed: int) -> None:
     """The true events pass, for any keys, filters, start and batching."""
     assert guarantees(honest(stream(seed, "watch"))) == []
 
 
-@pytest.mark.parametrize("seed", range(200))
+@for_seeds(range(200))
 def test_a_random_watch_that_loses_an_event_in_the_middle_is_caught(seed: int) -> None:
     """Any event but the last can be missed, wherever it was."""
     recorded = honest(stream(seed, "watch"))

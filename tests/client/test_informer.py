@@ -3,7 +3,6 @@
 from collections.abc import Awaitable, Callable
 
 import attrs
-import pytest
 
 from kactors.actors import System
 from kactors.actors.requester import HostRequester
@@ -18,6 +17,7 @@ from kactors.runtime import current_time, open_nursery, sleep, stream
 from kactors.transport.link import LinkRule
 from tests.client.fake import FakeCluster, until
 from tests.client.objects import pod
+from tests.seeds import for_seeds
 
 CUT = LinkRule(cut=True)
 
@@ -297,7 +297,7 @@ def test_a_resync_tells_of_everything_again() -> None:
     assert often.told == ["initial default/a"] + ["resync default/a"] * 12
 
 
-@pytest.mark.parametrize("seed", range(100))
+@for_seeds(range(100))
 def test_a_copy_that_is_cut_off_at_random_equals_the_store_when_all_is_quiet(seed: int) -> None:
     """Replicas crash, lag and restart, links are cut, watches end, history is compacted."""
     chance = stream(seed, "test")

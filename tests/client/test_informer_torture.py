@@ -11,8 +11,6 @@ from contextlib import suppress
 from functools import cache, partial
 from typing import Any
 
-import pytest
-
 from kactors.actors import Address
 from kactors.actors.requester import HostRequester
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
@@ -30,6 +28,7 @@ from kactors.runtime import current_time, move_on_after, open_nursery, sleep, st
 from kactors.transport.link import LinkRule
 from tests.apiserver.cluster import ADMIN, CLIENT, Api, config_map
 from tests.client.ledger import Lists, Watched, Witness, judge
+from tests.seeds import for_seeds
 
 SEEDS = range(int(os.environ.get("KACTORS_INFORMER_SEEDS", "10")))
 CUT = LinkRule(cut=True)
@@ -150,7 +149,7 @@ def states(objects: tuple[Object, ...]) -> dict[str, int]:
     return {key_of(obj): revision_of(obj) for obj in objects}
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@for_seeds(SEEDS)
 def test_nothing_is_lost_however_it_is_cut(seed: int) -> None:
     """At rest the copy is what etcd holds, and on the way there every step was a true one."""
     torture = tortured(seed)

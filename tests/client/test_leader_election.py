@@ -20,6 +20,7 @@ from kactors.runtime.random import Random
 from kactors.transport.link import ANY, LinkRule
 from tests.client.fake import FakeCluster
 from tests.client.objects import config_map
+from tests.seeds import for_seeds
 
 CUT = LinkRule(cut=True)
 ELECTION = LeaderElectionConfig(name="acting")
@@ -264,7 +265,7 @@ def disturb(cluster: FakeCluster, witness: Witness, chance: Random) -> None:
         rules.set(name, name, ANY, CUT)
 
 
-@pytest.mark.parametrize("seed", range(20))
+@for_seeds(range(20))
 def test_never_two_leaders(seed: int) -> None:
     """Clocks that are up to 15 % wrong (a ratio of 1.35 of 1.5 allowed), and everything else.
 

@@ -3,8 +3,6 @@
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-import pytest
-
 from kactors.actors import System
 from kactors.actors.requester import HostRequester
 from kactors.api.errors import ApiError, Expired
@@ -15,6 +13,7 @@ from kactors.client.rest import Client
 from kactors.runtime import current_time, open_nursery, sleep
 from tests.client.fake import FakeCluster, until
 from tests.client.objects import pod
+from tests.seeds import for_seeds
 
 Work = Callable[[Client, SharedInformerFactory], Awaitable[None]]
 
@@ -159,13 +158,13 @@ def seconds_until_seen(seed: int, *, busy: bool) -> float:
     return times[1] - times[0]
 
 
-@pytest.mark.parametrize("seed", range(10))
+@for_seeds(range(10))
 def test_watches_leave_a_dead_replica_within_seconds(seed: int) -> None:
     """Five after its last word it is asked for one, two later all its watches go elsewhere."""
     assert seconds_until_seen(seed, busy=False) < 7.5
 
 
-@pytest.mark.parametrize("seed", range(10))
+@for_seeds(range(10))
 def test_watches_leave_a_dead_replica_sooner_if_requests_fail_there(seed: int) -> None:
     """A request that is overdue makes the client ask about its watches, too."""
     assert seconds_until_seen(seed, busy=True) < 6.5

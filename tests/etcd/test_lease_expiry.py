@@ -8,6 +8,7 @@ from kactors.etcd.lease.keeper import ClearFirst, Expiry, ExpiryConfig, Renewed
 from kactors.etcd.messages import Checkpoint, LeaseCheckpoint, LeaseExpire, LeaseGrant
 from kactors.etcd.server.store import Store
 from kactors.runtime.random import Random, stream
+from tests.seeds import for_seeds
 
 S = 1_000_000_000
 EXACT = ExpiryConfig(drift_ppm_max=0)
@@ -254,7 +255,7 @@ def lateness(seed: int, broken: str = "") -> int:
     return world.now - world.owned_until
 
 
-@pytest.mark.parametrize("seed", range(100))
+@for_seeds(range(100))
 def test_no_lease_ends_early_by_true_time(seed: int) -> None:
     """With clocks ten percent wrong, leaders that change unnoticed, and remainders."""
     assert lateness(seed) >= 0

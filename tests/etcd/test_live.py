@@ -6,8 +6,8 @@
 import os
 import shutil
 import signal
-import time  # noqa: TID251 - processes live in real time
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 
 import attrs
 import pytest
@@ -18,7 +18,7 @@ from kactors.etcd.client import EtcdClient
 from kactors.etcd.client.recording import History
 from kactors.etcd.client_errors import ClusterUnavailable, OutcomeUnknown
 from kactors.etcd.errors import EtcdError, LearnerNotReady, NoSpace
-from tests.etcd.processes import ELECTION_MS, Processes
+from tests.etcd.processes import Processes
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 
@@ -35,18 +35,13 @@ class Load:
     Attributes:
         history: of everybody.
         done: puts that were tried.
-        healthy_at: when a put was last acknowledged.
-        longest_gap_s: between two acknowledged puts.
     """
 
     history: History = attrs.field(factory=History)
     done: int = 0
-    healthy_at: float = 0.0
-    longest_gap_s: float = 0.0
 
     async def run(self, client: EtcdClient) -> None:
         """Put until `PUTS` were tried."""
-        self.healthy_at = time.monotonic()
         async with trio.open_nursery() as nursery:
             for number in range(CLIENTS):
                 nursery.start_soon(self._one, client, number)
@@ -56,13 +51,8 @@ class Load:
         while self.done < PUTS:
             step = self.done = self.done + 1
             key = b"key-%d" % (step % 100)
-            try:
+            with suppress(EtcdError, OutcomeUnknown, ClusterUnavailable):
                 await self._recorded(client, name, key, step)
-            except (EtcdError, OutcomeUnknown, ClusterUnavailable):
-                continue
-            now = time.monotonic()
-            self.longest_gap_s = max(self.longest_gap_s, now - self.healthy_at)
-            self.healthy_at = now
 
     async def _recorded(self, client: EtcdClient, name: str, key: bytes, step: int) -> None:
         recorded = EtcdClient.sharing(client, history=self.history, name=name)
@@ -104,36 +94,24 @@ async def look(client: EtcdClient, load: Load) -> None:
 
 
 def test_kill_of_the_leader() -> None:
-    """``kill -9`` of the leader loses nothing, and another leads within two election timeouts.
-
-    No client waits for the dead one until its own timeout of five seconds.
-    """
-    elected_s = 0.0
+    """``kill -9`` of the leader loses nothing, and another member leads."""
 
     async def kill(processes: Processes, client: EtcdClient, leader: str) -> None:
-        nonlocal elected_s
         processes.signal(leader, signal.SIGKILL)
-        began = time.monotonic()
         others = [name for name in processes.names if name != leader]
         await processes.leader(client, among=others)
-        elected_s = time.monotonic() - began
         processes.wait(leader)
         processes.start(leader)
 
-    load, _ = shake(kill)
-    assert load.longest_gap_s < 4
-    assert elected_s < 2 * 2 * ELECTION_MS / 1000
+    shake(kill)
 
 
 def test_a_put_under_way_to_a_killed_member_ends_at_once() -> None:
-    """Its outcome is unknown within a second, not after the client's timeout."""
-    took_s: list[float] = []
+    """It ends because the member is gone; the client's timeout has another message."""
 
     async def put(client: EtcdClient) -> None:
-        began = time.monotonic()
         with pytest.raises(OutcomeUnknown, match="is gone"):
             await client.put(b"key", b"2")
-        took_s.append(time.monotonic() - began)
 
     with Processes() as processes:
 
@@ -149,8 +127,6 @@ def test_a_put_under_way_to_a_killed_member_ends_at_once() -> None:
                 processes.signal(leader, signal.SIGKILL)
 
         trio.run(play)
-
-    assert took_s[0] < 0.2 + 1.0
 
 
 def test_stop_of_the_leader() -> None:

@@ -31,6 +31,7 @@ from kactors.storage.disk_faults import DiskLatency, NoLatency, SsdLatency
 from kactors.storage.segment import Record
 from kactors.storage.wal import Wal
 from tests.etcd.cluster import CLIENT, Cluster
+from tests.seeds import for_seeds
 
 SMALL: dict[str, Any] = {
     "snapshot_entries": 50,
@@ -215,3 +216,13 @@ def test_a_failed_sync_stops_the_member(disk_latency: DiskLatency) -> None:
         assert [host for host, _ in cluster.world.given_up] == [leader]
         assert "has failed" in cluster.world.given_up[0][1]
         assert cluster.leader() not in (None, leader)
+
+
+@for_seeds(range(5))
+def test_a_crashed_leader_is_followed_within_two_election_timeouts(seed: int) -> None:
+    """A timeout is between one and two seconds."""
+    with Cluster(seed=seed) as cluster:
+        leader = cluster.wait_for_leader()
+        cluster.world.hosts[leader].machine.crash()
+
+        assert cluster.wait_for_leader(timeout=2 * 2.0) != leader

@@ -14,6 +14,7 @@ from kactors.etcd.server.store import Store
 from kactors.runtime.random import Random, stream
 from tests.etcd.commands import Drawer, outcome, read
 from tests.etcd.model import ModelStore
+from tests.seeds import for_seeds
 
 ALL = KeyRange.of(b"\0", b"\0")
 
@@ -56,7 +57,7 @@ def check_every_revision(store: Store, model: ModelStore) -> None:
     assert {lease.id for lease in store.lessor} == model.leases
 
 
-@pytest.mark.parametrize("seed", range(150))
+@for_seeds(range(150))
 def test_the_store_does_what_the_model_does(seed: int) -> None:
     """Puts, deletions, nested transactions, leases, compactions and reads, at random."""
     run(stream(seed, "mvcc"), 40)
@@ -202,7 +203,7 @@ def test_counting_the_past_does_not_read_it(monkeypatch: pytest.MonkeyPatch) -> 
     assert len(looked_at) < 130
 
 
-@pytest.mark.parametrize("seed", range(20))
+@for_seeds(range(20))
 def test_the_hash_is_that_of_the_contents(seed: int) -> None:
     """However it was reached, however much was scrubbed and whenever it was asked for before."""
     rng = stream(seed, "hash")

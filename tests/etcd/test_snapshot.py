@@ -33,6 +33,7 @@ from kactors.runtime.random import stream
 from tests.etcd.commands import Drawer, outcome
 from tests.etcd.model import ModelStore
 from tests.etcd.test_mvcc import check_every_revision
+from tests.seeds import for_seeds
 
 
 def apply(store: Store, *commands: Command) -> None:
@@ -53,7 +54,7 @@ def busy(seed: int, commands: int = 60) -> tuple[Store, ModelStore, Drawer]:
     return store, model, drawer
 
 
-@pytest.mark.parametrize("seed", range(40))
+@for_seeds(range(40))
 def test_a_store_comes_back_as_it_was(seed: int) -> None:
     """Every readable revision, the log, the leases; and it goes on as the other would."""
     store, model, drawer = busy(seed)
@@ -74,7 +75,7 @@ def test_a_store_comes_back_as_it_was(seed: int) -> None:
     assert again.mvcc.size_bytes == store.mvcc.size_bytes
 
 
-@pytest.mark.parametrize("seed", range(20))
+@for_seeds(range(20))
 def test_members_at_one_index_write_the_same_bytes(seed: int) -> None:
     """However much each has scrubbed, and whether it came from a snapshot itself."""
     one, _, _ = busy(seed)

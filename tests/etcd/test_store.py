@@ -9,6 +9,7 @@ from kactors.etcd.server.store import Store
 from kactors.runtime.random import stream
 from kactors.wire import decode, encode
 from tests.etcd.commands import Drawer
+from tests.seeds import for_seeds
 
 
 def test_an_entry_is_applied_once() -> None:
@@ -61,7 +62,7 @@ def test_a_refused_command_moves_the_index_and_nothing_else() -> None:
     assert watcher.synced
 
 
-@pytest.mark.parametrize("seed", range(10))
+@for_seeds(range(10))
 def test_members_that_apply_the_same_are_the_same(seed: int) -> None:
     """Answers too, but for the names in their headers; a command may travel as bytes."""
     rng = stream(seed, "store")

@@ -1,7 +1,5 @@
 """Watches: whatever their pace, they get all of it, once, in order, whole."""
 
-import gc
-import resource
 from collections.abc import Callable
 
 import attrs
@@ -29,6 +27,8 @@ from kactors.etcd.server.store import Command, Store
 from kactors.runtime.random import Random, stream
 from tests.etcd.commands import Drawer
 from tests.etcd.model import ModelStore, in_range
+from tests.seeds import for_seeds
+from tests.work import lines_executed
 
 LIMITS = WatchLimits()
 
@@ -217,7 +217,7 @@ def record(recorded: Recorded) -> checking.Watch:
     )
 
 
-@pytest.mark.parametrize("seed", range(150))
+@for_seeds(range(150))
 def test_every_watch_keeps_every_guarantee(seed: int) -> None:
     """Ordered, unique, atomic, reliable, resumable, bookmarkable, right in every detail."""
     storm = Storm(stream(seed, "watchers"))
@@ -447,16 +447,13 @@ def test_a_transaction_larger_than_a_feed_is_not_lost() -> None:
     assert revisions(drain(watcher)) == [2] * 50
 
 
-def cpu_of_writes(watches: list[Watch], writes: int) -> float:
-    """CPU seconds for puts on a store that is watched."""
+def work_of_writes(watches: list[Watch]) -> int:
+    """Count the lines that puts execute on a store that is watched."""
     store = Store()
     for watch in watches:
         store.watchers.create(watch)
-    commands = [Put(b"/pods/%d/%d" % (number % 100, number), b"x") for number in range(writes)]
-    gc.collect()
-    began = resource.getrusage(resource.RUSAGE_SELF).ru_utime
-    apply(store, *commands)
-    return resource.getrusage(resource.RUSAGE_SELF).ru_utime - began
+    commands = [Put(b"/pods/%d/%d" % (number % 100, number), b"x") for number in range(400)]
+    return lines_executed(lambda: apply(store, *commands))
 
 
 @pytest.mark.parametrize(
@@ -470,12 +467,10 @@ def cpu_of_writes(watches: list[Watch], writes: int) -> float:
     ids=["of one range", "of other keys", "of many prefixes", "of many ranges"],
 )
 def test_thousands_of_watches_do_not_slow_writes(kind: Callable[[int], Watch]) -> None:
-    """A write with ten thousand watches costs about what it costs with ten.
+    """A write with two thousand watches costs about what it costs with ten.
 
     Every key is a new one, so that nothing can be remembered about it.
     """
+    few, many = (work_of_writes([kind(n) for n in range(count)]) for count in (10, 2000))
 
-    def cost(watches: int) -> float:
-        return min(cpu_of_writes([kind(n) for n in range(watches)], 4000) for _ in range(3))
-
-    assert cost(10_000) < 3 * cost(10) + 0.02
+    assert many < 3 * few

@@ -7,6 +7,7 @@ from click.testing import CliRunner
 
 from kactors.cli.subjects import hunt_command
 from tests.guides.programs import load
+from tests.seeds import for_seeds
 
 guide = load("replicated_counter")
 hunt = load("counter_hunt")
@@ -16,7 +17,7 @@ async def _skip(*_: object) -> None:
     """Leave a sync out."""
 
 
-@pytest.mark.parametrize("seed", range(12))
+@for_seeds(range(12))
 def test_replicas_agree_on_every_acknowledged_increment(seed: int) -> None:
     """After the storm all replicas say the same, and nothing acknowledged is missing."""
     report, _ = guide.simulate(seed, increments=150)

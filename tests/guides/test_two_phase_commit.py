@@ -8,11 +8,12 @@ from unittest.mock import patch
 import pytest
 
 from tests.guides.programs import GUIDES, load
+from tests.seeds import for_seeds
 
 guide = load("two_phase_commit")
 
 
-@pytest.mark.parametrize("seed", range(12))
+@for_seeds(range(12))
 def test_no_money_is_made_or_lost(seed: int) -> None:
     """The banks agree and the sum stays, after any crashes."""
     report, _ = guide.simulate(seed, transfers=40)

@@ -2,13 +2,12 @@
 
 from itertools import pairwise
 
-import pytest
-
 from kactors.api.codec import decode
 from kactors.api.errors import ServiceUnavailable
 from kactors.api.objects import Object
 from kactors.runtime.random import stream
 from tests.node.cluster import NodeCluster
+from tests.seeds import for_seeds
 
 QUICK = {"pull-seconds": "uniform(0.1,2)", "stop-seconds": "uniform(0.1,3)"}
 BEHAVIOURS: list[tuple[dict[str, str], str]] = [
@@ -66,7 +65,7 @@ def check_history(cluster: NodeCluster) -> None:
                 assert new["restartCount"] >= old["restartCount"], name
 
 
-@pytest.mark.parametrize("seed", range(12))
+@for_seeds(range(12))
 def test_a_storm_passes(seed: int) -> None:
     """Deleted pods go, jobs end, the others run; nothing of the rest is left on the node."""
     with NodeCluster(seed=seed) as cluster:

@@ -4,9 +4,7 @@ import importlib
 import pkgutil
 from typing import Any
 
-import pytest
 from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
 
 import kactors
 from kactors.wire import REGISTRY
@@ -21,17 +19,22 @@ def _declared() -> list[type]:
     return [cls for cls in REGISTRY.registered().values() if cls.__module__.startswith("kactors.")]
 
 
-@pytest.mark.parametrize("cls", _declared(), ids=REGISTRY.tag_of)
-@settings(
-    max_examples=20,
-    deadline=None,
-    suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much],
-)
-@given(data=st.data())
-def test_it_comes_back_equal(cls: type, data: st.DataObject) -> None:
-    """The decoded message equals the encoded one, to the type of every part."""
-    message = data.draw(instances(REGISTRY, cls))
-    encoded = REGISTRY.encode(message)
-    decoded: Any = REGISTRY.decode(encoded, cls)
-    assert as_data(decoded) == as_data(message)
-    assert REGISTRY.encode(decoded) == encoded
+def _round_trips(cls: type) -> None:
+    @settings(max_examples=3, database=None, suppress_health_check=list(HealthCheck))
+    @given(instances(REGISTRY, cls))
+    def round_trip(message: object) -> None:
+        encoded = REGISTRY.encode(message)
+        decoded: Any = REGISTRY.decode(encoded, cls)
+        assert as_data(decoded) == as_data(message)
+        assert REGISTRY.encode(decoded) == encoded
+
+    round_trip()
+
+
+def test_every_message_comes_back_equal() -> None:
+    """Few examples are enough: `test_round_trip` tries each kind of field at length."""
+    declared = _declared()
+
+    assert len(declared) > 200
+    for cls in declared:
+        _round_trips(cls)

@@ -3,8 +3,6 @@
 import contextlib
 
 import pytest
-from hypothesis import given, reject, settings
-from hypothesis import strategies as st
 
 from kactors.api.errors import ApiError, Cause, Invalid, MalformedPatch
 from kactors.api.objects import Object, deep_copy
@@ -13,7 +11,9 @@ from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.api.rest import before_create, before_update, fill_namespace, fill_system_fields
 from kactors.api.schema import conform
+from kactors.runtime.random import stream
 from tests.api.kinds.drawn import drawn
+from tests.seeds import for_seeds
 
 EVERY = pytest.mark.parametrize("resource", tuple(REGISTRY), ids=lambda resource: resource.plural)
 
@@ -31,11 +31,11 @@ def _prepared(resource: Resource, sent: Object) -> Object:
 
 
 @EVERY
-@settings(max_examples=15)
-@given(st.data())
-def test_anything_is_accepted_or_refused(resource: Resource, data: st.DataObject) -> None:
+@for_seeds(range(30))
+def test_anything_is_accepted_or_refused(resource: Resource, seed: int) -> None:
     """Creation ends well or in an error with causes; what is accepted keeps its form."""
-    obj = _prepared(resource, data.draw(drawn(resource.schema)))
+    random = stream(seed, resource.plural)
+    obj = _prepared(resource, drawn(random, resource.schema))
     causes = _causes(resource, obj)
     assert all(cause.message for cause in causes)
     assert conform(resource.schema, obj).unknown == ()
@@ -51,12 +51,12 @@ def _causes(resource: Resource, obj: Object) -> tuple[Cause, ...]:
 
 
 @EVERY
-@settings(max_examples=15)
-@given(st.data())
-def test_any_change_is_accepted_or_refused(resource: Resource, data: st.DataObject) -> None:
+@for_seeds(range(30))
+def test_any_change_is_accepted_or_refused(resource: Resource, seed: int) -> None:
     """So are updates, of the object and of its status; the old object is left alone."""
-    old = _prepared(resource, data.draw(drawn(resource.schema)))
-    new = _prepared(resource, data.draw(drawn(resource.schema)))
+    random = stream(seed, resource.plural)
+    old = _prepared(resource, drawn(random, resource.schema))
+    new = _prepared(resource, drawn(random, resource.schema))
     before = deep_copy(old)
     for status in (False, True):
         with contextlib.suppress(ApiError):
@@ -65,11 +65,11 @@ def test_any_change_is_accepted_or_refused(resource: Resource, data: st.DataObje
 
 
 @EVERY
-@settings(max_examples=10)
-@given(st.data())
-def test_form_and_defaults_are_final(resource: Resource, data: st.DataObject) -> None:
+@for_seeds(range(30))
+def test_form_and_defaults_are_final(resource: Resource, seed: int) -> None:
     """A normalised object keeps its form, and defaults stay as they are."""
-    obj = _prepared(resource, data.draw(drawn(resource.schema)))
+    random = stream(seed, resource.plural)
+    obj = _prepared(resource, drawn(random, resource.schema))
     once = conform(resource.schema, obj).obj
     assert conform(resource.schema, once).obj == once
     again: Object = deep_copy(obj)
@@ -78,17 +78,17 @@ def test_form_and_defaults_are_final(resource: Resource, data: st.DataObject) ->
 
 
 @EVERY
-@settings(max_examples=10)
-@given(st.data())
-def test_patches_lead_from_any_object_to_any(resource: Resource, data: st.DataObject) -> None:
+@for_seeds(range(30))
+def test_patches_lead_from_any_object_to_any(resource: Resource, seed: int) -> None:
     """The strategic merge patch made of two objects makes the second of the first."""
-    old = conform(resource.schema, data.draw(drawn(resource.schema))).obj
-    new = conform(resource.schema, data.draw(drawn(resource.schema))).obj
+    random = stream(seed, resource.plural)
+    old = conform(resource.schema, drawn(random, resource.schema)).obj
+    new = conform(resource.schema, drawn(random, resource.schema)).obj
     try:
         patch = create_strategic_patch(old, new, resource.schema)
         found = apply_strategic_patch(old, patch, resource.schema)
     except MalformedPatch as problem:  # drawn items may lack the name by which they are merged
         if "does not contain declared merge key" not in str(problem):
             raise
-        reject()
+        return
     assert found == new

@@ -2,7 +2,6 @@
 
 import base64
 import json
-import time  # noqa: TID251 - processor time is what such a request costs
 from typing import Any
 
 import pytest
@@ -12,11 +11,12 @@ from kactors.runtime import open_nursery
 from tests.apiserver.cluster import Api, config_map, service_account
 from tests.apiserver.http.fronts import Http, play
 from tests.apiserver.test_custom_resources import define, definition, schema
+from tests.work import costs_less_than
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 SIZE = 300_000
-#: Unloaded, each takes less than one second; what takes a time that goes by the square takes ten.
-SECONDS_MAX = 4.0
+#: In units of `costs_less_than`. Work that grows with the square of the size costs 250 and more.
+COST_MAX = 100
 
 
 def heavy() -> dict[str, tuple[str, str, Any, int]]:
@@ -46,20 +46,14 @@ def heavy() -> dict[str, tuple[str, str, Any, int]]:
     }
 
 
-def timed(spent: float, what: str) -> None:
-    """Fail if a request has taken too much processor time."""
-    assert spent < SECONDS_MAX, f"{what}: {spent:.1f} s"
-
-
 def test_each_ends_soon_and_others_are_served() -> None:
     async def story(http: Http, api: Api) -> None:
         await api.create(service_account())
         for number in range(50):
             await api.create(config_map(f"m{number}", a="1"))
         for what, (method, path, body, code) in heavy().items():
-            begin = time.process_time()
-            answer = await http.send(method, path, body)
-            timed(time.process_time() - begin, what)
+            with costs_less_than(COST_MAX, what):
+                answer = await http.send(method, path, body)
             assert answer.status == code, (what, answer.body[:300])
             assert (await http.send("GET", f"{MAPS}/m1")).status == 200, what
 
@@ -67,8 +61,6 @@ def test_each_ends_soon_and_others_are_served() -> None:
 
 
 BOXES = "/apis/example.com/v1/namespaces/default/boxes"
-#: Of custom objects and of patches: what must not take longer than a second.
-SECOND = 1.0
 
 
 def stopping() -> dict[str, tuple[str, str, Any, str, int]]:
@@ -96,7 +88,7 @@ async def note(answers: list[int], http: Http, *request: Any) -> None:
     answers.append((await http.send(method, path, body, content_type=kind)).status)
 
 
-def test_patterns_copies_sets_and_nesting_end_within_a_second() -> None:
+def test_patterns_copies_sets_and_nesting_end_soon() -> None:
     properties = {
         "name": {"type": "string", "pattern": "^(a+)+$"},
         "tags": {"type": "array", "items": {"type": "string"}, "x-kubernetes-list-type": "set"},
@@ -111,14 +103,12 @@ def test_patterns_copies_sets_and_nesting_end_within_a_second() -> None:
         await define(api, made)
         await api.create(config_map("m", a="1"))
         for what, (method, path, body, kind, code) in stopping().items():
-            begin, answers = time.process_time(), list[int]()
-
-            async with open_nursery() as nursery:
-                nursery.start_soon(note, answers, http, method, path, body, kind)
-                nursery.start_soon(note, answers, http, "GET", f"{MAPS}/m", None, "")
-            spent = time.process_time() - begin
+            answers: list[int] = []
+            with costs_less_than(COST_MAX / 3, what):
+                async with open_nursery() as nursery:
+                    nursery.start_soon(note, answers, http, method, path, body, kind)
+                    nursery.start_soon(note, answers, http, "GET", f"{MAPS}/m", None, "")
             assert sorted(answers) == [200, code], what
-            assert spent < SECOND, f"{what}: {spent:.1f} s"
 
     play(story)
 
@@ -137,9 +127,8 @@ def test_patterns_copies_sets_and_nesting_end_within_a_second() -> None:
 )  # fmt: skip
 def test_yaml(body: bytes, code: int) -> None:
     async def story(http: Http, _api: Api) -> None:
-        begin = time.process_time()
-        answer = await http.send("POST", MAPS, body, content_type="application/yaml")
-        timed(time.process_time() - begin, "YAML")
+        with costs_less_than(COST_MAX, "YAML"):
+            answer = await http.send("POST", MAPS, body, content_type="application/yaml")
         assert answer.status == code
 
     play(story)

@@ -2,12 +2,12 @@
 
 from typing import Any
 
-import pytest
 import trio.testing  # noqa: TID251 - the clock of the live world under test
 from hypothesis import given, settings
 
 from kactors.runtime import live, sim, stream
 from tests.runtime.contract.programs import Body, Interpreter, large_program, programs
+from tests.seeds import for_seeds
 
 
 def in_the_simulated_world(body: Body, seed: int) -> Any:
@@ -20,7 +20,7 @@ def in_the_live_world(body: Body) -> Any:
     return live.run(Interpreter().run, body, clock=trio.testing.MockClock(autojump_threshold=0))
 
 
-@pytest.mark.parametrize("seed", range(100))
+@for_seeds(range(100))
 def test_both_worlds_do_the_same_at_length(seed: int) -> None:
     """Dozens of tasks, scopes and failures."""
     body = large_program(stream(seed, "program"))

@@ -2,11 +2,10 @@
 
 from typing import Any
 
-import pytest
-
 from kactors.runtime import stream
 from kactors.runtime.sim import Simulation, run
 from tests.runtime.contract.programs import Body, Interpreter, large_program
+from tests.seeds import for_seeds
 
 
 def end_of(simulation: Simulation, body: Body) -> Any:
@@ -15,7 +14,7 @@ def end_of(simulation: Simulation, body: Body) -> Any:
     return simulation.run_until_done(host.spawn(Interpreter().run, body))
 
 
-@pytest.mark.parametrize("seed", range(150))
+@for_seeds(range(150))
 def test_nothing_is_left_of_a_life(seed: int) -> None:
     """After any program there is no task and no event, and the next life is as good as a first."""
     chance = stream(seed, "crash")
@@ -40,7 +39,7 @@ def test_nothing_is_left_of_a_life(seed: int) -> None:
     assert outcome == run(Interpreter().run, next_body, seed=seed + 1)
 
 
-@pytest.mark.parametrize("seed", range(50))
+@for_seeds(range(50))
 def test_a_pause_between_two_steps_is_not_noticed(seed: int) -> None:
     """A host that is paused and resumed at one instant does what it would have done."""
     body = large_program(stream(seed, "pause"))
@@ -58,7 +57,7 @@ def test_a_pause_between_two_steps_is_not_noticed(seed: int) -> None:
     assert outcome == run(Interpreter().run, body, seed=seed)
 
 
-@pytest.mark.parametrize("seed", range(50))
+@for_seeds(range(50))
 def test_a_paused_program_comes_to_its_end(seed: int) -> None:
     """Pauses may change what it does, for deadlines pass; but never that it ends."""
     body = large_program(stream(seed, "pause"))

@@ -16,9 +16,10 @@ from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.vector.signature import Signature
 from tests.scheduler import making
 from tests.scheduler.vector.twins import ALL_STEPS, STEPS, Twins
+from tests.seeds import for_seeds
 
 
-@pytest.mark.parametrize("seed", range(12))
+@for_seeds(range(12))
 def test_storms(seed: int) -> None:
     """Hundreds of pods of all shapes go to the same nodes, while nodes and pods come and go."""
     twins = Twins(seed, nodes=10 + 3 * seed, ties=seed % 3 > 0)
@@ -303,7 +304,7 @@ def test_a_scan_that_stops_early() -> None:
     assert len(twins.placed) > 50
 
 
-@pytest.mark.parametrize("seed", range(10))
+@for_seeds(range(10))
 def test_storms_with_volumes_and_devices(seed: int) -> None:
     """Claims, volumes, limits and devices mean the same to both forms, as they come and go."""
     twins = Twins(seed, nodes=6 + seed, storage=True)

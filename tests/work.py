@@ -1,0 +1,43 @@
+"""Measures of work that do not depend on the speed of the machine."""
+
+import sys
+import time  # noqa: TID251 - the unit is measured in processor time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+_UNIT_STEPS = 1_000_000
+
+
+def lines_executed(function: Callable[[], object]) -> int:
+    """Call a function, and count the lines of Python that it executes."""
+    lines = 0
+
+    def count(_frame: Any, event: str, _argument: Any) -> Any:
+        nonlocal lines
+        lines += event == "line"
+        return count
+
+    before = sys.gettrace()
+    sys.settrace(count)
+    try:
+        function()
+    finally:
+        sys.settrace(before)
+    return lines
+
+
+@contextmanager
+def costs_less_than(units: float, label: str) -> Iterator[None]:
+    """Fail if the block takes more processor time than so many million steps of a loop.
+
+    This is for work that is done in C, where lines cannot be counted.
+    """
+    began = time.process_time()
+    yield
+    ended = time.process_time()
+    total = 0
+    for number in range(_UNIT_STEPS // 10):
+        total += number
+    cost = (ended - began) / (10 * (time.process_time() - ended))
+    assert cost < units, f"{label} costs {cost:.0f} units"
