@@ -2,6 +2,7 @@
 
 import re
 
+from kactors.api import costs
 from kactors.scenario.reference import as_markdown
 from kactors.testing.chaos_manifests.fields import table
 
@@ -15,7 +16,16 @@ myst_heading_anchors = 3
 exclude_patterns = ["_build"]
 nitpicky = True
 
-GENERATED = {"reference": as_markdown, "chaos fields": table}
+
+def table_of_costs():
+    """Return the costs of a control plane's work, in Markdown."""
+    rows = [
+        f"| {cost.work} | {cost.amount:g} {cost.unit} | {cost.source} |" for cost in costs.TABLE
+    ]
+    return "\n".join(["| work | cost | source |", "|---|--:|---|", *rows])
+
+
+GENERATED = {"reference": as_markdown, "chaos fields": table, "costs": table_of_costs}
 
 
 def insert_generated(_app, _page, source):

@@ -1,11 +1,9 @@
-"""The guide to overload: its recipes fail and their remedies hold, and its costs are the code's."""
+"""The guide to overload: its recipes fail and their remedies hold."""
 
 import re
 from pathlib import Path
 
 import pytest
-
-from kactors.api.costs import TABLE
 
 GUIDE = (Path(__file__).parents[2] / "docs" / "guides" / "overload.md").read_text(encoding="utf-8")
 RECIPES = {
@@ -26,9 +24,3 @@ def test_a_recipe_violates_its_goal_and_its_remedy_holds(name: str) -> None:
 
     assert [violation.by for violation in names["SCENARIO"].run().violations] == ["goal"]
     assert names["REMEDY"].run().violations == ()
-
-
-def test_the_table_of_costs_is_that_of_the_code() -> None:
-    rows = [f"| {cost.work} | {cost.amount:g} {cost.unit} | {cost.source} |" for cost in TABLE]
-
-    assert "\n".join(["|---|--:|---|", *rows, "\n"]) in GUIDE
