@@ -92,7 +92,7 @@ class Cell:
             while not self._dismissed:
                 error = await self._live()
                 await checkpoint()  # if it failed while being cancelled, that is its end
-                if not self._goes_on(failed=error is not None):
+                if not self._should_restart(failed=error is not None):
                     return
                 pause = history.note(current_time())
                 if pause is None:
@@ -109,7 +109,7 @@ class Cell:
             self._refuse_early()
             self.system.forget(self)
 
-    def _goes_on(self, *, failed: bool) -> bool:
+    def _should_restart(self, *, failed: bool) -> bool:
         return not self._dismissed and self.policy.restart.after(failed=failed)
 
     async def _live(self) -> Exception | None:
@@ -137,7 +137,7 @@ class Cell:
             self.system.life_ends(self, life, reason)
             self.error = None  # it would keep every frame of the life
             self._refuse_early()
-            self._tell_watchers(reason)
+            self._notify_watchers(reason)
         return None
 
     def _note_failure(self, error: Exception) -> str:
@@ -204,7 +204,7 @@ class Cell:
         """Remove a function that `on_end_of_life` has added."""
         self._watchers.pop(watcher, None)
 
-    def _tell_watchers(self, reason: str) -> None:
+    def _notify_watchers(self, reason: str) -> None:
         watchers, self._watchers = self._watchers, {}
         for watcher in watchers:
             watcher(reason)

@@ -206,6 +206,7 @@ class AsyncRequests(BoundHandler):
     async def _serve(
         self, message: object, envelope: Envelope, peer: Peer, scope: CancelScope
     ) -> None:
+        """Run the handler of a request and send its answer."""
         life = self._life
         answered = False
         try:
@@ -252,6 +253,7 @@ class Streams(BoundHandler):
         life.nursery.start_soon(self._serve, message, stream_writer, name=self._name)
 
     async def _serve(self, message: object, stream_writer: StreamWriter[Any]) -> None:
+        """Run the handler of a stream; fail the stream if the actor stops first."""
         life = self._life
         ended = False
         try:

@@ -101,11 +101,11 @@ def handlers_of(actor_class: type) -> Mapping[type, Handler]:
     """
     known = _collected.get(actor_class)
     if known is None:
-        known = _collected[actor_class] = MappingProxyType(_collect(actor_class))
+        known = _collected[actor_class] = MappingProxyType(_collect_handlers(actor_class))
     return known
 
 
-def _collect(actor_class: type) -> dict[type, Handler]:
+def _collect_handlers(actor_class: type) -> dict[type, Handler]:
     by_type: dict[type, Handler] = {}
     for name, function in inspect.getmembers(actor_class, inspect.isfunction):
         kind = _kind(actor_class, name)
@@ -117,8 +117,8 @@ def _collect(actor_class: type) -> dict[type, Handler]:
             name, kind, inspect.iscoroutinefunction(function), wants_sender=len(parameters) == 2
         )
         _check_form(handler, function, len(parameters), handler_name)
-        for message_type in _types(
-            _annotation(function, parameters[0], handler_name), handler_name
+        for message_type in _message_types(
+            _annotation_of(function, parameters[0], handler_name), handler_name
         ):
             _check_type(message_type, kind, handler_name)
             if message_type in by_type:
@@ -152,7 +152,7 @@ def _check_form(
         raise HandlerError(f"{handler_name} yields, which is never read: put events into a stream")
 
 
-def _annotation(function: Callable[..., Any], parameter: str, handler_name: str) -> Any:
+def _annotation_of(function: Callable[..., Any], parameter: str, handler_name: str) -> Any:
     try:
         return get_type_hints(function).get(parameter)
     except NameError as error:
@@ -161,9 +161,11 @@ def _annotation(function: Callable[..., Any], parameter: str, handler_name: str)
         ) from error
 
 
-def _types(annotation: Any, handler_name: str) -> tuple[type, ...]:
+def _message_types(annotation: Any, handler_name: str) -> tuple[type, ...]:
     if get_origin(annotation) in {Union, UnionType}:
-        return tuple(kind for part in get_args(annotation) for kind in _types(part, handler_name))
+        return tuple(
+            kind for part in get_args(annotation) for kind in _message_types(part, handler_name)
+        )
     if isinstance(annotation, type):
         return (annotation,)
     raise HandlerError(

@@ -112,9 +112,11 @@ class LargeAnswers:
         except FrameTooLarge as problem:
             size, limit = problem.size_bytes, problem.limit_bytes
             raise AnswerTooLargeError(str(request.target), size, limit) from problem
-        return payload if len(payload) <= ENVELOPE_BYTES_MAX else self._keep(request, payload)
+        return (
+            payload if len(payload) <= ENVELOPE_BYTES_MAX else self._store_answer(request, payload)
+        )
 
-    def _keep(self, request: Envelope, payload: bytes) -> bytes:
+    def _store_answer(self, request: Envelope, payload: bytes) -> bytes:
         room = KEPT_BYTES_MAX - self.kept_bytes
         if len(payload) > room:
             raise AnswerTooLargeError(str(request.target), len(payload), room)
@@ -124,6 +126,7 @@ class LargeAnswers:
         return encode(LargeAnswer(len(payload)))
 
     async def _expire(self, key: tuple[str, int, int]) -> None:
+        """Drop a stored answer after `KEPT_SECONDS`."""
         await sleep(KEPT_SECONDS)
         self._payloads.pop(key, None)
 

@@ -99,7 +99,7 @@ class Life:
             # Not for a failure, nor for a crash.
             cancelled = all(isinstance(cause, cancelled_class()) for cause in leaves(error))
             if cancelled and self._started and not self.system.silent:
-                await self._tidy_up()
+                await self._run_on_stop()
             raise
         finally:
             self._nursery = None
@@ -110,6 +110,7 @@ class Life:
                 self.system.dead_letters.add("left in the mailbox", self.address, tag)
 
     async def _main(self) -> None:
+        """Start the actor, handle its messages, and stop it."""
         try:
             await self.actor.on_start()
             self._started = True
@@ -117,7 +118,7 @@ class Life:
             await self._handle_messages()
         finally:
             self.cell.end_running()
-        await self._tidy_up()
+        await self._run_on_stop()
         self.nursery.cancel_scope.cancel("the actor has stopped")
 
     async def _handle_messages(self) -> None:
@@ -128,7 +129,7 @@ class Life:
             else:
                 await bound.handle(message, sender)
 
-    async def _tidy_up(self) -> None:
+    async def _run_on_stop(self) -> None:
         with move_on_after(STOP_GRACE, shield=True) as scope:
             await self.actor.on_stop()
         if scope.cancelled_caught:
@@ -227,6 +228,7 @@ class Life:
             scope.cancel()
 
     async def _watch(self, target: Address, scope: CancelScope) -> None:
+        """Wait until the target ends, then call the actor's `on_down`."""
         with scope:
             reason = await self._end_of(target)
         if self._watching.get(target) is scope:

@@ -107,14 +107,16 @@ class LiveWorld:
         def new_system() -> System:
             return System(
                 machine,
-                self._faulty(name, make_transport(machine.incarnation)),
+                self._with_fault_rules(name, make_transport(machine.incarnation)),
                 loopback=False,
                 timing=self.stream_timing,
                 recorder=self.recorder,
                 on_life=self.lives.tell,
             )
 
-        host = self.hosts[name] = WorldHost(machine, new_system, self._gave_up, self.recorder)
+        host = self.hosts[name] = WorldHost(
+            machine, new_system, self._crash_after_giving_up, self.recorder
+        )
         return host
 
     async def call(self, host: str, async_fn: AsyncFunction, *args: Any) -> Any:
@@ -122,14 +124,14 @@ class LiveWorld:
         live_host = self.hosts[host]
         return await live_host.machine.spawn(async_fn, live_host.system, *args).wait()
 
-    def _faulty(self, name: str, transport: Transport) -> Transport:
+    def _with_fault_rules(self, name: str, transport: Transport) -> Transport:
         return (
             transport
             if self.rules is None
             else FaultyTransport(transport, self.rules, name, hooks=self.hooks)
         )
 
-    def _gave_up(self, host: WorldHost, reason: str) -> None:
+    def _crash_after_giving_up(self, host: WorldHost, reason: str) -> None:
         self.given_up.append((host.name, reason))
         if self.recorder is not None:
             self.recorder.record(host.machine, "", "gave-up", Level.EVENT, reason=reason)

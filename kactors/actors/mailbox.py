@@ -80,18 +80,18 @@ class Mailbox(Generic[T]):
                     dropped = self._items.popleft()
                 case WhenFull.FAIL:
                     self._overflown = True
-                    self._wake()
+                    self._wake_reader()
                     return item
         if self._items is _NOTHING:
             self._items = deque()
         self._items.append(item)
-        self._wake()
+        self._wake_reader()
         return dropped
 
     def close(self) -> None:
         """Let `take` return None from now on, whatever still waits."""
         self.closed = True
-        self._wake()
+        self._wake_reader()
 
     def drain(self) -> list[T]:
         """Return the messages that were never taken."""
@@ -122,7 +122,7 @@ class Mailbox(Generic[T]):
             finally:
                 self.idle = False
 
-    def _wake(self) -> None:
+    def _wake_reader(self) -> None:
         self.idle = False
         if self._reader is not None:
             self._reader.wake(None)

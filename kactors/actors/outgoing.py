@@ -141,7 +141,7 @@ class Outgoing:
         try:
             payload = self._encode(message)
         except FrameTooLarge as problem:
-            raise _too_large(target, kind, problem) from problem
+            raise _too_large_error(target, kind, problem) from problem
         self.sent[kind] += 1
         self._numbers = number = self._numbers + 1
         waiting = runtime.waiter()
@@ -200,7 +200,7 @@ class Outgoing:
         try:
             payload = self._encode(message)
         except FrameTooLarge as problem:
-            raise _too_large(target, kind, problem) from problem
+            raise _too_large_error(target, kind, problem) from problem
         self.sent[kind] += 1
         self._numbers = number = self._numbers + 1
 
@@ -262,7 +262,7 @@ class Outgoing:
         try:
             return self._streams.stream_reader(self._numbers, source, target, message)
         except FrameTooLarge as problem:
-            raise _too_large(target, type(message), problem) from problem
+            raise _too_large_error(target, type(message), problem) from problem
 
     def on_life_over(self, host: str, waiting: Set[int]) -> None:
         """Fail the requests to a host whose life is over, but for those that still wait to leave.
@@ -306,7 +306,7 @@ class _Later:
         return True
 
 
-def _too_large(target: Address, kind: type, problem: FrameTooLarge) -> MessageTooLargeError:
+def _too_large_error(target: Address, kind: type, problem: FrameTooLarge) -> MessageTooLargeError:
     size, limit = problem.size_bytes, problem.limit_bytes
     return MessageTooLargeError(str(target), tag_of(kind), size, limit)
 

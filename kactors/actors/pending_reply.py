@@ -63,7 +63,7 @@ class PendingReply(Generic[AnswerT]):
             except AnswerTooLargeError as error:
                 self.refuse(error)
                 return
-            self._settle()
+            self._mark_answered()
             sender.reply_encoded(self._request, payload)
 
     def refuse(self, error: Exception) -> None:
@@ -71,19 +71,19 @@ class PendingReply(Generic[AnswerT]):
         life = self._life
         if self in life.owed:
             payload, declared = encode_failure(life.address, error)
-            self._fail(payload)
+            self._send_failure(payload)
             if not declared:
                 life.fail(error)
 
     def stop(self) -> None:
         """Answer with the error that the actor's life has ended."""
-        self._fail(encode_stopped(self._life.address))
+        self._send_failure(encode_stopped(self._life.address))
 
-    def _fail(self, payload: bytes) -> None:
-        self._settle()
+    def _send_failure(self, payload: bytes) -> None:
+        self._mark_answered()
         self._life.system.sender.fail(self._request, payload)
 
-    def _settle(self) -> None:
+    def _mark_answered(self) -> None:
         del self._life.owed[self]
         self._life.serving -= 1
 

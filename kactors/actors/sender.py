@@ -123,17 +123,17 @@ class Sender:
             AnswerTooLargeError: there is no room for the answer.
             WireError: the answer cannot be encoded.
         """
-        self._answer(_REPLY, request, self.encode_answer(request, answer))
+        self._send_reply(_REPLY, request, self.encode_answer(request, answer))
 
     def reply_encoded(self, request: Envelope, payload: bytes) -> None:
         """Answer a request with what is encoded already."""
-        self._answer(_REPLY, request, payload)
+        self._send_reply(_REPLY, request, payload)
 
     def fail(self, request: Envelope, payload: bytes) -> None:
         """Answer a request, or the asking for a stream, with an encoded error."""
-        self._answer(_FAILURE if request[0] == _REQUEST else _STREAM_BREAK, request, payload)
+        self._send_reply(_FAILURE if request[0] == _REQUEST else _STREAM_BREAK, request, payload)
 
-    def _answer(self, kind: Kind, request: Envelope, payload: bytes) -> None:
+    def _send_reply(self, kind: Kind, request: Envelope, payload: bytes) -> None:
         _, requester, requester_life, target, _, number, _, _, _ = request
         mine = self._incarnation
         self.put(
@@ -223,10 +223,10 @@ class DeadLetters:
 
     def add_envelope(self, reason: str, envelope: Envelope) -> None:
         """Note a message as it has arrived."""
-        self.add(reason, envelope.target, _tag(envelope))
+        self.add(reason, envelope.target, _describe_message(envelope))
 
 
-def _tag(envelope: Envelope) -> str:
+def _describe_message(envelope: Envelope) -> str:
     if envelope.payload:
         try:
             return tag_of(type(decode(envelope.payload)))

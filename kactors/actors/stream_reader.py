@@ -86,18 +86,18 @@ class StreamReader(Generic[EventT]):
     def unconfirmed(self) -> bool:
         """True if events are missing, a grant is owed, or the server may be gone."""
         doubtful = self._doubt and not self.heard
-        return doubtful or not self._incarnation or self._misses or self._owes
+        return doubtful or not self._incarnation or self._has_missing_events or self._owes_credit
 
     @property
-    def _misses(self) -> bool:
+    def _has_missing_events(self) -> bool:
         return self._received < self._announced
 
     @property
-    def _owes(self) -> bool:
+    def _owes_credit(self) -> bool:
         return self._last is None and self._consumed + self._window != self._granted
 
     @property
-    def _complete(self) -> bool:
+    def _is_complete(self) -> bool:
         return self._last == self._received
 
     # -- methods for the reader ---------------------------------------------------------
@@ -105,14 +105,14 @@ class StreamReader(Generic[EventT]):
     async def __aenter__(self) -> Self:
         self.heard_at = self._streams.now()
         self._streams.add_reader(self)
-        self._ask()
+        self._send_open()
         return self
 
     async def __aexit__(self, *_: object) -> None:
         if self._failure is None:
-            if not self._complete:
-                self._say(Kind.STREAM_LEAVE, 0)
-            self._break("it was left")
+            if not self._is_complete:
+                self._send_to_writer(Kind.STREAM_LEAVE, 0)
+            self._fail_as_broken("it was left")
 
     def __aiter__(self) -> Self:
         return self
@@ -134,7 +134,7 @@ class StreamReader(Generic[EventT]):
         if self._arrived:
             await checkpoint()
         while (event := self._take_event()) is None:
-            await self._arrival(inf)
+            await self._wait_for_event(inf)
         return event
 
     async def receive_within(self, seconds: float) -> EventT | None:
@@ -145,7 +145,7 @@ class StreamReader(Generic[EventT]):
         if self._arrived:
             await checkpoint()
         elif self._failure is None and self._last != self._received:
-            await self._arrival(seconds)
+            await self._wait_for_event(seconds)
         return self._take_event()
 
     def move_deadline(self, seconds: float) -> None:
@@ -155,18 +155,18 @@ class StreamReader(Generic[EventT]):
 
     def interrupt(self) -> None:
         """End a running `receive_within` now."""
-        self._wake()
+        self._wake_receiver()
 
     def _take_event(self) -> EventT | None:
         """Return the next event; None if it has not arrived completely."""
         while self._arrived:
-            event = self._read(self._take())
+            event = self._decode_event(self._take())
             if not isinstance(event, EventPart):
                 return event
             self._parts += event.data
             if event.last or len(self._parts) > LARGE_LIMITS.size_bytes:
                 parts, self._parts = self._parts, bytearray()
-                return self._read(bytes(parts))
+                return self._decode_event(bytes(parts))
         if self._failure is not None:
             raise self._failure
         if self._last == self._received:
@@ -181,18 +181,18 @@ class StreamReader(Generic[EventT]):
         if self._last is None:
             due = self._consumed + self._window - self._granted >= self._window // 2
             if due or self._consumed_bytes >= GRANT_BYTES:
-                self._grant()
+                self._send_credit()
             else:
                 self._streams.busy(self)  # the grant that is owed is made a little later
         return payload
 
-    def _read(self, payload: bytes) -> EventT:
+    def _decode_event(self, payload: bytes) -> EventT:
         try:
             return decode_shared(payload, LARGE_LIMITS)  # type: ignore[return-value]  # or a part
         except WireError as problem:
-            self._say(Kind.STREAM_LEAVE, 0)
+            self._send_to_writer(Kind.STREAM_LEAVE, 0)
             self._arrived.clear()
-            self._break(f"event {self._consumed} cannot be read: {problem}")
+            self._fail_as_broken(f"event {self._consumed} cannot be read: {problem}")
             raise self._failure from problem  # type: ignore[misc]  # it was set just now
 
     def ask_for_word(self, on_answer: Callable[[], None] = lambda: None) -> None:
@@ -201,12 +201,12 @@ class StreamReader(Generic[EventT]):
         The request is repeated until a message arrives. Then `heard_at` is set, and ``on_answer``
         is called outside of any task.
         """
-        if self._failure is None and not self._complete:
+        if self._failure is None and not self._is_complete:
             self.heard, self._doubt, self._on_answer = False, True, on_answer
             if self._incarnation:  # or else the stream itself is still asked for
                 self._ask_again()
 
-    async def _arrival(self, seconds: float) -> None:
+    async def _wait_for_event(self, seconds: float) -> None:
         assert self._waiting is None, f"two tasks read {self!r}: let one read for both"
         waiting = self._waiting = waiter()
         try:
@@ -220,28 +220,28 @@ class StreamReader(Generic[EventT]):
         """Take a message of the server."""
         kind, _, incarnation, _, _, _, number, _, payload = envelope
         pinged = self._on_answer is not None
-        self._hear(incarnation)
+        self._note_writer_alive(incarnation)
         if kind == _EVENT:
             self._on_event(number, payload)
         elif kind == _HEARTBEAT:
             # A server that answers a ping has just heard from this end, and needs no reply.
-            if self._announce(number) and (not pinged or self._owes):
-                self._grant()
+            if self._announce(number) and (not pinged or self._owes_credit):
+                self._send_credit()
         elif kind != Kind.STREAM_END:
-            self._say(Kind.STREAM_CONFIRM, 0)
+            self._send_to_writer(Kind.STREAM_CONFIRM, 0)
             self._on_break(payload)
         elif number < self._received:
-            self._break("the server has forgotten events that it has sent")
+            self._fail_as_broken("the server has forgotten events that it has sent")
         else:
             self._last = self._announced = number
             self._on_progress()
 
     def on_heartbeat(self, incarnation: int, number: int) -> int | None:
         """Take a heartbeat for several streams; return the grant that answers it, if one does."""
-        self._hear(incarnation)
+        self._note_writer_alive(incarnation)
         return self._next_grant() if self._announce(number) else None
 
-    def _hear(self, incarnation: int) -> None:
+    def _note_writer_alive(self, incarnation: int) -> None:
         self.heard = True
         self.heard_at = self._streams.now()
         if not self._incarnation:
@@ -264,7 +264,7 @@ class StreamReader(Generic[EventT]):
     def on_life_over(self, host: str, last: int, what: str) -> None:
         """Break the stream if ``host`` served it in a life that is over."""
         if host == self.target.host and 0 < self._incarnation <= last:
-            self._break(f"the server's host {what}")
+            self._fail_as_broken(f"the server's host {what}")
 
     def _on_event(self, number: int, payload: bytes) -> None:
         if number <= self._received or number > self._granted:
@@ -283,23 +283,23 @@ class StreamReader(Generic[EventT]):
 
     def _on_progress(self) -> None:
         if self._last == self._received:
-            self._say(Kind.STREAM_CONFIRM, self._received)
+            self._send_to_writer(Kind.STREAM_CONFIRM, self._received)
             self._streams.forget_reader(self)
         elif self._received < self._announced:
             self._ask_again()
-        self._wake()
+        self._wake_receiver()
 
     def _on_break(self, payload: bytes) -> None:
         if payload:
             try:
                 error = decode(payload)
             except WireError as problem:
-                self._break(f"its error cannot be read: {problem}")
+                self._fail_as_broken(f"its error cannot be read: {problem}")
                 return
             if isinstance(error, Exception):
                 self._fail(error)
                 return
-        self._break("the server knows nothing of it any more")
+        self._fail_as_broken("the server knows nothing of it any more")
 
     # -- timers ------------------------------------------------------------------
 
@@ -308,7 +308,7 @@ class StreamReader(Generic[EventT]):
         if self.heard:
             self.heard = self._doubt = False
         elif now - self.heard_at >= timing.silence:
-            self._break(f"nothing was heard for {timing.silence} s")
+            self._fail_as_broken(f"nothing was heard for {timing.silence} s")
         elif now - self.heard_at >= timing.heartbeat:
             self._doubt = True
             self._streams.busy(self)
@@ -317,48 +317,48 @@ class StreamReader(Generic[EventT]):
         """Repeat unanswered messages, and send grants that are due."""
         self._asked = False
         if not self._incarnation:
-            self._ask()
-        elif self._owes and not self._misses:
-            self._grant()
+            self._send_open()
+        elif self._owes_credit and not self._has_missing_events:
+            self._send_credit()
         else:
             self._ask_again()
 
     def on_lost(self, reason: str) -> None:
         """End the stream because this host's own part of it is gone."""
-        self._break(reason)
+        self._fail_as_broken(reason)
 
-    def _ask(self) -> None:
-        self._say(Kind.STREAM_OPEN, self._window, self._request)
+    def _send_open(self) -> None:
+        self._send_to_writer(Kind.STREAM_OPEN, self._window, self._request)
 
     def _ask_again(self) -> None:
         """Request missing events again, but not for every event that arrives out of order."""
         if not self._asked:
             self._asked = True
-            self._say(_RESEND, self._received + 1)
+            self._send_to_writer(_RESEND, self._received + 1)
         self._streams.busy(self)
 
-    def _grant(self) -> None:
-        self._say(_CREDIT, self._next_grant())
+    def _send_credit(self) -> None:
+        self._send_to_writer(_CREDIT, self._next_grant())
 
     def _next_grant(self) -> int:
         self._granted = self._consumed + self._window
         self._consumed_bytes = 0
         return self._granted
 
-    def _break(self, problem: str) -> None:
+    def _fail_as_broken(self, problem: str) -> None:
         self._fail(StreamBrokenError(address=str(self.target), problem=problem))
 
     def _fail(self, error: Exception) -> None:
         if self._failure is None:
             self._failure = error
             self._streams.forget_reader(self)
-            self._wake()
+            self._wake_receiver()
 
-    def _wake(self) -> None:
+    def _wake_receiver(self) -> None:
         if self._waiting is not None:
             self._waiting.wake(None)
 
-    def _say(self, kind: Kind, number: int, payload: bytes = b"") -> None:
+    def _send_to_writer(self, kind: Kind, number: int, payload: bytes = b"") -> None:
         self._streams.emit(
             kind, self._source, self.target, self._incarnation, self.id, number, payload
         )

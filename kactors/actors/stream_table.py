@@ -90,13 +90,13 @@ class StreamTable:
         stream_writer: StreamWriter[Any] = StreamWriter(self, key, source, reader, scope, window)
         self._writers[key] = stream_writer
         stream_writer.welcome()
-        self._begin_rounds()
+        self._start_heartbeats()
         return stream_writer
 
     def add_reader(self, stream_reader: StreamReader[Any]) -> None:
         """Register a reader for its incoming messages."""
         self._readers[stream_reader.id] = stream_reader
-        self._begin_rounds()
+        self._start_heartbeats()
         self.busy(stream_reader)
 
     def forget_reader(self, stream_reader: StreamReader[Any]) -> None:
@@ -130,7 +130,7 @@ class StreamTable:
         """Hand an envelope of a stream to its end."""
         kind, source, _, _, _, stream, _, _, _ = envelope
         if kind not in FROM_SERVER:
-            self._from_reader(envelope)
+            self._on_reader_envelope(envelope)
             return
         if stream == SEVERAL and kind == _HEARTBEAT:
             self._on_heartbeats(envelope)
@@ -147,7 +147,7 @@ class StreamTable:
         for number, sent in numbers_in(envelope):
             stream_reader = self._readers.get(number)
             if stream_reader is None or stream_reader.target != envelope.source:
-                self._answer(Kind.STREAM_LEAVE, envelope._replace(id=number))
+                self._send_reply(Kind.STREAM_LEAVE, envelope._replace(id=number))
                 continue
             grant = stream_reader.on_heartbeat(envelope.source_incarnation, sent)
             if grant is not None:
@@ -157,7 +157,7 @@ class StreamTable:
             payload = payload_of(grants)
             self.emit(_CREDIT, source, target, incarnation, SEVERAL, 0, payload)
 
-    def _from_reader(self, envelope: Envelope) -> None:
+    def _on_reader_envelope(self, envelope: Envelope) -> None:
         kind, (host, _), incarnation, _, _, stream, number, _, _ = envelope
         if stream == SEVERAL and kind == _CREDIT:
             self._on_credits(envelope)
@@ -193,11 +193,11 @@ class StreamTable:
         """Reply that the stream has ended, or acknowledge its final message once again."""
         match envelope.kind:
             case Kind.STREAM_END | Kind.STREAM_BREAK:
-                self._answer(Kind.STREAM_CONFIRM, envelope)
+                self._send_reply(Kind.STREAM_CONFIRM, envelope)
             case Kind.STREAM_EVENT | Kind.STREAM_HEARTBEAT:
-                self._answer(Kind.STREAM_LEAVE, envelope)
+                self._send_reply(Kind.STREAM_LEAVE, envelope)
             case Kind.STREAM_OPEN | Kind.STREAM_CREDIT | Kind.STREAM_RESEND:
-                self._answer(Kind.STREAM_BREAK, envelope)
+                self._send_reply(Kind.STREAM_BREAK, envelope)
 
     def refuse_for_earlier_life(self, envelope: Envelope) -> None:
         """Reply that the stream has ended, because its life on this host is over.
@@ -208,7 +208,7 @@ class StreamTable:
         """
         self.refuse(envelope._replace(id=0) if envelope.kind in FROM_SERVER else envelope)
 
-    def _answer(self, kind: Kind, envelope: Envelope) -> None:
+    def _send_reply(self, kind: Kind, envelope: Envelope) -> None:
         self.emit(
             kind,
             envelope.target,
@@ -221,13 +221,13 @@ class StreamTable:
 
     def on_new_life(self, host: str, incarnation: int) -> None:
         """Break the streams to and from a host's earlier lives, after a message of a later one."""
-        self._end_lives(host, incarnation - 1, "has restarted")
+        self._end_streams_of_host(host, incarnation - 1, "has restarted")
 
     def on_life_over(self, host: str, incarnation: int) -> None:
         """Break the streams to and from a life of a host, and earlier ones: it is over."""
-        self._end_lives(host, incarnation, "is gone")
+        self._end_streams_of_host(host, incarnation, "is gone")
 
-    def _end_lives(self, host: str, last: int, change: str) -> None:
+    def _end_streams_of_host(self, host: str, last: int, change: str) -> None:
         for stream_writer in tuple(self._writers.values()):
             if stream_writer.key.host == host and stream_writer.key.incarnation <= last:
                 stream_writer.on_break(f"the reader's host {change}")
@@ -254,9 +254,9 @@ class StreamTable:
                 self._round(now)
                 self._round_at = math.inf
                 if self.count:
-                    self._begin_rounds()
+                    self._start_heartbeats()
 
-    def _begin_rounds(self) -> None:
+    def _start_heartbeats(self) -> None:
         if self._round_at == math.inf:
             now = self.now()
             # Two rounds for each heartbeat: an end that has spoken lately is passed over once.

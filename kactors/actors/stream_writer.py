@@ -183,7 +183,7 @@ class StreamWriter(Generic[EventT]):
             WireError: the event cannot be encoded; it is not counted.
         """
         while (self._full or self._cutting) and self._broken is None:
-            await self._room()
+            await self._wait_for_credit()
         payload = self._streams.encode(event, LARGE_LIMITS)
         if len(payload) <= ENVELOPE_BYTES_MAX:
             if not self._put(payload):
@@ -196,7 +196,7 @@ class StreamWriter(Generic[EventT]):
                 await self._send_parts(encode(event, LARGE_LIMITS))
         finally:
             self._cutting = False
-            self._wake()
+            self._wake_senders()
 
     @property
     def _full(self) -> bool:
@@ -210,7 +210,7 @@ class StreamWriter(Generic[EventT]):
         self._sent += 1
         self._unconfirmed_events.append(payload)
         self._kept_bytes += len(payload)
-        self._say(_EVENT, self._sent, payload)
+        self._send_to_reader(_EVENT, self._sent, payload)
         self._streams.busy(self)
         return True
 
@@ -226,13 +226,13 @@ class StreamWriter(Generic[EventT]):
             left -= len(part)
             while self._full and self._broken is None:
                 with move_on_after(patience) as scope:
-                    await self._room()
+                    await self._wait_for_credit()
                 if scope.cancelled_caught:
                     self.on_break(f"nothing of a large event was read for {patience} s")
             if not self._put(encode(EventPart(part, last=not left))):
                 await self._raise_broken()
 
-    async def _room(self) -> None:
+    async def _wait_for_credit(self) -> None:
         mine: Waiter[None] = waiter()
         self._waiting[mine] = None
         try:
@@ -242,7 +242,7 @@ class StreamWriter(Generic[EventT]):
 
     def welcome(self) -> None:
         """Send the first heartbeat, which opens the stream for the reader."""
-        self._say(Kind.STREAM_HEARTBEAT, self._sent)
+        self._send_to_reader(Kind.STREAM_HEARTBEAT, self._sent)
 
     def end(self) -> None:
         """Send the end of the stream; events are kept until the reader has acknowledged all."""
@@ -259,9 +259,9 @@ class StreamWriter(Generic[EventT]):
         open_still = self._broken is None and self._last_word is None
         if open_still:
             self._last_word = (kind, payload)
-            self._say(kind, self._sent, payload)
+            self._send_to_reader(kind, self._sent, payload)
             self._streams.busy(self)
-            self._wake()
+            self._wake_senders()
         return open_still
 
     # -- messages of the reader ---------------------------------------------------------
@@ -277,20 +277,22 @@ class StreamWriter(Generic[EventT]):
         if granted > self._granted:
             self._granted = granted
             if self._waiting:
-                self._wake()
+                self._wake_senders()
 
     def on_resend(self, first: int) -> None:
         """Send again everything from event ``first`` on, and a heartbeat."""
         oldest = self._sent - len(self._unconfirmed_events) + 1
         for number in range(max(first, oldest), self._sent + 1):
-            self._say(Kind.STREAM_EVENT, number, self._unconfirmed_events[number - oldest])
+            self._send_to_reader(
+                Kind.STREAM_EVENT, number, self._unconfirmed_events[number - oldest]
+            )
         self.repeat()
 
     def on_break(self, reason: str) -> None:
         """Stop: the reader is gone, or has left the stream."""
         self._broken = reason
         self._streams.forget_writer(self)
-        self._wake()
+        self._wake_senders()
         self.scope.cancel(reason)
 
     # -- timers ------------------------------------------------------------------
@@ -323,10 +325,10 @@ class StreamWriter(Generic[EventT]):
     def repeat(self) -> None:
         """Send a heartbeat, or the last message once more."""
         if self._last_word is None:
-            self._say(_HEARTBEAT, self._sent)
+            self._send_to_reader(_HEARTBEAT, self._sent)
         else:
             kind, payload = self._last_word
-            self._say(kind, self._sent, payload)
+            self._send_to_reader(kind, self._sent, payload)
 
     def on_retry(self) -> None:
         """Send a heartbeat, unless a message was sent since this was last called."""
@@ -334,12 +336,12 @@ class StreamWriter(Generic[EventT]):
             self.repeat()
         self._spoke_lately = False
 
-    def _wake(self) -> None:
+    def _wake_senders(self) -> None:
         waiting, self._waiting = self._waiting, {}
         for sender in waiting:
             sender.wake(None)
 
-    def _say(self, kind: Kind, number: int, payload: bytes = b"") -> None:
+    def _send_to_reader(self, kind: Kind, number: int, payload: bytes = b"") -> None:
         self._spoke_this_round = self._spoke_lately = True
         self._streams.emit(
             kind, self._source, self.reader, self.key.incarnation, self.key.id, number, payload

@@ -22,7 +22,7 @@ def at_least(least: float) -> Validator:
 
     def check(instance: object, field: Any, value: Any) -> None:
         if not (isinstance(value, (int, float)) and least <= value < math.inf):
-            raise _refuse(instance, field, value, f"a number from {least} on")
+            raise _invalid_field_error(instance, field, value, f"a number from {least} on")
 
     return check
 
@@ -32,7 +32,7 @@ def above(bound: float) -> Validator:
 
     def check(instance: object, field: Any, value: Any) -> None:
         if not (isinstance(value, (int, float)) and value > bound):
-            raise _refuse(instance, field, value, f"a number above {bound}")
+            raise _invalid_field_error(instance, field, value, f"a number above {bound}")
 
     return check
 
@@ -40,10 +40,10 @@ def above(bound: float) -> Validator:
 def share(instance: object, field: Any, value: Any) -> None:
     """Accept numbers from 0 to 1."""
     if not (isinstance(value, (int, float)) and 0 <= value <= 1):
-        raise _refuse(instance, field, value, "a number from 0 to 1")
+        raise _invalid_field_error(instance, field, value, "a number from 0 to 1")
 
 
-def _refuse(instance: object, field: Any, value: Any, wanted: str) -> PolicyError:
+def _invalid_field_error(instance: object, field: Any, value: Any, wanted: str) -> PolicyError:
     return PolicyError(f"{type(instance).__name__}.{field.name} is {value!r}: give {wanted}")
 
 

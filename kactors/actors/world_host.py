@@ -98,7 +98,7 @@ class WorldHost:
         self._deployments: list[Deployment] = []
         self.system = new_system()
         machine.boot = self._boot
-        machine.on_crash.append(self._silence)
+        machine.on_crash.append(self._silence_system)
         if recorder is not None:
             machine.on_change.append(lambda event: recorder.record(machine, "", event))
         machine.start()
@@ -129,10 +129,11 @@ class WorldHost:
         """
         return run_program(self, program, **options)
 
-    def _silence(self) -> None:
+    def _silence_system(self) -> None:
         self.system.silence()
 
     async def _boot(self) -> None:
+        """Run the host's actor system for one incarnation."""
         if self.machine.incarnation > self.system.incarnation:
             self.system = self._new_system()
         try:

@@ -83,7 +83,7 @@ def annotation_problems(obj: Object, *, patch: bool = False) -> list[tuple[str, 
     Returns:
         Pairs of an annotation's name and a message that begins with its path.
     """
-    return list(_problems(obj, patch=patch))
+    return list(_annotation_problems(obj, patch=patch))
 
 
 def is_known_pod_key(annotation: str) -> bool:
@@ -93,7 +93,7 @@ def is_known_pod_key(annotation: str) -> bool:
     return name in POD_KEYS or name in POD_TEXTS or key.startswith(_METRIC)
 
 
-def _problems(obj: Object, *, patch: bool) -> Iterator[tuple[str, str]]:
+def _annotation_problems(obj: Object, *, patch: bool) -> Iterator[tuple[str, str]]:
     kind = obj.get("kind", "")
     for name in _behaviours(obj):
         key = name.removeprefix(PREFIX)
@@ -103,7 +103,7 @@ def _problems(obj: Object, *, patch: bool) -> Iterator[tuple[str, str]]:
         if why:
             yield name, f"metadata.annotations[{name}]: {why}"
     for path in _TEMPLATES:
-        template = _at(obj, path)
+        template = _object_at(obj, path)
         for name in _behaviours(template):
             if why := _pod_problem(template, name.removeprefix(PREFIX), patch=patch):
                 yield name, f"{'.'.join(path)}.metadata.annotations[{name}]: {why}"
@@ -116,7 +116,7 @@ def _pod_problem(pod: Object, key: str, *, patch: bool) -> str:
     name, dot, container = key.partition(".")
     if name not in POD_KEYS and name not in POD_TEXTS:
         return unknown_pod_key(name)
-    containers = list(_containers(pod))
+    containers = list(_containers_of(pod))
     names = [container.get("name") for container in containers]
     probes = _NEEDS_PROBE.get(name, ())
     if patch or not containers:
@@ -139,7 +139,7 @@ def _other_problem(obj: Object, kind: str, key: str) -> str:
             return f"unknown key {key!r}: did you mean {near[0]!r}?"
         owner = next((owner for owner, keys in _OTHER_KEYS.items() if name in keys), "")
         return f"no effect here: set it on a {owner}" if owner else unknown_pod_key(name)
-    template = next((path for path in _TEMPLATES if _at(obj, path)), None)
+    template = next((path for path in _TEMPLATES if _object_at(obj, path)), None)
     location = f"in {'.'.join(template)}.metadata.annotations" if template else "on a Pod"
     return f"no effect on a {kind or 'object of this kind'}: set it {location}"
 
@@ -153,14 +153,14 @@ def _behaviours(obj: Any) -> Iterator[str]:
             yield name
 
 
-def _containers(pod: Object) -> Iterator[Object]:
+def _containers_of(pod: Object) -> Iterator[Object]:
     spec = pod.get("spec")
     for part in ("initContainers", "containers", "ephemeralContainers"):
         listed = spec.get(part) if isinstance(spec, dict) else None
         yield from (container for container in listed or () if isinstance(container, dict))
 
 
-def _at(obj: Any, path: tuple[str, ...]) -> Any:
+def _object_at(obj: Any, path: tuple[str, ...]) -> Any:
     for name in path:
         obj = obj.get(name) if isinstance(obj, dict) else None
     return obj if isinstance(obj, dict) else {}

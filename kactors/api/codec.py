@@ -102,7 +102,7 @@ def decode(body: bytes, revision: int = 0) -> Object:
     be changed.
     """
     if _Mode.paranoid:
-        return _decoded(body, revision)
+        return _decode_with_revision(body, revision)
     shared = _Shared.objects.get((body, revision))
     return _decode_shared(body, revision) if shared is None else shared
 
@@ -148,7 +148,7 @@ def is_paranoid() -> bool:
     return _Mode.paranoid
 
 
-def _decoded(body: bytes, revision: int) -> Object:
+def _decode_with_revision(body: bytes, revision: int) -> Object:
     return _with_revision(msgpack.unpackb(body, strict_map_key=False), revision)
 
 
@@ -172,7 +172,7 @@ def _decode_shared(body: bytes, revision: int) -> Object:
         if name in _SHARED_PARTS:
             begin = fields.tell()
             fields.skip()
-            obj[name] = _part(body[begin : fields.tell()])
+            obj[name] = _unpack(body[begin : fields.tell()])
         else:
             obj[name] = fields.unpack()
     if len(_Shared.objects) >= _Shared.swept_at:
@@ -199,7 +199,7 @@ def _forget_unheld() -> None:
 
 
 @lru_cache(maxsize=_SHARED_SPECS)
-def _part(data: bytes) -> Any:
+def _unpack(data: bytes) -> Any:
     return msgpack.unpackb(data, strict_map_key=False)
 
 

@@ -36,60 +36,78 @@ TABLE: Final[list[Cost]] = []
 """All costs, in the order of this file."""
 
 
-def _row(work: str, amount: float, unit: str, source: str) -> float:
+def _register_cost(work: str, amount: float, unit: str, source: str) -> float:
     TABLE.append(Cost(work, amount, unit, source))
     return amount * _UNITS[unit]
 
 
 # kube-apiserver: requests for one object.
-HANDSHAKE: Final = _row("API server: accept a TLS connection", 2.9, "ms", _API)
-REFUSAL: Final = _row("API server: refuse a request", 0.3, "ms", _ESTIMATED)
-HEALTH: Final = _row("API server: answer a health check", 0.3, "ms", _ESTIMATED)
-GET_CACHED: Final = _row("API server: get from the cache", 0.4, "ms", _API)
-GET_QUORUM: Final = _row("API server: get from a quorum", 0.93, "ms", _API)
-CREATE: Final = _row("API server: create", 2.1, "ms", _API)
-UPDATE: Final = _row("API server: update or patch", 3.1, "ms", _API)
-DELETE: Final = _row("API server: delete", 2.2, "ms", _API)
-WRITE_SMALL: Final = _row("API server: write a Lease or an Event", 1.4, "ms", _API)
-WRITE_CUSTOM: Final = _row("API server: write a custom resource", 3.0, "ms", _API)
-READ_BYTE: Final = _row("API server: send an object, beyond a pod's size", 0.0026, "ms/KB", _API)
-WRITE_BYTE: Final = _row("API server: write an object, beyond a pod's size", 0.04, "ms/KB", _API)
-WRITE_CUSTOM_BYTE: Final = _row("API server: the same for a custom resource", 0.15, "ms/KB", _PLANE)
+HANDSHAKE: Final = _register_cost("API server: accept a TLS connection", 2.9, "ms", _API)
+REFUSAL: Final = _register_cost("API server: refuse a request", 0.3, "ms", _ESTIMATED)
+HEALTH: Final = _register_cost("API server: answer a health check", 0.3, "ms", _ESTIMATED)
+GET_CACHED: Final = _register_cost("API server: get from the cache", 0.4, "ms", _API)
+GET_QUORUM: Final = _register_cost("API server: get from a quorum", 0.93, "ms", _API)
+CREATE: Final = _register_cost("API server: create", 2.1, "ms", _API)
+UPDATE: Final = _register_cost("API server: update or patch", 3.1, "ms", _API)
+DELETE: Final = _register_cost("API server: delete", 2.2, "ms", _API)
+WRITE_SMALL: Final = _register_cost("API server: write a Lease or an Event", 1.4, "ms", _API)
+WRITE_CUSTOM: Final = _register_cost("API server: write a custom resource", 3.0, "ms", _API)
+READ_BYTE: Final = _register_cost(
+    "API server: send an object, beyond a pod's size", 0.0026, "ms/KB", _API
+)
+WRITE_BYTE: Final = _register_cost(
+    "API server: write an object, beyond a pod's size", 0.04, "ms/KB", _API
+)
+WRITE_CUSTOM_BYTE: Final = _register_cost(
+    "API server: the same for a custom resource", 0.15, "ms/KB", _PLANE
+)
 
 # kube-apiserver: lists and watches, for each object of a pod's size.
-LIST: Final = _row("API server: begin a list or a watch", 1.2, "ms", _API)
-LIST_JSON: Final = _row("API server: list a pod as JSON", 0.053, "ms", _API)
-LIST_PROTOBUF: Final = _row("API server: list a pod as protobuf", 0.027, "ms", _API)
-LIST_CUSTOM: Final = _row("API server: list a custom resource of a pod's size", 0.18, "ms", _API)
-SCAN_CACHED: Final = _row("API server: test a selector on a cached pod", 0.001, "ms", _ESTIMATED)
-SCAN_QUORUM: Final = _row("API server: decode a pod from a quorum", 0.033, "ms", _API)
-SCAN_CUSTOM: Final = _row("API server: decode a custom resource of a pod's size", 0.7, "ms", _API)
-WATCH_EVENT: Final = _row("API server: send an event to one watcher", 0.04, "ms", _API)
-CACHE_EVENT: Final = _row("API server: take a change into the cache", 0.1, "ms", _ESTIMATED)
-IDLE: Final = _row("API server: idle, for a second", 9, "ms", _API)
-START: Final = _row("API server: start", 3100, "ms", _PLANE)
+LIST: Final = _register_cost("API server: begin a list or a watch", 1.2, "ms", _API)
+LIST_JSON: Final = _register_cost("API server: list a pod as JSON", 0.053, "ms", _API)
+LIST_PROTOBUF: Final = _register_cost("API server: list a pod as protobuf", 0.027, "ms", _API)
+LIST_CUSTOM: Final = _register_cost(
+    "API server: list a custom resource of a pod's size", 0.18, "ms", _API
+)
+SCAN_CACHED: Final = _register_cost(
+    "API server: test a selector on a cached pod", 0.001, "ms", _ESTIMATED
+)
+SCAN_QUORUM: Final = _register_cost("API server: decode a pod from a quorum", 0.033, "ms", _API)
+SCAN_CUSTOM: Final = _register_cost(
+    "API server: decode a custom resource of a pod's size", 0.7, "ms", _API
+)
+WATCH_EVENT: Final = _register_cost("API server: send an event to one watcher", 0.04, "ms", _API)
+CACHE_EVENT: Final = _register_cost(
+    "API server: take a change into the cache", 0.1, "ms", _ESTIMATED
+)
+IDLE: Final = _register_cost("API server: idle, for a second", 9, "ms", _API)
+START: Final = _register_cost("API server: start", 3100, "ms", _PLANE)
 
 # etcd.
-ETCD_READ: Final = _row("etcd: read from a quorum", 0.4, "ms", _API)
-ETCD_KEY: Final = _row("etcd: read a pod of a range", 0.007, "ms", _API)
-ETCD_WRITE: Final = _row("etcd: write, on each member", 0.5, "ms", _API)
-ETCD_WRITE_BYTE: Final = _row("etcd: write, by size", 0.011, "ms/KB", _API)
+ETCD_READ: Final = _register_cost("etcd: read from a quorum", 0.4, "ms", _API)
+ETCD_KEY: Final = _register_cost("etcd: read a pod of a range", 0.007, "ms", _API)
+ETCD_WRITE: Final = _register_cost("etcd: write, on each member", 0.5, "ms", _API)
+ETCD_WRITE_BYTE: Final = _register_cost("etcd: write, by size", 0.011, "ms/KB", _API)
 
 # The other components.
-SCHEDULE: Final = _row("scheduler: schedule a pod", 1.2, "ms", _PLANE)
-SCORE_NODE: Final = _row("scheduler: filter and score a node for a pod", 0.009, "ms", _PLANE)
-RECONCILE: Final = _row("controller manager: reconcile an object", 0.3, "ms", _PLANE)
-SYNC_POD: Final = _row("kubelet: synchronize a pod", 1.0, "ms", _ESTIMATED)
+SCHEDULE: Final = _register_cost("scheduler: schedule a pod", 1.2, "ms", _PLANE)
+SCORE_NODE: Final = _register_cost(
+    "scheduler: filter and score a node for a pod", 0.009, "ms", _PLANE
+)
+RECONCILE: Final = _register_cost("controller manager: reconcile an object", 0.3, "ms", _PLANE)
+SYNC_POD: Final = _register_cost("kubelet: synchronize a pod", 1.0, "ms", _ESTIMATED)
 
 # Memory.
-APISERVER_BYTES: Final = _row("API server: memory at the start", 284, "MB", _API)
-CACHED_POD_BYTES: Final = _row("API server: memory for a cached pod", 48, "KB", _API)
-LISTED_POD_BYTES: Final = _row("API server: memory for a pod of a list being sent", 5, "KB", _API)
-WATCH_BYTES: Final = _row("API server: memory for a watch", 60, "KB", _ESTIMATED)
-ETCD_BYTES: Final = _row("etcd: memory besides its database", 41, "MB", _PLANE)
-SCHEDULER_BYTES: Final = _row("scheduler: memory at the start", 58, "MB", _PLANE)
-SCHEDULER_POD_BYTES: Final = _row("scheduler: memory for a pod", 30, "KB", _PLANE)
-MANAGER_BYTES: Final = _row("controller manager: memory", 100, "MB", _PLANE)
+APISERVER_BYTES: Final = _register_cost("API server: memory at the start", 284, "MB", _API)
+CACHED_POD_BYTES: Final = _register_cost("API server: memory for a cached pod", 48, "KB", _API)
+LISTED_POD_BYTES: Final = _register_cost(
+    "API server: memory for a pod of a list being sent", 5, "KB", _API
+)
+WATCH_BYTES: Final = _register_cost("API server: memory for a watch", 60, "KB", _ESTIMATED)
+ETCD_BYTES: Final = _register_cost("etcd: memory besides its database", 41, "MB", _PLANE)
+SCHEDULER_BYTES: Final = _register_cost("scheduler: memory at the start", 58, "MB", _PLANE)
+SCHEDULER_POD_BYTES: Final = _register_cost("scheduler: memory for a pod", 30, "KB", _PLANE)
+MANAGER_BYTES: Final = _register_cost("controller manager: memory", 100, "MB", _PLANE)
 
 #: The size of the pods with which lists were measured, as JSON.
 POD_SIZE: Final = 3900

@@ -127,16 +127,16 @@ class CronSchedule:
         """
         local = moment.astimezone(self.zone)
         if local.month not in self.months:
-            return self._midnight((local.replace(day=1) + timedelta(days=32)).replace(day=1))
+            return self._midnight_in_utc((local.replace(day=1) + timedelta(days=32)).replace(day=1))
         if not self._is_day(local):
-            return self._midnight(local + timedelta(days=1))
+            return self._midnight_in_utc(local + timedelta(days=1))
         if local.hour not in self.hours:
             return moment + timedelta(minutes=60 - local.minute)
         if local.minute not in self.minutes:
             return moment + timedelta(minutes=1)
         return None
 
-    def _midnight(self, local: datetime) -> datetime:
+    def _midnight_in_utc(self, local: datetime) -> datetime:
         return local.replace(hour=0, minute=0, fold=0).astimezone(UTC)
 
     def _is_day(self, moment: datetime) -> bool:
@@ -162,7 +162,9 @@ def parse_schedule(text: str, time_zone: str = "") -> CronSchedule:
     except (ValueError, OSError, KeyError) as problem:
         raise UnknownTimeZone(text, f"there is no time zone {time_zone!r}") from problem
     if text.startswith("@every "):
-        return CronSchedule(zone=zone, every_s=_duration(text, text[len("@every ") :].strip()))
+        return CronSchedule(
+            zone=zone, every_s=_parse_interval(text, text[len("@every ") :].strip())
+        )
     if text.startswith("@") and text not in _MACROS:
         raise MalformedSchedule(text, f"unrecognized descriptor: {text}")
     fields = _MACROS.get(text, text).split()
@@ -178,7 +180,7 @@ def parse_schedule(text: str, time_zone: str = "") -> CronSchedule:
     return CronSchedule(minutes, hours, days, months, weekdays, any_day, zone)
 
 
-def _duration(text: str, duration: str) -> int:
+def _parse_interval(text: str, duration: str) -> int:
     seconds = (duration_or_none(duration) or 0) / 1e9
     if not 0 < seconds < _LONGEST:
         raise MalformedSchedule(text, f"{duration!r} is no duration such as 1h30m")
@@ -202,15 +204,15 @@ def _field(
         low, *highs = span.split("-")
         if len(steps) > 1:
             raise MalformedSchedule(text, f"too many slashes: {part}")
-        step = _step(text, part, steps[0]) if steps else 1
+        step = _parse_step(text, part, steps[0]) if steps else 1
         if low in {"*", "?"}:
             start, end = first, last
             starred |= step == 1
         elif len(highs) > 1:
             raise MalformedSchedule(text, f"too many hyphens: {part}")
         else:
-            start = _number(text, low, first, names)
-            end = _number(text, highs[0], first, names) if highs else start
+            start = _parse_number(text, low, first, names)
+            end = _parse_number(text, highs[0], first, names) if highs else start
             if steps and not highs:
                 end = last
         if start < first:
@@ -230,7 +232,7 @@ def _field(
     return frozenset(values), starred
 
 
-def _step(text: str, part: str, step: str) -> int:
+def _parse_step(text: str, part: str, step: str) -> int:
     if not (step.isascii() and step.isdigit() and len(step) < _DIGITS_MAX):
         raise MalformedSchedule(text, f"failed to parse int from {step}: {part}")
     if not int(step):
@@ -238,7 +240,7 @@ def _step(text: str, part: str, step: str) -> int:
     return int(step)
 
 
-def _number(text: str, word: str, first: int, names: tuple[str, ...]) -> int:
+def _parse_number(text: str, word: str, first: int, names: tuple[str, ...]) -> int:
     if word.lower() in names:
         return names.index(word.lower()) + first
     if word.isascii() and word.isdigit() and len(word) < 10:

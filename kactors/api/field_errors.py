@@ -158,17 +158,17 @@ def forbidden(path: str, detail: str) -> FieldError:
 
 def too_long(path: str, limit_bytes: int) -> FieldError:
     """Return the error for a value of more than ``limit_bytes``; the message omits the value."""
-    detail = f"may not be more than {_counted(limit_bytes, 'byte')}"
+    detail = f"may not be more than {_count_with_noun(limit_bytes, 'byte')}"
     return FieldError(FieldErrorType.TOO_LONG, path, "", detail)
 
 
-def _counted(number: int, noun: str) -> str:
+def _count_with_noun(number: int, noun: str) -> str:
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def too_many(path: str, count: int, limit: int) -> FieldError:
     """Return the error for a list of ``count`` items, more than ``limit``."""
-    detail = f"must have at most {_counted(limit, 'item')}"
+    detail = f"must have at most {_count_with_noun(limit, 'item')}"
     return FieldError(FieldErrorType.TOO_MANY, path, count, detail)
 
 

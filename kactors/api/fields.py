@@ -52,7 +52,7 @@ class FieldSelector:
     )
 
     @_fields.default
-    def _by_field(self) -> tuple[tuple[str, frozenset[str], frozenset[str]], ...]:
+    def _terms_by_field(self) -> tuple[tuple[str, frozenset[str], frozenset[str]], ...]:
         by_field = attrgetter("field")
         grouped = []
         for field, terms in groupby(sorted(self.terms, key=by_field), by_field):
@@ -69,7 +69,11 @@ class FieldSelector:
         Raises:
             MalformedSelector: ``text`` is malformed.
         """
-        return _parsed(text) if len(text) <= _REMEMBERED_MAX else _parsed.__wrapped__(text)
+        return (
+            _parse_selector(text)
+            if len(text) <= _REMEMBERED_MAX
+            else _parse_selector.__wrapped__(text)
+        )
 
     @classmethod
     def of(cls, field: str, value: str) -> "FieldSelector":
@@ -94,13 +98,13 @@ class FieldSelector:
 
     def matches(self, fields: Mapping[str, str]) -> bool:
         """Return whether the fields match all terms; a missing field is empty."""
-        return self._holds(lambda field: fields.get(field, ""))
+        return self._matches_values(lambda field: fields.get(field, ""))
 
     def matches_object(self, obj: Object, getters: Mapping[str, Getter]) -> bool:
         """Return whether an object matches, reading only the fields that the selector names."""
-        return self._holds(lambda field: getters[field](obj))
+        return self._matches_values(lambda field: getters[field](obj))
 
-    def _holds(self, value_of: Callable[[str], str]) -> bool:
+    def _matches_values(self, value_of: Callable[[str], str]) -> bool:
         for field, equal, unequal in self._fields:
             value = value_of(field)
             if value in unequal or (equal and (len(equal) > 1 or value not in equal)):
@@ -115,8 +119,8 @@ EVERY_FIELD = FieldSelector()
 
 
 @lru_cache(maxsize=4096)
-def _parsed(text: str) -> FieldSelector:
-    return FieldSelector(tuple(_term(part) for part in _split(text) if part))
+def _parse_selector(text: str) -> FieldSelector:
+    return FieldSelector(tuple(_parse_term(part) for part in _split(text) if part))
 
 
 def _split(text: str) -> list[str]:
@@ -135,14 +139,14 @@ def _split(text: str) -> list[str]:
     return [*parts, text[start:]]
 
 
-def _term(part: str) -> FieldTerm:
+def _parse_term(part: str) -> FieldTerm:
     if (operator := _OPERATOR.search(part)) is not None:
-        value = _unescaped(part[operator.end() :])
+        value = _unescape(part[operator.end() :])
         return FieldTerm(part[: operator.start()], value, equal=operator[0] != "!=")
     raise MalformedSelector(f"invalid selector: '{part}'; can't understand '{part}'")
 
 
-def _unescaped(value: str) -> str:
+def _unescape(value: str) -> str:
     unescaped: list[str] = []
     characters = iter(value)
     for character in characters:

@@ -62,7 +62,7 @@ def compile_pattern(pattern: str) -> Any:
     except re2.error as problem:
         message = problem.args[0]
         raise MalformedPattern(
-            _in_go(message.decode() if isinstance(message, bytes) else str(message))
+            _go_regexp_message(message.decode() if isinstance(message, bytes) else str(message))
         ) from None
     except UnicodeEncodeError:
         raise MalformedPattern("error parsing regexp: invalid UTF-8") from None
@@ -71,7 +71,7 @@ def compile_pattern(pattern: str) -> Any:
     return compiled
 
 
-def _in_go(message: str) -> str:
+def _go_regexp_message(message: str) -> str:
     problem, colon, fragment = message.partition(": ")
     text = f"error parsing regexp: {_MESSAGES.get(problem, problem)}"
     return f"{text}: `{fragment}`" if colon or problem.startswith("trailing") else text
@@ -162,7 +162,7 @@ _UNITS: Final = (
 )
 
 
-def _like(pattern: str) -> Callable[[str], bool]:
+def _pattern_predicate(pattern: str) -> Callable[[str], bool]:
     return lambda text: matches(pattern, text)
 
 
@@ -286,8 +286,8 @@ def _is_duration(text: str) -> bool:
 
 #: By their names without dashes.
 FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
-    "bsonobjectid": _like("^[0-9a-fA-F]{24}$"),
-    "byte": _like(
+    "bsonobjectid": _pattern_predicate("^[0-9a-fA-F]{24}$"),
+    "byte": _pattern_predicate(
         "^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})$"
     ),
     "cidr": _is_cidr,
@@ -296,7 +296,7 @@ FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
     "datetime": _is_date_time,
     "duration": _is_duration,
     "email": lambda text: re.fullmatch(_EMAIL, text) is not None,
-    "hexcolor": _like("^#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})$"),
+    "hexcolor": _pattern_predicate("^#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})$"),
     "hostname": _is_hostname,
     "ipv4": lambda text: "." in text and _is_address(text),
     "ipv6": lambda text: ":" in text and _is_address(text),
@@ -307,13 +307,13 @@ FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
     "k8sshortname": lambda text: len(text) <= 63 and matches(f"^{_SHORT}$", text),
     "mac": _is_mac,
     "password": lambda text: True,  # noqa: ARG005 - common signature
-    "rgbcolor": _like(rf"^rgb\(\s*{_COLOUR}\s*,\s*{_COLOUR}\s*,\s*{_COLOUR}\s*\)$"),
+    "rgbcolor": _pattern_predicate(rf"^rgb\(\s*{_COLOUR}\s*,\s*{_COLOUR}\s*,\s*{_COLOUR}\s*\)$"),
     "ssn": lambda text: len(text) == 11 and matches(r"^\d{3}[- ]?\d{2}[- ]?\d{4}$", text),
     "uri": _is_uri,
-    "uuid": _like(_UUID.format(_ANY, _ANY)),
-    "uuid3": _like(_UUID.format("3[0-9a-f]{3}", _ANY)),
-    "uuid4": _like(_UUID.format("4[0-9a-f]{3}", _VARIANT)),
-    "uuid5": _like(_UUID.format("5[0-9a-f]{3}", _VARIANT)),
+    "uuid": _pattern_predicate(_UUID.format(_ANY, _ANY)),
+    "uuid3": _pattern_predicate(_UUID.format("3[0-9a-f]{3}", _ANY)),
+    "uuid4": _pattern_predicate(_UUID.format("4[0-9a-f]{3}", _VARIANT)),
+    "uuid5": _pattern_predicate(_UUID.format("5[0-9a-f]{3}", _VARIANT)),
 }
 
 

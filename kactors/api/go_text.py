@@ -123,10 +123,10 @@ def quoted(text: str) -> str:
     """
     if text.isprintable():
         return json.dumps(text, ensure_ascii=False)
-    return f'"{"".join(map(_escaped, text))}"'
+    return f'"{"".join(map(_escape_character, text))}"'
 
 
-def _escaped(letter: str) -> str:
+def _escape_character(letter: str) -> str:
     if letter in _ESCAPES:
         return f"\\{_ESCAPES[letter]}"
     if letter.isprintable():

@@ -54,9 +54,9 @@ def parse_url(text: str) -> Url:
         MalformedUrl: ``text`` is not a URL.
     """
     text, _, fragment = text.partition("#")
-    url = _parse(text, via_request=False)
+    url = _parse_url(text, via_request=False)
     if bad := _BAD_ESCAPE.search(fragment):
-        raise _malformed(f"{text}#{fragment}", f'invalid URL escape "{bad.group()}"')
+        raise _malformed_error(f"{text}#{fragment}", f'invalid URL escape "{bad.group()}"')
     return attrs.evolve(url, fragment=fragment)
 
 
@@ -67,17 +67,17 @@ def parse_request_uri(text: str) -> Url:
         MalformedUrl: ``text`` is neither.
     """
     if not text:
-        raise _malformed(text, "empty url")
-    return _parse(text, via_request=True)
+        raise _malformed_error(text, "empty url")
+    return _parse_url(text, via_request=True)
 
 
-def _parse(text: str, via_request: bool) -> Url:
+def _parse_url(text: str, via_request: bool) -> Url:
     if any(character < " " or character == "\x7f" for character in text):
-        raise _malformed(text, "net/url: invalid control character in URL")
+        raise _malformed_error(text, "net/url: invalid control character in URL")
     if text == "*":
         return Url(text, path=text)
     if text.startswith(":"):
-        raise _malformed(text, "missing protocol scheme")
+        raise _malformed_error(text, "missing protocol scheme")
     match = _SCHEME.match(text)
     scheme = match[1].lower() if match else ""
     rest, _, query = (text[match.end() :] if match else text).partition("?")
@@ -85,49 +85,49 @@ def _parse(text: str, via_request: bool) -> Url:
         if scheme:
             return Url(text, scheme, query=query)
         if via_request:
-            raise _malformed(text, "invalid URI for request")
+            raise _malformed_error(text, "invalid URI for request")
         if ":" in rest.partition("/")[0]:
-            raise _malformed(text, "first path segment in URL cannot contain colon")
+            raise _malformed_error(text, "first path segment in URL cannot contain colon")
     host = user = ""
     has_authority = scheme or (not via_request and not rest.startswith("///"))
     if has_authority and rest.startswith("//"):
         authority, slash, path = rest[2:].partition("/")
         rest = slash + path
         user = authority.rpartition("@")[0]
-        host = _host(text, authority)
+        host = _parse_host(text, authority)
     if bad := _BAD_ESCAPE.search(rest):
-        raise _malformed(text, f'invalid URL escape "{bad.group()}"')
-    return Url(text, scheme, host, _path_escaped(rest), query, user=user)
+        raise _malformed_error(text, f'invalid URL escape "{bad.group()}"')
+    return Url(text, scheme, host, _escape_path(rest), query, user=user)
 
 
-def _malformed(text: str, why: str) -> MalformedUrl:
+def _malformed_error(text: str, why: str) -> MalformedUrl:
     return MalformedUrl(f'parse "{text}": {why}')
 
 
-def _host(text: str, authority: str) -> str:
+def _parse_host(text: str, authority: str) -> str:
     user, at, host = authority.rpartition("@")
     if at and not _USER.fullmatch(user):
-        raise _malformed(text, "net/url: invalid userinfo")
+        raise _malformed_error(text, "net/url: invalid userinfo")
     port = host
     if host.startswith("["):
         inside, bracket, port = host.rpartition("]")
         if not bracket:
-            raise _malformed(text, "missing ']' in host")
+            raise _malformed_error(text, "missing ']' in host")
         del inside
     elif ":" in host:
         port = host[host.rindex(":") :]
     else:
         port = ""
     if port and not re.fullmatch(r":[0-9]*", port):
-        raise _malformed(text, f'invalid port "{port}" after host')
+        raise _malformed_error(text, f'invalid port "{port}" after host')
     if bad := re.search(_BAD_IN_HOST, host):
-        raise _malformed(text, f'invalid character "{bad.group()}" in host name')
+        raise _malformed_error(text, f'invalid character "{bad.group()}" in host name')
     if bad := _BAD_ESCAPE.search(host):
-        raise _malformed(text, f'invalid URL escape "{bad.group()}"')
+        raise _malformed_error(text, f'invalid URL escape "{bad.group()}"')
     return host
 
 
-def _path_escaped(path: str) -> str:
+def _escape_path(path: str) -> str:
     if _PATH_PLAIN.fullmatch(path):
         return path
     plain = (character if _PATH_PLAIN.fullmatch(character) else "" for character in path)

@@ -52,72 +52,75 @@ class _Parser:
         self._position = 0
 
     def selector(self) -> list[Parsed]:
+        """Parse all requirements of the selector."""
         parsed: list[Parsed] = []
-        if self._peek() == _END:
+        if self._peek_token() == _END:
             return parsed
-        if not self._is_word() and self._peek() != "!":
-            raise _unexpected(self._peek(), "!, identifier, or 'end of string'")
+        if not self._is_word() and self._peek_token() != "!":
+            raise _unexpected_token_error(self._peek_token(), "!, identifier, or 'end of string'")
         while True:
-            parsed.append(self._requirement())
-            lexeme = self._next()
+            parsed.append(self._parse_requirement())
+            lexeme = self._take_token()
             if lexeme == _END:
                 return parsed
             if lexeme != ",":
-                raise _unexpected(lexeme, "',' or 'end of string'")
-            if not self._is_word() and self._peek() != "!":
-                raise _unexpected(self._peek(), "identifier after ','")
+                raise _unexpected_token_error(lexeme, "',' or 'end of string'")
+            if not self._is_word() and self._peek_token() != "!":
+                raise _unexpected_token_error(self._peek_token(), "identifier after ','")
 
-    def _requirement(self) -> Parsed:
-        key = self._next()
+    def _parse_requirement(self) -> Parsed:
+        key = self._take_token()
         absent = key == "!"
         if absent:
-            key = self._next()
+            key = self._take_token()
         if key in _PUNCTUATION:
-            raise _unexpected(key, "identifier", prefix="unable to parse requirement: ")
+            raise _unexpected_token_error(key, "identifier", prefix="unable to parse requirement: ")
         if absent:
             return key, "!", ()
-        if self._peek() in {",", _END}:
+        if self._peek_token() in {",", _END}:
             return key, "exists", ()
-        operator = self._next()
+        operator = self._take_token()
         if operator in _EXACT:
-            value = self._next() if self._is_word() else ""
+            value = self._take_token() if self._is_word() else ""
             return key, _EXACT[operator], (value,)
         if operator in {"in", "notin"}:
-            return key, operator, self._values()
-        raise _unexpected(
+            return key, operator, self._parse_values()
+        raise _unexpected_token_error(
             operator,
             "in, notin, =, ==, !=, gt, lt",
             prefix="unable to parse requirement: ",
         )
 
-    def _values(self) -> tuple[str, ...]:
-        lexeme = self._next()
+    def _parse_values(self) -> tuple[str, ...]:
+        lexeme = self._take_token()
         if lexeme != "(":
             raise MalformedSelector(f"unable to parse requirement: found '{lexeme}' expected: '('")
         values: list[str] = []
         while True:
             # An empty place between commas is the empty value.
-            values.append(self._next() if self._is_word() else "")
-            lexeme = self._next()
+            values.append(self._take_token() if self._is_word() else "")
+            lexeme = self._take_token()
             if lexeme == ")":
                 return tuple(values)
             if lexeme != ",":
-                raise _unexpected(lexeme, "',' or ')'", prefix="unable to parse requirement: ")
+                raise _unexpected_token_error(
+                    lexeme, "',' or ')'", prefix="unable to parse requirement: "
+                )
 
-    def _peek(self) -> str:
+    def _peek_token(self) -> str:
         return self._tokens[self._position]
 
     def _is_word(self) -> bool:
         return self._tokens[self._position] not in _PUNCTUATION
 
-    def _next(self) -> str:
+    def _take_token(self) -> str:
         lexeme = self._tokens[self._position]
         if lexeme != _END:
             self._position += 1
         return lexeme
 
 
-def _unexpected(token: str, expected: str, *, prefix: str = "") -> MalformedSelector:
+def _unexpected_token_error(token: str, expected: str, *, prefix: str = "") -> MalformedSelector:
     return MalformedSelector(f"{prefix}found '{token}', expected: {expected}")
 
 
@@ -345,7 +348,7 @@ class LabelSelector:
             return NOTHING
         labels = selector.get("matchLabels") or {}
         expressions = selector.get("matchExpressions") or ()
-        return _of_parts(
+        return _selector_of_parts(
             tuple(labels.items()),
             tuple(
                 (
@@ -360,7 +363,7 @@ class LabelSelector:
     @classmethod
     def from_labels(cls, labels: Mapping[str, str] | None) -> "LabelSelector":
         """Return the selector for a plain map of labels, as Services and nodeSelectors have it."""
-        return _of_parts(tuple((labels or {}).items()), ())
+        return _selector_of_parts(tuple((labels or {}).items()), ())
 
     @classmethod
     def parse(cls, text: str) -> "LabelSelector":
@@ -369,7 +372,11 @@ class LabelSelector:
         Raises:
             MalformedSelector: ``text`` is malformed; the text of the error is upstream's.
         """
-        return _parsed(text) if len(text) <= _REMEMBERED_MAX else _parsed.__wrapped__(text)
+        return (
+            _parse_selector(text)
+            if len(text) <= _REMEMBERED_MAX
+            else _parse_selector.__wrapped__(text)
+        )
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         """Return whether every requirement is met."""
@@ -403,13 +410,13 @@ EVERYTHING = LabelSelector()
 NOTHING = LabelSelector(nothing=True)
 
 
-def _of(requirements: Iterable[Requirement]) -> LabelSelector:
+def _selector_of(requirements: Iterable[Requirement]) -> LabelSelector:
     ordered = sorted(requirements, key=lambda requirement: requirement.key)
     return LabelSelector(tuple(ordered)) if ordered else EVERYTHING
 
 
 @lru_cache(maxsize=16384)
-def _of_parts(
+def _selector_of_parts(
     labels: tuple[tuple[str, str], ...],
     expressions: tuple[tuple[str, str, tuple[str, ...]], ...],
 ) -> LabelSelector:
@@ -423,15 +430,15 @@ def _of_parts(
         requirements.append(requirement)
     if errors:
         raise MalformedSelector(aggregate(errors), errors)
-    return _of(requirements)
+    return _selector_of(requirements)
 
 
 @lru_cache(maxsize=4096)
-def _parsed(text: str) -> LabelSelector:
+def _parse_selector(text: str) -> LabelSelector:
     requirements = []
     for key, operator, values in parse_requirements(text):
         requirement = Requirement(key, operator, tuple(sorted({*values})))
         if errors := requirement.faults():
             raise MalformedSelector(f"unable to parse requirement: {aggregate(errors)}", errors)
         requirements.append(requirement)
-    return _of(requirements)
+    return _selector_of(requirements)

@@ -59,7 +59,7 @@ _PORT_CHARACTERS = (
 )
 
 
-def _too_long(value: str, limit: int, unit: str = "characters") -> Faults:
+def _length_faults(value: str, limit: int, unit: str = "characters") -> Faults:
     # Length is counted in bytes, as Go does.
     return (f"must be no more than {limit} {unit}",) if len(value.encode()) > limit else ()
 
@@ -75,7 +75,7 @@ def mentioned_pattern(message: str, pattern: str, *examples: str) -> str:
 @lru_cache(maxsize=16384)
 def is_dns1123_label(value: str) -> Faults:
     """Return the faults of ``value`` as an RFC 1123 label: at most 63 characters, no dots."""
-    faults = _too_long(value, 63)
+    faults = _length_faults(value, 63)
     if not _is_label(value):
         if _is_subdomain(value):
             return (*faults, "must not contain dots")
@@ -86,7 +86,7 @@ def is_dns1123_label(value: str) -> Faults:
 @lru_cache(maxsize=16384)
 def is_dns1123_subdomain(value: str) -> Faults:
     """Return the faults of ``value`` as an RFC 1123 subdomain: at most 253 characters."""
-    faults = _too_long(value, 253)
+    faults = _length_faults(value, 253)
     if not _is_subdomain(value):
         return (*faults, mentioned_pattern(_SUBDOMAIN_MESSAGE, _SUBDOMAIN, "example.com"))
     return faults
@@ -94,7 +94,7 @@ def is_dns1123_subdomain(value: str) -> Faults:
 
 def is_dns_search_domain(value: str) -> Faults:
     """Return the faults of ``value`` as a DNS search domain, which may contain underscores."""
-    faults = _too_long(value, 253)
+    faults = _length_faults(value, 253)
     if not _is_search_domain(value):
         message = _SUBDOMAIN_MESSAGE.replace("characters, '-'", "characters, '_', '-'")
         return (*faults, mentioned_pattern(message, _SEARCH_DOMAIN, "example.com"))
@@ -127,7 +127,7 @@ def is_in_range(value: int, low: int, high: int) -> Faults:
 
 def is_dns1123_wildcard(value: str) -> Faults:
     """Return the faults of ``value`` as an RFC 1123 subdomain after ``*.``."""
-    faults = _too_long(value, 253)
+    faults = _length_faults(value, 253)
     pattern = rf"\*\.{_SUBDOMAIN}"
     if not re.fullmatch(pattern, value):
         message = (
@@ -141,7 +141,7 @@ def is_dns1123_wildcard(value: str) -> Faults:
 
 def is_dns1035_label(value: str) -> Faults:
     """Return the faults of ``value`` as an RFC 1035 label, as names of Services must be."""
-    faults = _too_long(value, 63)
+    faults = _length_faults(value, 63)
     if not _is_dns1035(value):
         return (*faults, mentioned_pattern(_DNS1035_MESSAGE, _DNS1035, "my-name", "abc-123"))
     return faults
@@ -180,7 +180,7 @@ def is_qualified_name(value: str) -> Faults:
 @lru_cache(maxsize=16384)
 def is_label_value(value: str) -> Faults:
     """Return the faults of ``value`` as the value of a label; empty is good."""
-    faults = _too_long(value, 63, "bytes")
+    faults = _length_faults(value, 63, "bytes")
     if not _is_value(value):
         message = mentioned_pattern(
             _LABEL_VALUE_MESSAGE, _LABEL_VALUE, "MyValue", "my_value", "12345"
@@ -203,17 +203,17 @@ def is_path_segment_name(value: str) -> Faults:
 
 def is_config_map_key(value: str) -> Faults:
     """Return the faults of ``value`` as a key in a ConfigMap or Secret."""
-    faults = _too_long(value, 253)
+    faults = _length_faults(value, 253)
     if not re.fullmatch(_CONFIG_KEY, value):
         message = "a valid config key must consist of alphanumeric characters, '-', '_' or '.'"
         return (
             *faults,
             mentioned_pattern(message, _CONFIG_KEY, "key.name", "KEY_NAME", "key-name"),
         )
-    return faults + _directory(value)
+    return faults + _dot_name_faults(value)
 
 
-def _directory(value: str) -> Faults:
+def _dot_name_faults(value: str) -> Faults:
     if value in {".", ".."}:
         return (f"must not be '{value}'",)
     return ("must not start with '..'",) if value.startswith("..") else ()

@@ -39,7 +39,9 @@ class NodeSelectorTerm:
         Raises:
             MalformedSelector: an operator is unknown, or has unsuitable values.
         """
-        return _term(_parts(term.get("matchExpressions")), _parts(term.get("matchFields")))
+        return _selector_term(
+            _as_tuples(term.get("matchExpressions")), _as_tuples(term.get("matchFields"))
+        )
 
     @property
     def empty(self) -> bool:
@@ -138,7 +140,7 @@ class PreferredSchedulingTerms:
         return sum(weight for weight, term in self.terms if term.matches(labels, name))
 
 
-def _parts(expressions: Iterable[Object] | None) -> Parts:
+def _as_tuples(expressions: Iterable[Object] | None) -> Parts:
     return tuple(
         (
             expression.get("key", ""),
@@ -150,11 +152,11 @@ def _parts(expressions: Iterable[Object] | None) -> Parts:
 
 
 @lru_cache(maxsize=16384)
-def _term(expressions: Parts, fields: Parts) -> NodeSelectorTerm:
-    return NodeSelectorTerm(_requirements(expressions), _names(fields))
+def _selector_term(expressions: Parts, fields: Parts) -> NodeSelectorTerm:
+    return NodeSelectorTerm(_label_requirements(expressions), _name_requirements(fields))
 
 
-def _requirements(parts: Parts) -> tuple[Requirement, ...]:
+def _label_requirements(parts: Parts) -> tuple[Requirement, ...]:
     requirements = []
     for key, operator, values in parts:
         if operator not in _OPERATORS:
@@ -166,7 +168,7 @@ def _requirements(parts: Parts) -> tuple[Requirement, ...]:
     return tuple(requirements)
 
 
-def _names(parts: Parts) -> tuple[Requirement, ...]:
+def _name_requirements(parts: Parts) -> tuple[Requirement, ...]:
     requirements = []
     for key, operator, values in parts:
         if key != "metadata.name" or operator not in {"In", "NotIn"} or len(values) != 1:
@@ -249,20 +251,22 @@ def with_label_keys(spec: Object, labels: Mapping[str, str], *, new: bool = Fals
     changed: Object = {}
     for kind in ("podAffinity", "podAntiAffinity"):
         terms = affinity.get(kind)
-        merged = _merged_kind(terms, labels, new=new) if terms else terms
+        merged = _affinity_with_label_keys(terms, labels, new=new) if terms else terms
         if merged is not terms:
             changed[kind] = merged
     return {**spec, "affinity": {**affinity, **changed}} if changed else spec
 
 
-def _merged_kind(kind: Object, labels: Mapping[str, str], *, new: bool) -> Object:
+def _affinity_with_label_keys(kind: Object, labels: Mapping[str, str], *, new: bool) -> Object:
     required = kind.get(_REQUIRED) or ()
     preferred = kind.get(_PREFERRED) or ()
-    terms = [_merged(term, labels, new=new) for term in required]
+    terms = [_term_with_label_keys(term, labels, new=new) for term in required]
     weighted = [
         {
             **weighted,
-            "podAffinityTerm": _merged(weighted.get("podAffinityTerm") or {}, labels, new=new),
+            "podAffinityTerm": _term_with_label_keys(
+                weighted.get("podAffinityTerm") or {}, labels, new=new
+            ),
         }
         for weighted in preferred
     ]
@@ -280,7 +284,7 @@ def _merged_kind(kind: Object, labels: Mapping[str, str], *, new: bool) -> Objec
     return changed
 
 
-def _merged(term: Object, labels: Mapping[str, str], *, new: bool) -> Object:
+def _term_with_label_keys(term: Object, labels: Mapping[str, str], *, new: bool) -> Object:
     selector = term.get("labelSelector")
     keys = [(key, "In") for key in term.get("matchLabelKeys") or ()]
     keys += [(key, "NotIn") for key in term.get("mismatchLabelKeys") or ()]

@@ -51,11 +51,15 @@ class _Pod(NamedTuple):
 
     def holders(self, is_bad: Callable[[Object], bool]) -> list[str]:
         """Return the names of the containers whose ``securityContext`` is forbidden."""
-        return [container["name"] for container in self.containers if is_bad(_context(container))]
+        return [
+            container["name"]
+            for container in self.containers
+            if is_bad(_security_context(container))
+        ]
 
     def setters(self, is_bad: Callable[[Object], bool]) -> str:
         """Return who has a forbidden security context: ``pod and container "a"``; empty if none."""
-        setters = ["pod"] if is_bad(_context(self.spec)) else []
+        setters = ["pod"] if is_bad(_security_context(self.spec)) else []
         if names := self.holders(is_bad):
             setters.append(_list("container", names))
         return " and ".join(setters)
@@ -114,11 +118,12 @@ def _rules(level: str, minor: int) -> Sequence[_Rule]:
     return [rule for rule in present if rule.name not in replaced]
 
 
-def _context(holder: Object) -> Object:
+def _security_context(holder: Object) -> Object:
     return holder.get("securityContext") or {}
 
 
 def _list(noun: str, names: Sequence[str]) -> str:
+    """Return a noun, in the plural if needed, followed by the quoted names."""
     return f"{_plural(noun, names)} {_quoted(names)}"
 
 
@@ -135,7 +140,7 @@ def _values(pod: _Pod, *path: str, allowed: Sequence[str]) -> list[str]:
     holders = (pod.spec, *pod.containers)
     values = set()
     for holder in holders:
-        options = field(_context(holder), *path[:-1])
+        options = field(_security_context(holder), *path[:-1])
         if options is not None and (value := options.get(path[-1]) or "") not in allowed:
             values.add(value)
     return sorted(values)
@@ -168,7 +173,7 @@ def _app_armor(pod: _Pod, *, several: bool) -> str:
     return f"{offenders} must not set AppArmor profile type to {_quoted(values + annotations)}"
 
 
-def _capabilities(pod: _Pod) -> str:
+def _check_capabilities(pod: _Pod) -> str:
     return _added(pod, _CAPABILITIES)
 
 
@@ -189,18 +194,18 @@ def _added(pod: _Pod, allowed: Iterable[str]) -> str:
     )
 
 
-def _host_namespaces(pod: _Pod) -> str:
+def _check_namespaces(pod: _Pod) -> str:
     names = ("hostNetwork", "hostPID", "hostIPC")
     return ", ".join(f"{name}=true" for name in names if pod.spec.get(name))
 
 
-def _host_paths(pod: _Pod) -> str:
+def _check_host_paths(pod: _Pod) -> str:
     volumes = pod.spec.get("volumes") or ()
     names = [volume["name"] for volume in volumes if volume.get("hostPath") is not None]
     return _list("volume", names) if names else ""
 
 
-def _host_ports(pod: _Pod) -> str:
+def _check_host_ports(pod: _Pod) -> str:
     names, ports = [], set()
     for container in pod.containers:
         host_ports = {
@@ -209,10 +214,10 @@ def _host_ports(pod: _Pod) -> str:
         ports |= host_ports
         if host_ports:
             names.append(container["name"])
-    return _uses("container", names, "hostPort", ", ".join(sorted(ports)), len(ports))
+    return _usage_message("container", names, "hostPort", ", ".join(sorted(ports)), len(ports))
 
 
-def _uses(holder: str, names: Sequence[str], noun: str, details: str, count: int) -> str:
+def _usage_message(holder: str, names: Sequence[str], noun: str, details: str, count: int) -> str:
     if not names:
         return ""
     uses = "uses" if len(names) == 1 else "use"
@@ -230,25 +235,26 @@ def _hosts(pod: _Pod) -> str:
                 if host := field(handler or {}, kind, "host"):
                     hosts.add(host)
                     names.add(container["name"])
-    return _uses(
+    return _usage_message(
         "container", sorted(names), "probe or lifecycle host", _quoted(sorted(hosts)), len(hosts)
     )
 
 
-def _privileged(pod: _Pod) -> str:
+def _check_privileged(pod: _Pod) -> str:
     names = pod.holders(lambda context: bool(context.get("privileged")))
     rule = "must not set securityContext.privileged=true"
     return f"{_list('container', names)} {rule}" if names else ""
 
 
-def _proc_mount(pod: _Pod) -> str:
+def _check_proc_mount(pod: _Pod) -> str:
     def is_bad(context: Object) -> bool:
         return context.get("procMount") not in {None, "Default"}
 
     if not (names := pod.holders(is_bad)):
         return ""
     mount_types = {
-        str(_context(container).get("procMount") or "Default") for container in pod.containers
+        str(_security_context(container).get("procMount") or "Default")
+        for container in pod.containers
     }
     rule = "must not set securityContext.procMount to"
     return f"{_list('container', names)} {rule} {_quoted(sorted(mount_types - {'Default'}))}"
@@ -299,7 +305,7 @@ def _seccomp_annotations(pod: _Pod) -> str:
     )
 
 
-def _seccomp_profile(pod: _Pod) -> str:
+def _check_seccomp(pod: _Pod) -> str:
     def is_bad(context: Object) -> bool:
         profile = context.get("seccompProfile")
         return profile is not None and profile.get("type") not in _PROFILES
@@ -315,13 +321,13 @@ def _sysctls(minor: int) -> Check:
     allowed = {name for name, since in _SYSCTLS.items() if since <= minor}
 
     def check(pod: _Pod) -> str:
-        names = [sysctl["name"] for sysctl in _context(pod.spec).get("sysctls") or ()]
+        names = [sysctl["name"] for sysctl in _security_context(pod.spec).get("sysctls") or ()]
         return ", ".join(name for name in names if name not in allowed)
 
     return check
 
 
-def _host_process(pod: _Pod) -> str:
+def _check_host_process(pod: _Pod) -> str:
     offenders = pod.setters(lambda context: bool(field(context, "windowsOptions", "hostProcess")))
     return (
         f"{offenders} must not set securityContext.windowsOptions.hostProcess=true"
@@ -338,13 +344,13 @@ def _not_on_windows(check: Check) -> Check:
     return lambda pod: "" if field(pod.spec, "os", "name") == "windows" else check(pod)
 
 
-def _escalation(pod: _Pod) -> str:
+def _check_escalation(pod: _Pod) -> str:
     names = pod.holders(lambda context: context.get("allowPrivilegeEscalation") is not False)
     rule = "must set securityContext.allowPrivilegeEscalation=false"
     return f"{_list('container', names)} {rule}" if names else ""
 
 
-def _dropped(pod: _Pod) -> str:
+def _check_drops(pod: _Pod) -> str:
     names = pod.holders(lambda context: "ALL" not in (field(context, "capabilities", "drop") or ()))
     parts = []
     if names:
@@ -355,36 +361,38 @@ def _dropped(pod: _Pod) -> str:
     return "; ".join(parts)
 
 
-def _volumes(pod: _Pod) -> str:
+def _check_volumes(pod: _Pod) -> str:
     names, kinds = [], set()
     for volume in pod.spec.get("volumes") or ():
         sources = [kind for kind, source in volume.items() if kind != "name" and source is not None]
         if not _VOLUMES.intersection(sources):
             names.append(volume["name"])
             kinds.add(sources[0] if sources else "unknown")
-    return _uses("volume", names, "restricted volume type", _quoted(sorted(kinds)), len(kinds))
+    return _usage_message(
+        "volume", names, "restricted volume type", _quoted(sorted(kinds)), len(kinds)
+    )
 
 
-def _non_root(pod: _Pod) -> str:
+def _check_non_root(pod: _Pod) -> str:
     name = "runAsNonRoot"
     if offenders := pod.setters(lambda context: context.get(name) is False):
         return f"{offenders} must not set securityContext.{name}=false"
     names = pod.holders(lambda context: context.get(name) is None)
-    if not names or _context(pod.spec).get(name):
+    if not names or _security_context(pod.spec).get(name):
         return ""
     return f"pod or {_list('container', names)} must set securityContext.{name}=true"
 
 
-def _root_user(pod: _Pod) -> str:
+def _check_root_user(pod: _Pod) -> str:
     offenders = pod.setters(lambda context: context.get("runAsUser") == 0)
     return f"{offenders} must not set runAsUser=0" if offenders else ""
 
 
 def _seccomp_required(pod: _Pod) -> str:
-    if violation := _seccomp_profile(pod):
+    if violation := _check_seccomp(pod):
         return violation
     names = pod.holders(lambda context: context.get("seccompProfile") is None)
-    if not names or _context(pod.spec).get("seccompProfile") is not None:
+    if not names or _security_context(pod.spec).get("seccompProfile") is not None:
         return ""
     return (
         f"pod or {_list('container', names)} must set securityContext.seccompProfile.type to "
@@ -400,38 +408,41 @@ _RULES: Final[Sequence[_Rule]] = (
           partial(_app_armor, several=False)),
     _Rule("appArmorProfile", _BASE, "forbidden AppArmor profiles",
           partial(_app_armor, several=True)),
-    _Rule("capabilities_baseline", _BASE, "non-default capabilities", _capabilities),
-    _Rule("hostNamespaces", _BASE, "host namespaces", _host_namespaces),
-    _Rule("hostPathVolumes", _BASE, "hostPath volumes", _host_paths),
-    _Rule("hostPorts", _BASE, "hostPort", _host_ports),
+    _Rule("capabilities_baseline", _BASE, "non-default capabilities", _check_capabilities),
+    _Rule("hostNamespaces", _BASE, "host namespaces", _check_namespaces),
+    _Rule("hostPathVolumes", _BASE, "hostPath volumes", _check_host_paths),
+    _Rule("hostPorts", _BASE, "hostPort", _check_host_ports),
     _Rule("hostProbesAndHostLifecycle", _BASE, "probe or lifecycle host", _hosts, 34),
-    _Rule("privileged", _BASE, "privileged", _privileged),
-    _Rule("procMount", _BASE, "procMount", _proc_mount, 0, 35),
-    _Rule("procMount", _BASE, "procMount", _without_user_namespace(_proc_mount), 35),
+    _Rule("privileged", _BASE, "privileged", _check_privileged),
+    _Rule("procMount", _BASE, "procMount", _check_proc_mount, 0, 35),
+    _Rule("procMount", _BASE, "procMount", _without_user_namespace(_check_proc_mount), 35),
     _Rule("seLinuxOptions", _BASE, "seLinuxOptions", _selinux(*_SELINUX_TYPES), 0, 31),
     _Rule("seLinuxOptions", _BASE, "seLinuxOptions",
           _selinux(*_SELINUX_TYPES, "container_engine_t"), 31),
     _Rule("seccompProfile_baseline", _BASE, "seccompProfile", _seccomp_annotations, 0, 19),
-    _Rule("seccompProfile_baseline", _BASE, "seccompProfile", _seccomp_profile, 19),
+    _Rule("seccompProfile_baseline", _BASE, "seccompProfile", _check_seccomp, 19),
     _Rule("sysctls", _BASE, "forbidden sysctls", _sysctls(0), 0, 27),
     _Rule("sysctls", _BASE, "forbidden sysctls", _sysctls(27), 27, 29),
     _Rule("sysctls", _BASE, "forbidden sysctls", _sysctls(29), 29, 32),
     _Rule("sysctls", _BASE, "forbidden sysctls", _sysctls(32), 32),
-    _Rule("windowsHostProcess", _BASE, "hostProcess", _host_process),
-    _Rule("allowPrivilegeEscalation", _STRICT, "allowPrivilegeEscalation != false", _escalation,
+    _Rule("windowsHostProcess", _BASE, "hostProcess", _check_host_process),
+    _Rule("allowPrivilegeEscalation", _STRICT, "allowPrivilegeEscalation != false",
+        _check_escalation,
           8, 25),
     _Rule("allowPrivilegeEscalation", _STRICT, "allowPrivilegeEscalation != false",
-          _not_on_windows(_escalation), 25),
-    _Rule("capabilities_restricted", _STRICT, _CAPS, _dropped, 22, 25, "capabilities_baseline"),
-    _Rule("capabilities_restricted", _STRICT, _CAPS, _not_on_windows(_dropped), 25,
+          _not_on_windows(_check_escalation), 25),
+    _Rule("capabilities_restricted", _STRICT, _CAPS, _check_drops, 22, 25, "capabilities_baseline"),
+    _Rule("capabilities_restricted", _STRICT, _CAPS, _not_on_windows(_check_drops), 25,
           replaces="capabilities_baseline"),
-    _Rule("procMount_restricted", _STRICT, "procMount", _proc_mount, 35, replaces="procMount"),
-    _Rule("restrictedVolumes", _STRICT, "restricted volume types", _volumes,
+    _Rule("procMount_restricted", _STRICT, "procMount", _check_proc_mount, 35,
+        replaces="procMount"),
+    _Rule("restrictedVolumes", _STRICT, "restricted volume types", _check_volumes,
           replaces="hostPathVolumes"),
-    _Rule("runAsNonRoot", _STRICT, "runAsNonRoot != true", _non_root, 0, 35),
-    _Rule("runAsNonRoot", _STRICT, "runAsNonRoot != true", _without_user_namespace(_non_root), 35),
-    _Rule("runAsUser", _STRICT, "runAsUser=0", _root_user, 23, 35),
-    _Rule("runAsUser", _STRICT, "runAsUser=0", _without_user_namespace(_root_user), 35),
+    _Rule("runAsNonRoot", _STRICT, "runAsNonRoot != true", _check_non_root, 0, 35),
+    _Rule("runAsNonRoot", _STRICT, "runAsNonRoot != true",
+        _without_user_namespace(_check_non_root), 35),
+    _Rule("runAsUser", _STRICT, "runAsUser=0", _check_root_user, 23, 35),
+    _Rule("runAsUser", _STRICT, "runAsUser=0", _without_user_namespace(_check_root_user), 35),
     _Rule("seccompProfile_restricted", _STRICT, "seccompProfile", _seccomp_required, 19, 25,
           "seccompProfile_baseline"),
     _Rule("seccompProfile_restricted", _STRICT, "seccompProfile",

@@ -112,9 +112,9 @@ def _of_containers(spec: Object, of: Callable[[Object], dict[str, AmountT]]) -> 
         else:
             moment = dict(sidecars)
             _add(moment, amounts)
-        _raise_to(largest, moment)
+        _raise_to_maximum(largest, moment)
     _add(running, sidecars)
-    _raise_to(running, largest)
+    _raise_to_maximum(running, largest)
     return running
 
 
@@ -142,29 +142,30 @@ def _present_quantities(pod: Object, part: str) -> Callable[[Object], Quantities
     )
 
     def present(container: Object) -> Quantities:
-        asked = _quantities(field(container, "resources", part, default={}))
+        asked = _parse_quantities(field(container, "resources", part, default={}))
         status = statuses.get(container.get("name"))
         if status is None:
             return asked
         total = {} if infeasible else asked
-        _raise_to(total, _quantities(status["resources"].get(part) or {}))
+        _raise_to_maximum(total, _parse_quantities(status["resources"].get(part) or {}))
         if part == "requests":
-            _raise_to(total, _quantities(status.get("allocatedResources") or {}))
+            _raise_to_maximum(total, _parse_quantities(status.get("allocatedResources") or {}))
         return total
 
     return present
 
 
-def _quantities(texts: Mapping[str, str]) -> Quantities:
+def _parse_quantities(texts: Mapping[str, str]) -> Quantities:
     return {name: parse_quantity(text) for name, text in texts.items()}
 
 
 def _add(total: dict[str, AmountT], amounts: Mapping[str, AmountT]) -> None:
+    """Add amounts of resources to ``total``."""
     for name, amount in amounts.items():
         total[name] = total[name] + amount if name in total else amount
 
 
-def _raise_to(total: dict[str, AmountT], amounts: Mapping[str, AmountT]) -> None:
+def _raise_to_maximum(total: dict[str, AmountT], amounts: Mapping[str, AmountT]) -> None:
     for name, amount in amounts.items():
         if name not in total or total[name] < amount:
             total[name] = amount

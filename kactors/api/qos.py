@@ -23,7 +23,10 @@ def qos_class(pod: Object) -> str:
     guaranteed, anything = True, False
     for container in containers:
         resources: Object = container.get("resources") or {}
-        limits, requests = _amounts(resources, "limits"), _amounts(resources, "requests")
+        limits, requests = (
+            _positive_amounts(resources, "limits"),
+            _positive_amounts(resources, "requests"),
+        )
         anything = anything or bool(limits) or bool(requests)
         if len(limits) < len(_COMPUTE) or any(
             requests.get(name, limit) != limit for name, limit in limits.items()
@@ -34,7 +37,7 @@ def qos_class(pod: Object) -> str:
     return "Guaranteed" if guaranteed else "Burstable"
 
 
-def _amounts(resources: Object, name: str) -> dict[str, int]:
+def _positive_amounts(resources: Object, name: str) -> dict[str, int]:
     quantities = resources.get(name) or {}
     amounts = {
         resource: parse_quantity(quantities[resource]).nanos

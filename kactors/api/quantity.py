@@ -128,11 +128,11 @@ def format_quantity(quantity: Quantity) -> str:
 
     Binary notation becomes decimal below 1024, or if it would lose precision.
     """
-    return _text(quantity.nanos, quantity.format)
+    return _format_quantity(quantity.nanos, quantity.format)
 
 
 @lru_cache(maxsize=65536)
-def _text(nanos: int, form: Format) -> str:
+def _format_quantity(nanos: int, form: Format) -> str:
     if nanos == 0:
         return "0"
     units, rest = divmod(nanos, _NANO)
@@ -141,10 +141,10 @@ def _text(nanos: int, form: Format) -> str:
         while units % 1024 == 0:
             units, power = units // 1024, power + 1
         return f"{units}{_BINARY_SUFFIX[power]}"
-    return _decimal(nanos, exponential=form is Format.EXPONENT)
+    return _format_decimal(nanos, exponential=form is Format.EXPONENT)
 
 
-def _decimal(nanos: int, *, exponential: bool) -> str:
+def _format_decimal(nanos: int, *, exponential: bool) -> str:
     power = -9
     while nanos % 1000 == 0 and (exponential or power < 18):
         nanos, power = nanos // 1000, power + 3

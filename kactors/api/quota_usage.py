@@ -237,8 +237,8 @@ def scopes_of(quota: Object) -> list[Object]:
 def matching_scopes(scopes: Iterable[Object], group: str, plural: str, obj: Object) -> list[Object]:
     """Return the scopes that an object matches; source: ``MatchingScopes``."""
     fits = {
-        ("", "pods"): _holds_pod,
-        ("", "persistentvolumeclaims"): _holds_claim,
+        ("", "pods"): _scope_matches_pod,
+        ("", "persistentvolumeclaims"): _scope_matches_claim,
     }.get((group, plural))
     if fits is None:
         return []
@@ -249,11 +249,11 @@ def matching_scopes(scopes: Iterable[Object], group: str, plural: str, obj: Obje
     ]
 
 
-def _holds_claim(name: str, operator: str, values: Any, claim: Object) -> bool:
+def _scope_matches_claim(name: str, operator: str, values: Any, claim: Object) -> bool:
     return name == "VolumeAttributesClass" and _selects(operator, values, _attributes(claim))
 
 
-def _holds_pod(name: str, operator: str, values: Any, pod: Object) -> bool:
+def _scope_matches_pod(name: str, operator: str, values: Any, pod: Object) -> bool:
     if name == "PriorityClass":
         priority_class = field(pod, "spec", "priorityClassName", default="")
         return _selects(operator, values, [priority_class] if priority_class else [])

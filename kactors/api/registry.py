@@ -31,9 +31,9 @@ class Registry:
         self._by_kind: dict[tuple[str, str], Resource] = {}
         self._by_word: dict[str, Resource] = {}
         for resource in resources:
-            self._add(resource)
+            self._add_resource(resource)
 
-    def _add(self, resource: Resource) -> None:
+    def _add_resource(self, resource: Resource) -> None:
         path = (resource.group, resource.version, resource.plural)
         kind = (resource.api_version, resource.kind)
         assert path not in self._by_path, f"{path} was entered twice"
@@ -161,7 +161,7 @@ def group_versions(resources: Iterable[Resource]) -> tuple[GroupVersion, ...]:
 
     Example:
         >>> from kactors.api.registry import REGISTRY
-        >>> [each.name for each in group_versions(REGISTRY.served())][:3]
+        >>> [version.name for version in group_versions(REGISTRY.served())][:3]
         ['v1', 'apiregistration.k8s.io/v1', 'apps/v1']
     """
     by_version: dict[tuple[str, str], list[Resource]] = {}
@@ -194,7 +194,7 @@ def version_rank(version: str) -> tuple[int, int, int, str]:
 
 
 @cache
-def _descriptions(file: str) -> dict[str, dict[str, str]]:
+def _load_descriptions(file: str) -> dict[str, dict[str, str]]:
     packed = (files("kactors.api") / "schema" / file).read_bytes()
     descriptions: dict[str, dict[str, str]] = json.loads(gzip.decompress(packed))
     return descriptions
@@ -208,7 +208,7 @@ def describe(definition: str, field: str = "") -> str:
         'Container image name'
     """
     file = "removed_descriptions.json.gz" if "beta" in definition else "descriptions.json.gz"
-    return _descriptions(file).get(definition, {}).get(field, "")
+    return _load_descriptions(file).get(definition, {}).get(field, "")
 
 
 MINOR: Final = 36

@@ -51,7 +51,7 @@ _COMMON_FIELDS: dict[str, Getter] = {
 }
 
 
-def _with_common(fields: Mapping[str, Getter]) -> dict[str, Getter]:
+def _with_common_fields(fields: Mapping[str, Getter]) -> dict[str, Getter]:
     return {**_COMMON_FIELDS, **fields}
 
 
@@ -157,7 +157,7 @@ class Resource:
     short_names: tuple[str, ...] = ()
     categories: tuple[str, ...] = ()
     subresources: tuple[Subresource, ...] = ()
-    field_labels: Mapping[str, Getter] = attrs.field(factory=dict, converter=_with_common)
+    field_labels: Mapping[str, Getter] = attrs.field(factory=dict, converter=_with_common_fields)
     storage_prefix: str = attrs.field()
     verbs: tuple[str, ...] = VERBS
     schema: str = attrs.field()

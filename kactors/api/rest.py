@@ -76,7 +76,7 @@ def before_create(resource: Resource, obj: Object) -> list[str]:
     early = resource.strategy.early_warnings(obj)
     resource.strategy.prepare_for_create(obj)
     try:
-        _refuse(resource, obj, resource.strategy.validate(obj))
+        _raise_if_invalid(resource, obj, resource.strategy.validate(obj))
     except Invalid as refusal:
         refusal.warnings = tuple(early)
         raise
@@ -131,19 +131,20 @@ def before_update(
         errors = strategy.validate_subresource_update(subresource, new, old)
     else:
         errors = strategy.validate_update(new, old)
-    _refuse(resource, new, errors)
+    _raise_if_invalid(resource, new, errors)
     if resource.structure is None:
         fill_written(resource.schema, new)
     return strategy.status_warnings(new) if status else strategy.update_warnings(new, old)
 
 
 def _take(after: Object, before: Object, name: str) -> None:
+    """Copy a field from ``before`` to ``after``, or remove it if ``before`` lacks it."""
     if name in before:
         after[name] = before[name]
     else:
         after.pop(name, None)
 
 
-def _refuse(resource: Resource, obj: Object, errors: list[FieldError]) -> None:
+def _raise_if_invalid(resource: Resource, obj: Object, errors: list[FieldError]) -> None:
     if errors:
         raise Invalid(resource.kind, name_of(obj), errors, group=resource.group)

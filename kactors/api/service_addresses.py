@@ -66,13 +66,13 @@ def complete_families(
     policy = spec.get("ipFamilyPolicy") or before.get("ipFamilyPolicy")
     spec["ipFamilyPolicy"] = policy = policy or ("RequireDualStack" if anything else _SINGLE)
     errors = _released(spec, before) if before else []
-    errors += _contradictions(spec)
+    errors += _single_stack_errors(spec)
     errors += _infer(spec, configured)
     if errors:
         return errors
     families = list(spec.get("ipFamilies") or configured[:1])
     if not anything:
-        errors += _not_configured(policy, spec.get("ipFamilies") or (), configured)
+        errors += _unconfigured_family_errors(policy, spec.get("ipFamilies") or (), configured)
     if policy != _SINGLE and len(families) == 1 and (anything or len(configured) > 1):
         families.append(_OTHER[families[0]])
     spec["ipFamilies"] = families
@@ -104,7 +104,7 @@ def _released(spec: Object, before: Object) -> list[FieldError]:
     return errors
 
 
-def _contradictions(spec: Object) -> list[FieldError]:
+def _single_stack_errors(spec: Object) -> list[FieldError]:
     errors = []
     if spec["ipFamilyPolicy"] == _SINGLE:
         for name, noun in (("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families")):
@@ -136,7 +136,7 @@ def _infer(spec: Object, configured: Sequence[str]) -> list[FieldError]:
     return errors
 
 
-def _not_configured(
+def _unconfigured_family_errors(
     policy: str, families: Sequence[str], configured: Sequence[str]
 ) -> list[FieldError]:
     errors = []
@@ -184,7 +184,7 @@ class AddressRange:
     )
 
     @_network.default
-    def _parsed(self) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
+    def _parse_cidr(self) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
         return ipaddress.ip_network(self.cidr)
 
     @property

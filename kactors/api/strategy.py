@@ -41,7 +41,7 @@ class GarbageCollection(Enum):
     UNSUPPORTED = ""
 
 
-def _nothing(obj: Object) -> list[FieldError]:
+def _no_errors(obj: Object) -> list[FieldError]:
     del obj
     return []
 
@@ -64,7 +64,7 @@ class Rules:
         status_rechecked: the same of updates of the status.
     """
 
-    create: Callable[[Object], list[FieldError]] = _nothing
+    create: Callable[[Object], list[FieldError]] = _no_errors
     update: Callable[[Object, Object], list[FieldError]] | None = None
     status: Callable[[Object, Object], list[FieldError]] | None = None
     name: Callable[[str], Faults] | None = attrs.field(default=is_dns1123_subdomain, kw_only=True)
@@ -239,7 +239,7 @@ class Strategy:
             namespaced=self.namespaced,
             any_prefix=self.rules.any_prefix,
         )
-        return errors + self._finalizers(obj)
+        return errors + self._finalizer_errors(obj)
 
     def validate_meta_update(
         self, new: Object, old: Object, rechecked: tuple[str, ...]
@@ -249,10 +249,10 @@ class Strategy:
         errors = [*self._common_meta(new), *changed]
         for part in rechecked:
             again = part == "change"
-            errors += changed + self._finalizers(new) if again else self._validate_meta(new)
+            errors += changed + self._finalizer_errors(new) if again else self._validate_meta(new)
         return errors
 
-    def _finalizers(self, obj: Object) -> list[FieldError]:
+    def _finalizer_errors(self, obj: Object) -> list[FieldError]:
         meta: Object = obj.get("metadata") or {}
         if not self.rules.finalizers or "finalizers" not in meta:
             return []

@@ -148,16 +148,16 @@ def format_duration(nanos: int) -> str:
         unit = next(name for name in ("ms", "us", "ns") if nanos >= _UNITS[name] or name == "ns")
         if not nanos:
             return "0s"
-        return f"{sign}{_fraction(nanos, _UNITS[unit])}{unit.replace('u', chr(0xB5))}"
+        return f"{sign}{_decimal_text(nanos, _UNITS[unit])}{unit.replace('u', chr(0xB5))}"
     minutes, rest = divmod(nanos, _UNITS["m"])
-    text = f"{_fraction(rest, _SECOND)}s"
+    text = f"{_decimal_text(rest, _SECOND)}s"
     if minutes:
         hours, minutes = divmod(minutes, 60)
         text = f"{hours}h{minutes}m{text}" if hours else f"{minutes}m{text}"
     return sign + text
 
 
-def _fraction(nanos: int, unit: int) -> str:
+def _decimal_text(nanos: int, unit: int) -> str:
     whole, rest = divmod(nanos, unit)
     digits = str(rest).zfill(len(str(unit)) - 1).rstrip("0") if rest else ""
     return f"{whole}.{digits}" if digits else str(whole)

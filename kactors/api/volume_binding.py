@@ -41,15 +41,15 @@ def class_of(obj: Object) -> str:
     return name
 
 
-def _capacity(volume: Object) -> int:
+def _capacity_bytes(volume: Object) -> int:
     return value(field(volume, "spec", "capacity", "storage", default="0"))
 
 
-def _request(claim: Object) -> int:
+def _requested_bytes(claim: Object) -> int:
     return value(field(claim, "spec", "resources", "requests", "storage", default="0"))
 
 
-def _modes(obj: Object) -> frozenset[str]:
+def _access_modes(obj: Object) -> frozenset[str]:
     return frozenset(field(obj, "spec", "accessModes", default=()))
 
 
@@ -82,7 +82,7 @@ def mismatch(volume: Object, claim: Object) -> str:
 
     Source: ``checkVolumeSatisfyClaim``.
     """
-    if _capacity(volume) < _request(claim):
+    if _capacity_bytes(volume) < _requested_bytes(claim):
         return "requested PV is too small"
     if class_of(volume) != class_of(claim):
         return "storageClassName does not match"
@@ -90,7 +90,7 @@ def mismatch(volume: Object, claim: Object) -> str:
         return "volumeAttributesClassName does not match"
     if _volume_mode(volume) != _volume_mode(claim):
         return "incompatible volumeMode"
-    return "" if _modes(claim) <= _modes(volume) else "incompatible accessMode"
+    return "" if _access_modes(claim) <= _access_modes(volume) else "incompatible accessMode"
 
 
 def satisfies(volume: Object, claim: Object) -> bool:
@@ -103,7 +103,7 @@ def satisfies(volume: Object, claim: Object) -> bool:
     return not (
         is_being_deleted(volume)
         or (reference is not None and not is_bound_to(volume, claim))
-        or _capacity(volume) < _request(claim)
+        or _capacity_bytes(volume) < _requested_bytes(claim)
         or _volume_mode(volume) != _volume_mode(claim)
         or _attributes_class(volume) != _attributes_class(claim)
     )
@@ -131,7 +131,7 @@ def find_volume(
         reference = field(volume, "spec", "claimRef")
         if not satisfies(volume, claim):
             continue
-        if not _modes(claim) <= _modes(volume):
+        if not _access_modes(claim) <= _access_modes(volume):
             continue
         if reference is not None:
             return volume
@@ -139,11 +139,13 @@ def find_volume(
         if delayed or not free or class_of(volume) != class_of(claim):
             continue
         if selector is None or selector.matches(labels_of(volume)):
-            fitting.append((len(_modes(volume)), _capacity(volume), name_of(volume), volume))
+            fitting.append(
+                (len(_access_modes(volume)), _capacity_bytes(volume), name_of(volume), volume)
+            )
     return min(fitting, key=lambda candidate: candidate[:3], default=(0, 0, "", None))[3]
 
 
-def _annotated(obj: Object, **texts: str) -> Object:
+def _with_binding_annotations(obj: Object, **texts: str) -> Object:
     names = {"completed": BIND_COMPLETED, "controller": BOUND_BY_CONTROLLER}
     added = {names[key]: text for key, text in texts.items()}
     return replaced(obj, {**annotations_of(obj), **added}, "metadata", "annotations")
@@ -166,7 +168,7 @@ def bound_volume(volume: Object, claim: Object) -> Object | None:
         "resourceVersion": resource_version_of(claim),
     }
     bound = replaced(volume, reference, "spec", "claimRef")
-    return _annotated(bound, controller="yes") if before is None else bound
+    return _with_binding_annotations(bound, controller="yes") if before is None else bound
 
 
 def bound_claim(claim: Object, volume: Object) -> Object | None:
@@ -178,7 +180,9 @@ def bound_claim(claim: Object, volume: Object) -> Object | None:
     if named == name_of(volume) and BIND_COMPLETED in annotations_of(claim):
         return None
     bound = replaced(claim, name_of(volume), "spec", "volumeName")
-    return _annotated(bound, completed="yes", **({} if named else {"controller": "yes"}))
+    return _with_binding_annotations(
+        bound, completed="yes", **({} if named else {"controller": "yes"})
+    )
 
 
 def bound_status(claim: Object, volume: Object) -> Object:

@@ -116,7 +116,7 @@ class Aggregator:
         body = orjson.dumps(decode_patch(request.body)) if request.body else b""
         kind = request.content_type if request.verb == "patch" else _JSON
         headers = [*_identity(user), (b"content-type", kind.encode())]
-        reply = await self._ask(service, method, _target(request), headers, body)
+        reply = await self._send_request(service, method, _target(request), headers, body)
         return ApiResponse(reply.status, encode_value(_object_in(reply)))
 
     async def watch(self, user: User, request: ApiWatch, out: Sink) -> bool:
@@ -139,12 +139,12 @@ class Aggregator:
                 rest = b""
                 while piece := await answer.read():
                     *lines, rest = (rest + piece).split(b"\n")
-                    if events := tuple(map(_event, filter(None, lines))):
+                    if events := tuple(map(_parse_watch_event, filter(None, lines))):
                         await out.send(WatchBatch(events))
         except ApiError:
             raise
         except _TROUBLE as problem:
-            raise _unavailable(problem) from problem
+            raise _unavailable_error(problem) from problem
         finally:
             await client.aclose()
         return True
@@ -180,7 +180,9 @@ class Aggregator:
         """Return the ``APIResourceList`` of a server, or raise `ServiceUnavailable`."""
         path = f"/apis/{service['spec']['group']}/{service['spec']['version']}"
         try:
-            reply = await self._ask(service, "GET", path, _identity(LOOPBACK), b"", _CHECK_SECONDS)
+            reply = await self._send_request(
+                service, "GET", path, _identity(LOOPBACK), b"", _CHECK_SECONDS
+            )
             kinds = _object_in(reply)
             if reply.status != 200 or not isinstance(kinds.get("resources"), list):
                 raise ServiceUnavailable(f"bad status {reply.status}")
@@ -199,7 +201,7 @@ class Aggregator:
         name = name_of(service)
         try:
             spec = await self._spec_of(service, self.specs.pop(name, None))
-            reply = await self._ask(
+            reply = await self._send_request(
                 service, "GET", "/openapi/v3", _identity(_AGGREGATOR), b"", _CHECK_SECONDS
             )
             paths = _object_in(reply).get("paths") if reply.status == 200 else None
@@ -227,7 +229,9 @@ class Aggregator:
         headers = _identity(_AGGREGATOR)
         if before is not None and before.etag:
             headers.append((b"if-none-match", before.etag.encode("latin-1")))
-        reply = await self._ask(service, "GET", "/openapi/v2", headers, b"", _CHECK_SECONDS)
+        reply = await self._send_request(
+            service, "GET", "/openapi/v2", headers, b"", _CHECK_SECONDS
+        )
         if reply.status != 200:
             return before if reply.status == 304 else None
         try:
@@ -264,7 +268,7 @@ class Aggregator:
         target = f"/openapi/v3/{quote(asked.path)}" + (f"?{asked.query}" if asked.query else "")
         headers = [(name.encode(), text.encode()) for name, text in asked.headers]
         identity = [header for header in _identity(_AGGREGATOR) if header[0] != b"accept"]
-        reply = await self._ask(service, "GET", target, [*identity, *headers], b"")
+        reply = await self._send_request(service, "GET", target, [*identity, *headers], b"")
         reply_headers = [("content-type", reply.content_type)]
         reply_headers += [
             (name.decode(), text.decode("latin-1"))
@@ -290,7 +294,7 @@ class Aggregator:
             spec["group"], spec["version"]
         )
 
-    async def _ask(
+    async def _send_request(
         self,
         service: Object,
         method: str,
@@ -303,7 +307,7 @@ class Aggregator:
         try:
             return await client.request(method, target, headers=headers, body=body, timeout=seconds)
         except _TROUBLE as problem:
-            raise _unavailable(problem) from problem
+            raise _unavailable_error(problem) from problem
         finally:
             await client.aclose()
 
@@ -318,10 +322,10 @@ class Aggregator:
                 certificate=self._certificate,
             )
         except _TROUBLE as problem:
-            raise _unavailable(problem) from problem
+            raise _unavailable_error(problem) from problem
 
 
-def _unavailable(problem: Exception) -> ServiceUnavailable:
+def _unavailable_error(problem: Exception) -> ServiceUnavailable:
     return ServiceUnavailable(f"error trying to reach service: {problem}")
 
 
@@ -372,7 +376,7 @@ def _object_in(answer: Response) -> Object:
     return {**status, "message": text, "reason": "", "code": answer.status}
 
 
-def _event(line: bytes) -> WatchEvent:
+def _parse_watch_event(line: bytes) -> WatchEvent:
     event = orjson.loads(line)
     version = str(field(event["object"], "metadata", "resourceVersion", default=""))
     revision = int(version) if version.isdecimal() else 0

@@ -142,7 +142,7 @@ class Api:
             if resource is not None and resource.storage_prefix:
                 response = await self._on_resource(user, request, notes)
             elif resource is not None and resource.conversion is not None:
-                converter = self._converter(resource, resource.conversion)
+                converter = self._new_converter(resource, resource.conversion)
                 response = await answer_converted(converter, request, partial(self._review, user))
             else:
                 response = (
@@ -193,7 +193,7 @@ class Api:
         if request.content_type == APPLY and request.verb == "patch":
             stored = resource.conversion.merged or stored
         dispatch = partial(self._dispatch, user, stored, requested=resource, notes=notes)
-        converter = self._converter(resource, resource.conversion)
+        converter = self._new_converter(resource, resource.conversion)
         return answer_in(resource, await answer_converted(converter, request, dispatch))
 
     async def plan(self, requests: Sequence[ApiRequest]) -> list[Planned | None]:
@@ -227,7 +227,7 @@ class Api:
                 planned.append(None)
         return planned
 
-    def _converter(self, resource: Resource, conversion: Conversion) -> Converter:
+    def _new_converter(self, resource: Resource, conversion: Conversion) -> Converter:
         return Converter(resource, conversion, self.backend.uid, self.backend.resolve_service)
 
     async def watch(self, request: ApiWatch, out: watching.Sink) -> None:
@@ -292,7 +292,7 @@ class Api:
         """Return a sink that converts the events of a watch to the requested version."""
         if served.conversion is None:
             return out if served.structure is None else ServedEvents(out, served)
-        converter = self._converter(served, served.conversion)
+        converter = self._new_converter(served, served.conversion)
         if fields is not None:
             known: dict[tuple[str, str], bytes] = {}
             if not beginning.state:
@@ -438,9 +438,13 @@ class Api:
             case "create":
                 return await self.writes.create(write, request)
             case "update":
-                return await self.writes.update(write, request, self._may_create(write, request))
+                return await self.writes.update(
+                    write, request, self._create_permission_check(write, request)
+                )
             case "patch":
-                return await self.writes.patch(write, request, self._may_create(write, request))
+                return await self.writes.patch(
+                    write, request, self._create_permission_check(write, request)
+                )
             case "delete":
                 return await delete_one(self.store, write, query, request.body)
             case "deletecollection":
@@ -464,7 +468,7 @@ class Api:
         await self.store.admission.admit(asked)
         await self.store.admission.validate(asked)
 
-    def _may_create(self, write: Write, request: ApiRequest) -> Callable[[], None]:
+    def _create_permission_check(self, write: Write, request: ApiRequest) -> Callable[[], None]:
         def check() -> None:
             self.authorizer.check(attributes_of(write.user, "create", request))
 
@@ -477,7 +481,7 @@ def attributes_of(user: User, verb: str, request: ApiRequest | ApiWatch) -> Attr
     subresource = request.subresource if isinstance(request, ApiRequest) else ""
     fields = EVERY_FIELD
     if verb in {"list", "watch", "deletecollection"}:
-        fields = _fields(request.query)
+        fields = _field_selector_of(request.query)
         # The right to read one object includes lists with a field selector for its name.
         name = name or fields.required_value("metadata.name") or ""
     namespace = request.namespace
@@ -488,7 +492,7 @@ def attributes_of(user: User, verb: str, request: ApiRequest | ApiWatch) -> Attr
     )
 
 
-def _fields(query: Query) -> FieldSelector:
+def _field_selector_of(query: Query) -> FieldSelector:
     try:
         return FieldSelector.parse(query.get("fieldSelector", ""))
     except MalformedSelector:

@@ -84,7 +84,7 @@ class LocalApiServices:
         """Create missing and delete obsolete APIServices until cancelled."""
         while True:
             try:
-                await self._turn()
+                await self._sync_api_services()
             except (ApiError, *ETCD_ERRORS) as problem:
                 self._log(f"the APIServices of local groups are not complete yet: {problem}")
                 await sleep(_PAUSE_SECONDS)
@@ -92,7 +92,7 @@ class LocalApiServices:
             await self._news.wait()
             self._news = Event()
 
-    async def _turn(self) -> None:
+    async def _sync_api_services(self) -> None:
         wanted = self._wanted()
         cache = self._store.backend.cache_of(_RESOURCE)
         present = {entry.name: entry.object for entry in cache.select(EVERYTHING)}

@@ -39,7 +39,10 @@ class CachedReads:
         user = api.authenticator.known(asked.token)
         if user is None or not backend.reflector.ready:
             return NOT_AT_ONCE
-        if self.audit is not None and self.audit.rule_for(_action(user, asked)).level != NONE:
+        if (
+            self.audit is not None
+            and self.audit.rule_for(_audited_request(user, asked)).level != NONE
+        ):
             return NOT_AT_ONCE
         control = self.handlers.flow_control
         if control is not None:
@@ -66,7 +69,7 @@ class CachedReads:
         return ApiResponse(200, entry.body, entry.revision)
 
 
-def _action(user: User, asked: CachedRead) -> AuditedRequest:
+def _audited_request(user: User, asked: CachedRead) -> AuditedRequest:
     return AuditedRequest(
         user=user.name,
         groups=user.groups,

@@ -46,7 +46,7 @@ class ComponentStatuses:
         if (request.group, request.resource) != ("", _PLURAL):
             return None
         if request.verb == "list":
-            statuses = [await self._status(name) for name in (*_LEASED, _ETCD)]
+            statuses = [await self._component_status(name) for name in (*_LEASED, _ETCD)]
             return ApiResponse(
                 200, items=tuple(StoredObject(encode(status), 0) for status in statuses)
             )
@@ -54,9 +54,9 @@ class ComponentStatuses:
             raise UnknownMethod
         if request.name not in {*_LEASED, _ETCD}:
             raise NotFound(_PLURAL, request.name)
-        return ApiResponse(200, encode(await self._status(request.name)))
+        return ApiResponse(200, encode(await self._component_status(request.name)))
 
-    async def _status(self, name: str) -> Object:
+    async def _component_status(self, name: str) -> Object:
         problem = await self._problem(name)
         condition = {
             "type": "Healthy",

@@ -40,7 +40,7 @@ Decision = Callable[[ObjectStore, Object], Object | None]
 """Returns the condition that an object should have; None if that is not the apiserver's concern."""
 
 
-def _dangling(store: ObjectStore, schema: Object) -> Object:
+def _dangling_condition(store: ObjectStore, schema: Object) -> Object:
     name = field(schema, "spec", "priorityLevelConfiguration", "name", default="")
     levels = store.backend.caches.of(_FLOW_CONTROL, "prioritylevelconfigurations")
     missing = levels.get("", name) is None
@@ -56,7 +56,7 @@ def _dangling(store: ObjectStore, schema: Object) -> Object:
     }
 
 
-def _ready(store: ObjectStore, cidr: Object) -> Object | None:
+def _ready_condition(store: ObjectStore, cidr: Object) -> Object | None:
     if name_of(cidr) != DEFAULT_NAME or get_condition(cidr, "Ready") is not None:
         return None  # the controller manager looks after it
     return {
@@ -68,7 +68,7 @@ def _ready(store: ObjectStore, cidr: Object) -> Object | None:
     }
 
 
-def _available(store: ObjectStore, api: Object) -> Object | None:
+def _available_condition(store: ObjectStore, api: Object) -> Object | None:
     spec = api["spec"]
     service = spec.get("service")
     if not service:
@@ -88,9 +88,9 @@ def _available(store: ObjectStore, api: Object) -> Object | None:
 
 
 _DECISIONS: Final[Mapping[tuple[str, str], Decision]] = {
-    (_FLOW_CONTROL, "flowschemas"): _dangling,
-    (_NETWORKING, "servicecidrs"): _ready,
-    (_REGISTRATION, "apiservices"): _available,
+    (_FLOW_CONTROL, "flowschemas"): _dangling_condition,
+    (_NETWORKING, "servicecidrs"): _ready_condition,
+    (_REGISTRATION, "apiservices"): _available_condition,
 }
 
 
@@ -112,16 +112,16 @@ class ConditionKeeper:
             try:
                 for (group, plural), decide in _DECISIONS.items():
                     for entry in tuple(store.backend.caches.of(group, plural).select(EVERYTHING)):
-                        await self._look_at(store, (group, plural), entry.object, decide)
+                        await self._update_condition(store, (group, plural), entry.object, decide)
             except (ApiError, *ETCD_ERRORS):
                 await sleep(_PAUSE_SECONDS)
                 self._news.set()
 
-    async def _look_at(
+    async def _update_condition(
         self, store: ObjectStore, kind: tuple[str, str], obj: Object, decide: Decision
     ) -> None:
         wanted = decide(store, obj)
-        if wanted is None or _holds(obj, wanted):
+        if wanted is None or _has_condition(obj, wanted):
             return
         resource = store.backend.registry.get(kind[0], "v1", kind[1])
         write = Write(LOOPBACK, resource, "", name_of(obj), "status", is_patch=True)
@@ -138,6 +138,6 @@ class ConditionKeeper:
             return
 
 
-def _holds(obj: Object, wanted: Object) -> bool:
+def _has_condition(obj: Object, wanted: Object) -> bool:
     condition = get_condition(obj, wanted["type"]) or {}
     return all(condition.get(name) == wanted[name] for name in ("status", "reason", "message"))

@@ -129,10 +129,10 @@ class CustomResources:
         """Return a custom resource in another version, even if that is not served."""
         forms = self.forms_of(resource)
         if not any(form.api_version == api_version for form in forms):
-            forms = self._unserved(resource)
+            forms = self._unserved_resources(resource)
         return next((form for form in forms if form.api_version == api_version), None)
 
-    def _unserved(self, resource: Resource) -> tuple[Resource, ...]:
+    def _unserved_resources(self, resource: Resource) -> tuple[Resource, ...]:
         path = (resource.group, resource.plural)
         if path not in self._others:
             entry = self._cache.get("", f"{resource.plural}.{resource.group}")
@@ -152,14 +152,14 @@ class CustomResources:
             try:
                 for entry in tuple(self._cache.select(EVERYTHING)):
                     try:
-                        await self._look_at(store, entry.object)
+                        await self._sync_definition(store, entry.object)
                     except _SENSELESS as problem:
                         self._log(f"{name_of(entry.object)} is left alone: {problem!r}")
             except (ApiError, *ETCD_ERRORS):
                 await sleep(_PAUSE_SECONDS)
                 self._news.set()
 
-    async def _look_at(self, store: ObjectStore, definition: Object) -> None:
+    async def _sync_definition(self, store: ObjectStore, definition: Object) -> None:
         if is_being_deleted(definition):
             if CLEANUP in finalizers_of(definition):
                 await self._empty(store, definition)
@@ -175,7 +175,7 @@ class CustomResources:
             new["status"] = self._status(store, old)
             return new
 
-        write = _write(store, definition, "status")
+        write = _definition_write(store, definition, "status")
         try:
             await store.update(write, change)
         except NotFound:
@@ -188,7 +188,7 @@ class CustomResources:
 
     async def _note_end(self, store: ObjectStore, definition: Object) -> None:
         """Set the condition ``Terminating`` of a definition whose objects are being deleted."""
-        write = _write(store, definition, "status")
+        write = _definition_write(store, definition, "status")
         condition = {**TERMINATING, "lastTransitionTime": store.backend.now()}
 
         def change(old: Object | None) -> Object:
@@ -224,7 +224,7 @@ class CustomResources:
                 await sleep(_PAUSE_SECONDS)
                 self._news.set()
                 return
-        write = _write(store, definition, "")
+        write = _definition_write(store, definition, "")
 
         def free(old: Object | None) -> Object:
             if old is None:
@@ -241,6 +241,6 @@ class CustomResources:
             return
 
 
-def _write(store: ObjectStore, definition: Object, subresource: str) -> Write:
+def _definition_write(store: ObjectStore, definition: Object, subresource: str) -> Write:
     resource = store.backend.registry.get(GROUP, "v1", DEFINITIONS)
     return Write(LOOPBACK, resource, "", name_of(definition), subresource, is_patch=True)

@@ -118,12 +118,12 @@ class Meter:
         known = self._cache_memory
         for (group, plural), cache in self._backend.caches.by_name.items():
             if cache not in known or known[cache][0] != cache.version:
-                known[cache] = cache.version, self._memory_of(cache, group, plural)
+                known[cache] = cache.version, self._cache_memory_bytes(cache, group, plural)
                 name = f"{plural}.{group}" if group else plural
                 self.process.resize(known[cache][1], f"the cache of {name}")
         return sum(size for _, size in known.values())
 
-    def _memory_of(self, cache: WatchCache, group: str, plural: str) -> float:
+    def _cache_memory_bytes(self, cache: WatchCache, group: str, plural: str) -> float:
         if plural in costs.UNCACHED_RESOURCES:
             return 0.0
         size = _Totals(len(cache), cache.size_bytes).json_size

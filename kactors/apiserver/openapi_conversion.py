@@ -31,23 +31,25 @@ def v2_to_v3(spec: Object) -> Object:
 {'Pot': {'properties': {'of': {'description': 'a', 'allOf': [{'$ref': \
 '#/components/schemas/Leaf'}]}}}}}}
     """
-    components: Object = {"schemas": _each(spec, "definitions", _schema)}
+    components: Object = {"schemas": _convert_values(spec, "definitions", _schema)}
     if "securityDefinitions" in spec:
-        components["securitySchemes"] = _each(spec, "securityDefinitions", _security)
+        components["securitySchemes"] = _convert_values(
+            spec, "securityDefinitions", _convert_security_scheme
+        )
     if "responses" in spec:
         produces = spec.get("produces") or ()
-        components["responses"] = _each(
-            spec, "responses", lambda response: _response(response, produces)
+        components["responses"] = _convert_values(
+            spec, "responses", lambda response: _convert_response(response, produces)
         )
     return {
         "openapi": "3.0.0",
         **_some(spec, ("info", "externalDocs")),
-        "paths": _each(spec, "paths", _path),
+        "paths": _convert_values(spec, "paths", _convert_path_item),
         "components": components,
     }
 
 
-def _each(owner: Object, name: str, convert: Callable[[Any], Any]) -> Object:
+def _convert_values(owner: Object, name: str, convert: Callable[[Any], Any]) -> Object:
     return {key: convert(value) for key, value in (owner.get(name) or {}).items()}
 
 
@@ -56,7 +58,7 @@ def _some(value: Object, names: Sequence[str]) -> Object:
     return {key: item for key, item in value.items() if key in names or key.startswith("x-")}
 
 
-def _reference(text: str) -> str:
+def _convert_reference(text: str) -> str:
     for old, new in _PREFIXES.items():
         if text.startswith(old):
             return new + text.removeprefix(old)
@@ -75,61 +77,67 @@ def _schema(value: Any) -> Any:
         if name in schema:
             schema[name] = _schema(schema[name])
     if "properties" in schema:
-        schema["properties"] = _each(schema, "properties", _schema)
+        schema["properties"] = _convert_values(schema, "properties", _schema)
     if isinstance(schema.get("$ref"), str):
-        reference = {"$ref": _reference(schema.pop("$ref"))}
+        reference = {"$ref": _convert_reference(schema.pop("$ref"))}
         return {**schema, "allOf": [reference]} if schema else reference
     return schema
 
 
-def _path(value: Object) -> Object:
+def _convert_path_item(value: Object) -> Object:
     path_item = _some(value, ("$ref",))
-    path_item |= {method: _operation(value[method]) for method in _METHODS if method in value}
+    path_item |= {
+        method: _convert_operation(value[method]) for method in _METHODS if method in value
+    }
     if "parameters" in value:
-        path_item["parameters"] = [_parameter(parameter) for parameter in value["parameters"]]
+        path_item["parameters"] = [
+            _convert_parameter(parameter) for parameter in value["parameters"]
+        ]
     return path_item
 
 
-def _operation(value: Object) -> Object:
+def _convert_operation(value: Object) -> Object:
     operation = _some(value, _OPERATION)
     others = []
     for parameter in value.get("parameters") or ():
         if parameter.get("in") == "body" and "schema" in parameter:
-            operation["requestBody"] = {"content": _content(parameter, value.get("consumes") or ())}
+            operation["requestBody"] = {
+                "content": _convert_content(parameter, value.get("consumes") or ())
+            }
         else:
-            others.append(_parameter(parameter))
+            others.append(_convert_parameter(parameter))
     if others:
         operation["parameters"] = others
     produces = value.get("produces") or ()
-    operation["responses"] = _each(
-        value, "responses", lambda response: _response(response, produces)
+    operation["responses"] = _convert_values(
+        value, "responses", lambda response: _convert_response(response, produces)
     )
     return operation
 
 
-def _content(value: Object, media_types: Sequence[str]) -> Object:
+def _convert_content(value: Object, media_types: Sequence[str]) -> Object:
     return {media_type: {"schema": _schema(value["schema"])} for media_type in media_types}
 
 
-def _response(value: Any, produces: Sequence[str]) -> Any:
+def _convert_response(value: Any, produces: Sequence[str]) -> Any:
     if not isinstance(value, dict):  # the value of an extension
         return value
     if "$ref" in value:
-        return {"$ref": _reference(value["$ref"])}
+        return {"$ref": _convert_reference(value["$ref"])}
     response = _some(value, ("description",))
     if "schema" in value:
-        response["content"] = _content(value, produces)
+        response["content"] = _convert_content(value, produces)
     return response
 
 
-def _parameter(value: Object) -> Object:
+def _convert_parameter(value: Object) -> Object:
     if "$ref" in value:
-        return {"$ref": _reference(value["$ref"])}
+        return {"$ref": _convert_reference(value["$ref"])}
     schema = value.get("schema") or {name: value[name] for name in _SIMPLE if name in value}
     return {**_some(value, _PARAMETER), "schema": _schema(schema)}
 
 
-def _security(value: Object) -> Object:
+def _convert_security_scheme(value: Object) -> Object:
     scheme = _some(value, _SECURITY)
     if flow := value.get("flow"):
         names = ("authorizationUrl", "tokenUrl", "scopes")

@@ -99,9 +99,9 @@ class ListOptions:
             fields=fields,
             revision=revision_in(query, listing=not watch),
             match=query.get("resourceVersionMatch", ""),
-            limit=_number(query, "limit"),
+            limit=_query_integer(query, "limit"),
             continue_token=query.get("continue", ""),
-            timeout_s=_number(query, "timeoutSeconds"),
+            timeout_s=_query_integer(query, "timeoutSeconds"),
             bookmarks=is_true(query, "allowWatchBookmarks"),
             initial_events=None if initial is None else is_true(query, "sendInitialEvents"),
         )
@@ -111,13 +111,13 @@ class ListOptions:
         return options
 
     def _list_faults(self) -> list[FieldError]:
-        faults = self._match_faults() if self.match else []
+        faults = self._version_match_errors() if self.match else []
         if self.initial_events is not None:
             detail = "sendInitialEvents is forbidden for list"
             faults.append(forbidden("sendInitialEvents", detail))
         return faults
 
-    def _match_faults(self) -> list[FieldError]:
+    def _version_match_errors(self) -> list[FieldError]:
         path, faults = "resourceVersionMatch", []
         if self.continue_token:
             detail = "resourceVersionMatch is forbidden when continue is provided"
@@ -192,7 +192,7 @@ class WriteOptions:
                 not_supported("fieldValidation", validation, ("", "Ignore", "Strict", "Warn"))
             )
         manager = query.get("fieldManager", "")
-        faults += _manager_faults(manager)
+        faults += _field_manager_errors(manager)
         force = is_true(query, "force")
         if apply and not manager:
             faults.append(required("fieldManager", "is required for apply patch"))
@@ -210,7 +210,7 @@ class WriteOptions:
 _WRITE_AS_USUAL: Final = WriteOptions()
 
 
-def _manager_faults(manager: str) -> list[FieldError]:
+def _field_manager_errors(manager: str) -> list[FieldError]:
     if len(manager.encode()) > _MANAGER_BYTES_MAX:
         return [too_long("fieldManager", _MANAGER_BYTES_MAX)]
     for position, letter in enumerate(manager):
@@ -276,7 +276,7 @@ def _deletion_in(query: Query) -> Object:
     """Return the ``DeleteOptions`` in a query."""
     options: Object = {}
     if "gracePeriodSeconds" in query:
-        options["gracePeriodSeconds"] = _integer(query["gracePeriodSeconds"])
+        options["gracePeriodSeconds"] = _parse_int64(query["gracePeriodSeconds"])
     if "orphanDependents" in query:
         options["orphanDependents"] = is_true(query, "orphanDependents")
     if "propagationPolicy" in query:
@@ -319,12 +319,12 @@ def revision_in(query: Query, *, listing: bool = False) -> int | None:
     return int(text)
 
 
-def _number(query: Query, name: str) -> int:
+def _query_integer(query: Query, name: str) -> int:
     text = query.get(name)
-    return 0 if text is None else max(0, _integer(text))
+    return 0 if text is None else max(0, _parse_int64(text))
 
 
-def _integer(text: str) -> int:
+def _parse_int64(text: str) -> int:
     digits = text[1:] if text[:1] in {"-", "+"} else text
     if not (digits.isascii() and digits.isdigit()):
         raise BadRequest(f'strconv.ParseInt: parsing "{text}": invalid syntax')

@@ -57,8 +57,10 @@ class KubernetesService:
                 self._has_networks = True
             if self._config.advertise_address:
                 addresses = await self._addresses()
-                await self._ensure(_endpoints(addresses, self._config.advertise_port))
-                await self._ensure(_slice(addresses, self._config.advertise_port))
+                await self._ensure(_kubernetes_endpoints(addresses, self._config.advertise_port))
+                await self._ensure(
+                    _kubernetes_endpoint_slice(addresses, self._config.advertise_port)
+                )
         except (ApiError, *ETCD_ERRORS) as problem:
             self._log(f"the Service {NAME} is not as it should be yet: {problem}")
 
@@ -120,7 +122,9 @@ class KubernetesService:
 _KEPT: Final = ("subsets", "endpoints", "ports")
 
 
-def _object(api_version: str, kind: str, labels: dict[str, str], **parts: object) -> Object:
+def _kubernetes_object(
+    api_version: str, kind: str, labels: dict[str, str], **parts: object
+) -> Object:
     metadata = {"name": NAME, "namespace": NAMESPACE, "labels": labels}
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **parts}
 
@@ -142,17 +146,17 @@ def _service(config: ApiServerConfig) -> Object:
         "sessionAffinity": "None",
     }
     labels = {"component": "apiserver", "provider": "kubernetes"}
-    return _object("v1", "Service", labels, spec=spec)
+    return _kubernetes_object("v1", "Service", labels, spec=spec)
 
 
-def _endpoints(addresses: Sequence[str], port: int) -> Object:
-    subset = {"addresses": [{"ip": address} for address in addresses], "ports": _ports(port)}
+def _kubernetes_endpoints(addresses: Sequence[str], port: int) -> Object:
+    subset = {"addresses": [{"ip": address} for address in addresses], "ports": _https_ports(port)}
     labels = {"endpointslice.kubernetes.io/skip-mirror": "true"}
-    return _object("v1", "Endpoints", labels, subsets=[subset])
+    return _kubernetes_object("v1", "Endpoints", labels, subsets=[subset])
 
 
-def _slice(addresses: Sequence[str], port: int) -> Object:
-    return _object(
+def _kubernetes_endpoint_slice(addresses: Sequence[str], port: int) -> Object:
+    return _kubernetes_object(
         "discovery.k8s.io/v1",
         "EndpointSlice",
         {"kubernetes.io/service-name": NAME},
@@ -160,9 +164,9 @@ def _slice(addresses: Sequence[str], port: int) -> Object:
         endpoints=[
             {"addresses": [address], "conditions": {"ready": True}} for address in addresses
         ],
-        ports=_ports(port),
+        ports=_https_ports(port),
     )
 
 
-def _ports(port: int) -> list[Object]:
+def _https_ports(port: int) -> list[Object]:
     return [{"name": _PORT_NAME, "port": port, "protocol": "TCP"}]

@@ -68,7 +68,7 @@ class ResourceMetrics:
             return None
         if request.verb not in resource.verbs or request.subresource:
             raise UnknownMethod
-        make = self._pods if resource is POD_METRICS else self._nodes
+        make = self._pod_metrics if resource is POD_METRICS else self._node_metrics
         metrics = await make(self._selected(request))
         if request.verb == "list":
             items = tuple(StoredObject(encode(obj), 0) for obj in metrics)
@@ -110,7 +110,7 @@ class ResourceMetrics:
                 by_pod.setdefault(usage.pod_uid, []).append(usage)
         return by_pod
 
-    async def _pods(self, pods: list[Object]) -> list[Object]:
+    async def _pod_metrics(self, pods: list[Object]) -> list[Object]:
         used = await self._usage(field(pod, "spec", "nodeName", default="") for pod in pods)
         shares = self._shares({namespace_of(pod) for pod in pods})
         metrics = []
@@ -118,13 +118,13 @@ class ResourceMetrics:
             if containers := used.get(uid_of(pod)):
                 extra = shares.get(uid_of(pod), 0)
                 listed = [
-                    _container(container, extra if index == 0 else 0)
+                    _container_metrics(container, extra if index == 0 else 0)
                     for index, container in enumerate(containers)
                 ]
-                metrics.append(self._metrics(POD_METRICS, pod, containers=listed))
+                metrics.append(self._metrics_object(POD_METRICS, pod, containers=listed))
         return metrics
 
-    async def _nodes(self, nodes: list[Object]) -> list[Object]:
+    async def _node_metrics(self, nodes: list[Object]) -> list[Object]:
         names = {name_of(node): node for node in nodes}
         used = await self._usage(names)
         pods = self.backend.cache_of(_core("pods"))
@@ -144,10 +144,12 @@ class ResourceMetrics:
                 for usage in used[uid_of(pod)]:
                     cpu += usage.cpu_milli
                     memory += usage.memory_bytes
-            metrics.append(self._metrics(NODE_METRICS, node, usage=_usage(cpu, memory)))
+            metrics.append(
+                self._metrics_object(NODE_METRICS, node, usage=_usage_quantities(cpu, memory))
+            )
         return metrics
 
-    def _metrics(self, resource: Resource, obj: Object, **more: object) -> Object:
+    def _metrics_object(self, resource: Resource, obj: Object, **more: object) -> Object:
         now = self.backend.now()
         metadata: Object = {"name": name_of(obj), "creationTimestamp": now}
         if resource.namespaced:
@@ -171,22 +173,22 @@ class ResourceMetrics:
         for namespace in sorted(namespaces):
             loads = {
                 name_of(service): load
-                for service in self._all("services", namespace)
-                if (load := _load_of(service))
+                for service in self._cached_objects("services", namespace)
+                if (load := _annotated_load(service))
             }
             if not loads:
                 continue
             ready: dict[str, dict[str, None]] = {name: {} for name in loads}
-            for endpoint_slice in self._all("endpointslices", namespace):
+            for endpoint_slice in self._cached_objects("endpointslices", namespace):
                 service = labels_of(endpoint_slice).get(_SERVICE_NAME, "")
                 if service in ready:
-                    ready[service].update(dict.fromkeys(_ready_pods(endpoint_slice)))
+                    ready[service].update(dict.fromkeys(_ready_pod_uids(endpoint_slice)))
             for service, uids in ready.items():
                 for uid in uids:
                     shares[uid] = shares.get(uid, 0) + loads[service] // len(uids)
         return shares
 
-    def _all(self, plural: str, namespace: str) -> Iterable[Object]:
+    def _cached_objects(self, plural: str, namespace: str) -> Iterable[Object]:
         resource = _core(plural)
         scope = select(resource, namespace, _ALL.labels, _ALL.fields).scope
         return (entry.object for entry in self.backend.cache_of(resource).select(scope))
@@ -196,12 +198,12 @@ _ALL: Final = ListOptions()
 _core: Final[Callable[[str], Resource]] = REGISTRY.by_name
 
 
-def _load_of(service: Object) -> int:
+def _annotated_load(service: Object) -> int:
     text = annotations_of(service).get(LOAD, "")
     return int(text) if text.isdecimal() else 0
 
 
-def _ready_pods(endpoint_slice: Object) -> Iterable[str]:
+def _ready_pod_uids(endpoint_slice: Object) -> Iterable[str]:
     for endpoint in endpoint_slice.get("endpoints") or ():
         if field(endpoint, "conditions", "ready", default=True) is not False:
             uid = field(endpoint, "targetRef", "uid", default="")
@@ -209,10 +211,10 @@ def _ready_pods(endpoint_slice: Object) -> Iterable[str]:
                 yield uid
 
 
-def _usage(cpu_milli: int, memory_bytes: int) -> Object:
+def _usage_quantities(cpu_milli: int, memory_bytes: int) -> Object:
     return {"cpu": f"{cpu_milli}m", "memory": f"{memory_bytes // 1024}Ki"}
 
 
-def _container(used: ContainerUsage, extra_milli: int) -> Object:
-    usage = _usage(used.cpu_milli + extra_milli, used.memory_bytes)
+def _container_metrics(used: ContainerUsage, extra_milli: int) -> Object:
+    usage = _usage_quantities(used.cpu_milli + extra_milli, used.memory_bytes)
     return {"name": used.container, "usage": usage}

@@ -72,17 +72,17 @@ class Reviews:
         others = review["metadata"].keys() - {"managedFields", "namespace", "creationTimestamp"}
         if others and resource.kind.endswith("SubjectAccessReview"):
             detail = "must be empty except for namespace" if request.namespace else "must be empty"
-            _refuse([invalid("metadata", review["metadata"], detail)])
+            _raise_if_invalid([invalid("metadata", review["metadata"], detail)])
         if request.namespace:
             review["metadata"] = {**review["metadata"], "namespace": request.namespace}
         return ApiResponse(201, encode(review))
 
     # -- users ---------------------------------------------------------------------------
 
-    async def _self(self, user: User, _spec: Object, _namespace: str) -> Object:
+    async def _review_self(self, user: User, _spec: Object, _namespace: str) -> Object:
         return {"userInfo": _user_info(user)}
 
-    async def _token(self, _user: User, spec: Object, _namespace: str) -> Object:
+    async def _review_token(self, _user: User, spec: Object, _namespace: str) -> Object:
         if not spec.get("token"):
             raise BadRequest("token is required for TokenReview in authentication")
         try:
@@ -97,9 +97,9 @@ class Reviews:
 
     # -- what ----------------------------------------------------------------------------
 
-    async def _own_access(self, user: User, spec: Object, _namespace: str) -> Object:
-        _refuse([*access_faults(spec), *selector_faults(spec)])
-        return self._access(user, spec)
+    async def _review_own_access(self, user: User, spec: Object, _namespace: str) -> Object:
+        _raise_if_invalid([*access_faults(spec), *selector_faults(spec)])
+        return self._access_status(user, spec)
 
     async def _access_of(self, _user: User, spec: Object, namespace: str) -> Object:
         """Return the status of a review of another user's rights."""
@@ -118,11 +118,11 @@ class Reviews:
         if namespace and path is not None:
             detail = "disallowed on this kind of request"
             faults.append(invalid("spec.nonResourceAttributes", shown_path(path), detail))
-        _refuse(faults)
+        _raise_if_invalid(faults)
         other = User(spec.get("user") or "", tuple(spec.get("groups") or ()), spec.get("uid") or "")
-        return self._access(other, spec)
+        return self._access_status(other, spec)
 
-    def _access(self, user: User, spec: Object) -> Object:
+    def _access_status(self, user: User, spec: Object) -> Object:
         resource, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
         if resource is not None:
             asked = Attributes(
@@ -162,7 +162,7 @@ class Reviews:
         }
 
 
-def _refuse(faults: Sequence[FieldError]) -> None:
+def _raise_if_invalid(faults: Sequence[FieldError]) -> None:
     if faults:
         raise Invalid("", "", faults, group=_AUTHORIZATION)
 
@@ -180,9 +180,9 @@ def _user_info(user: User) -> Object:
 #: In upstream's order.
 _PARTS_OF_RULES: Final = ("verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs")
 _QUESTIONS: Final = {
-    "SelfSubjectReview": Reviews._self,
-    "TokenReview": Reviews._token,
-    "SelfSubjectAccessReview": Reviews._own_access,
+    "SelfSubjectReview": Reviews._review_self,
+    "TokenReview": Reviews._review_token,
+    "SelfSubjectAccessReview": Reviews._review_own_access,
     "SubjectAccessReview": Reviews._access_of,
     "LocalSubjectAccessReview": Reviews._access_of,
     "SelfSubjectRulesReview": Reviews._rules,
@@ -221,10 +221,10 @@ def selector_faults(spec: Object) -> Iterator[FieldError]:
             detail = f"when {path} is specified, requirements or rawSelector is required"
             yield required(f"{path}.requirements", detail)
         for index, requirement in enumerate(requirements or ()):
-            yield from _requirement(requirement, f"{path}.requirements[{index}]", name)
+            yield from _requirement_errors(requirement, f"{path}.requirements[{index}]", name)
 
 
-def _requirement(requirement: Object, path: str, name: str) -> Iterator[FieldError]:
+def _requirement_errors(requirement: Object, path: str, name: str) -> Iterator[FieldError]:
     operator, key = requirement.get("operator", ""), requirement.get("key", "")
     values = requirement.get("values")
     if operator in {"In", "NotIn"} and not values:

@@ -126,7 +126,9 @@ class ApiServer(Actor):
         registry = internal_registry(config.minor)
         caches = Caches(registry, current_time, config.ring)
         services = self._service_ranges(caches)
-        self.custom = CustomResources(caches.of(GROUP, DEFINITIONS), self._follow_custom, self._log)
+        self.custom = CustomResources(
+            caches.of(GROUP, DEFINITIONS), self._follow_custom_resource, self._log
+        )
         self._conditions = ConditionKeeper()
         self.reflector = self._make_reflector(storage, caches, services)
         self.backend = Backend(
@@ -149,7 +151,7 @@ class ApiServer(Actor):
         )
         self.backend.custom_forms = self.custom.forms_of
         self.backend.custom_form = self.custom.form_in
-        authorizer = self.backend.authorizer = _authorizer(caches)
+        authorizer = self.backend.authorizer = _build_authorizer(caches)
         admission = self._admission_configuration()
         store = ObjectStore(
             self.backend,
@@ -269,14 +271,16 @@ class ApiServer(Actor):
         self.custom.changed()
         self._api_services.changed()
 
-    def _follow_custom(self, prefix: bytes) -> None:
+    def _follow_custom_resource(self, prefix: bytes) -> None:
         self.reflector.follower(prefix, self.reflector.revision)
 
     async def _feed(self) -> None:
+        """Run the reflector that fills the watch caches."""
         await self._meter.start()
         await self.reflector.run()
 
     async def _start_up(self) -> None:
+        """Wait for the caches, then start the apiserver's background tasks."""
         await self.reflector.wait_until_ready()
         await self._meter.fill_caches()
         self.start_soon(self._meter.run, name="meter")
@@ -291,6 +295,7 @@ class ApiServer(Actor):
         await self._kubernetes_service.run()
 
     async def _find(self, resource: str, namespace: str, name: str) -> Object | None:
+        """Look up an object of the core API group."""
         return await self.backend.find(REGISTRY.get("", "v1", resource), namespace, name)
 
     @serves
@@ -301,7 +306,7 @@ class ApiServer(Actor):
         `WithPanicRecovery`.
         """
         if not self.ready:
-            problem = _starting()
+            problem = _starting_error()
             return ApiResponse(problem.code, encode(problem.status()))
         if not self._meter.is_connected(sender):
             await self._meter.connect(sender)
@@ -334,7 +339,7 @@ class ApiServer(Actor):
     async def on_watch(self, request: ApiWatch, out: StreamWriter[WatchBatch]) -> None:
         """Serve a watch."""
         if not self.ready:
-            await out.send(failure(_starting()))
+            await out.send(failure(_starting_error()))
             return
         if not self._meter.is_connected(out.reader):
             await self._meter.connect(out.reader)
@@ -344,7 +349,7 @@ class ApiServer(Actor):
     async def on_check_path(self, asked: CheckPath) -> ApiResponse:
         """Return 200 if a user may access a non-resource path."""
         if not self.ready:
-            problem = _starting()
+            problem = _starting_error()
             return ApiResponse(problem.code, encode(problem.status()))
         return await self._handlers.check_path(asked)
 
@@ -397,11 +402,11 @@ class ApiServer(Actor):
         )
 
 
-def _starting() -> ServiceUnavailable:
+def _starting_error() -> ServiceUnavailable:
     return ServiceUnavailable("the apiserver is starting: ask another, or again", retry_after_s=1)
 
 
-def _authorizer(caches: Caches) -> Authorizer:
+def _build_authorizer(caches: Caches) -> Authorizer:
     rbac = RbacCaches(
         roles=caches.of(_RBAC, "roles"),
         role_bindings=caches.of(_RBAC, "rolebindings"),

@@ -245,16 +245,18 @@ async def ensure_networks(store: ObjectStore, cidr: str) -> None:
     """
     backend = store.backend
     spec = {"cidrs": cidr.split(",")}
-    await _ensure(store, {"kind": "ServiceCIDR", "metadata": {"name": DEFAULT_NAME}, "spec": spec})
+    await _create_if_absent(
+        store, {"kind": "ServiceCIDR", "metadata": {"name": DEFAULT_NAME}, "spec": spec}
+    )
     known = backend.caches.of(GROUP, "ipaddresses")
     for entry in tuple(backend.caches.of("", "services").select(EVERYTHING)):
         for address in addresses_of(entry.object):
             ip_address = address_object(address, key_of(entry.object), {})
             if known.get("", name_of(ip_address)) is None:
-                await _ensure(store, ip_address)
+                await _create_if_absent(store, ip_address)
 
 
-async def _ensure(store: ObjectStore, wanted: Object) -> None:
+async def _create_if_absent(store: ObjectStore, wanted: Object) -> None:
     wanted = {"apiVersion": f"{GROUP}/v1", **wanted}
     resource = store.backend.registry.of_object(wanted)
     if store.backend.cached(resource, "", name_of(wanted)) is not None:

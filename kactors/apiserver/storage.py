@@ -220,7 +220,7 @@ class Storage:
             return Swapped(answer.header.revision)
         if not reads:
             return Swapped(0, await self.get(key))
-        current, *others = map(_keys, answer.responses)
+        current, *others = map(_key_values, answer.responses)
         taken = tuple(kv.key for kvs in others for kv in kvs)
         return Swapped(0, stored(current[0]) if current else None, taken)
 
@@ -249,7 +249,7 @@ def _was_written_at(key: bytes, revision: int) -> Compare:
     return _compare(key, CompareTarget.MOD, CompareResult.EQUAL, revision, b"")
 
 
-def _keys(response: OperationResponse) -> tuple[KeyValue, ...]:
+def _key_values(response: OperationResponse) -> tuple[KeyValue, ...]:
     assert isinstance(response, RangeResponse), f"{response} answers a range"
     return response.kvs
 

@@ -67,7 +67,7 @@ async def call(
     target = f"{path}?{query}" if query else path
     body = json.dumps(review).encode()
     try:
-        client = await _client(config, resolve, host, port)
+        client = await _webhook_client(config, resolve, host, port)
         try:
             answer = await client.request(
                 "POST", target, headers=_HEADERS, body=body, timeout=timeout_s
@@ -107,9 +107,11 @@ def _place_of(config: Object) -> tuple[str, int, str]:
     return host, service.get("port") or _PORT, service.get("path") or "/"
 
 
-async def _client(config: Object, resolve: ResolveService, host: str, port: int) -> HttpClient:
+async def _webhook_client(
+    config: Object, resolve: ResolveService, host: str, port: int
+) -> HttpClient:
     if config.get("url"):
-        tls = _context(config, verify=True)
+        tls = _tls_context(config, verify=True)
         return HttpClient(network_of(current_host()), host, port, tls=tls)
     return await service_client(config, resolve)
 
@@ -135,11 +137,11 @@ async def service_client(
     service = config["service"]
     namespace, name = service["namespace"], service["name"]
     network, port = await resolve(namespace, name, service.get("port") or _PORT)
-    tls = _context(config, verify=verify, certificate=certificate)
+    tls = _tls_context(config, verify=verify, certificate=certificate)
     return HttpClient(network, f"{name}.{namespace}.svc", port, tls=tls)
 
 
-def _context(
+def _tls_context(
     config: Object, *, verify: bool, certificate: tuple[str, str] | None = None
 ) -> ssl.SSLContext:
     bundle = config.get("caBundle")

@@ -106,15 +106,15 @@ class AlgorithmRun:
         """
         try:
             for operation in self._record.workload.operations:
-                self._do(operation)
+                self._run_operation(operation)
             self._record.complete = True
         finally:
-            self._stop()
+            self._stop_collecting()
             self._record.nodes = list(self._model.nodes.values())
             self._record.pods = list(self._model.pods.values())
             self._record.devices = frozenset(self._model.device_resources())
 
-    def _do(self, operation: Operation) -> None:
+    def _run_operation(self, operation: Operation) -> None:
         match operation:
             case CreateNodes():
                 for node in making.nodes(operation):
@@ -135,9 +135,9 @@ class AlgorithmRun:
                 self._skipped_ns += int(seconds * 1e9)
                 self._beside()
             case StartCollecting():
-                self._start()
+                self._start_collecting()
             case StopCollecting():
-                self._stop()
+                self._stop_collecting()
             case _:
                 self._do_to_objects(operation)
 
@@ -147,10 +147,10 @@ class AlgorithmRun:
         match operation:
             case CreateAny():
                 for obj in making.any_objects(operation):
-                    self._create(obj)
+                    self._create_object(obj)
             case CreateObjects(objects=objects):
                 for new_object in objects:
-                    self._create(new_object)
+                    self._create_object(new_object)
             case CreateDriver(nodes=pattern):
                 for name in fnmatch.filter(model.nodes, pattern):
                     model.put(making.device_slice(operation, name))
@@ -168,7 +168,7 @@ class AlgorithmRun:
             case DeletePods():
                 uids = list(model.select(operation.namespace, operation.selector))
                 paced = Paced(
-                    [partial(self._delete, uid) for uid in uids],
+                    [partial(self._delete_pod, uid) for uid in uids],
                     operation.per_second,
                     self._now_ns(),
                 )
@@ -188,7 +188,7 @@ class AlgorithmRun:
         pods = [_accepted(pod) for pod in making.pods(operation)]  # their creation is not measured
         volumes = [making.volume_and_claim(operation, pod) for pod in pods]
         if operation.measured:
-            self._start()
+            self._start_collecting()
         until_ns, turn = wall_ns() + int(operation.seconds * 1e9), 0
         try:
             while True:
@@ -201,25 +201,25 @@ class AlgorithmRun:
                 if wall_ns() >= until_ns:
                     return
                 for uid in list(self._model.select(operation.namespace, None)):
-                    self._discard(uid)
+                    self._remove_pod(uid)
                 turn += 1
                 pods = [_accepted(pod) for pod in making.pods(operation, turn)]
         finally:
             if operation.measured:
-                self._stop()
+                self._stop_collecting()
 
-    def _start(self) -> None:
+    def _start_collecting(self) -> None:
         self._pending.collected = self._record.workload.collected
         self._began_cpu = cpu_ns()
         self._record.throughput = Throughput(wall_ns())
 
-    def _stop(self) -> None:
+    def _stop_collecting(self) -> None:
         if self._began_cpu is not None and self._record.throughput is not None:
             self._record.cpu_seconds = (cpu_ns() - self._began_cpu) / 1e9
             self._began_cpu = None
             self._progress(self._record.throughput.count)
 
-    def _create(self, obj: Object) -> None:
+    def _create_object(self, obj: Object) -> None:
         if obj["kind"] == "Pod":
             self._create_pod(_accepted(obj))
         else:
@@ -233,11 +233,11 @@ class AlgorithmRun:
             )
         self._model.put_pod(pod, now_ns)
 
-    def _delete(self, uid: str) -> None:
-        if self._discard(uid) is not None:
+    def _delete_pod(self, uid: str) -> None:
+        if self._remove_pod(uid) is not None:
             self._record.deleted += 1
 
-    def _discard(self, uid: str) -> Object | None:
+    def _remove_pod(self, uid: str) -> Object | None:
         self._pending.removed(uid)
         return self._model.remove_pod(uid)
 
@@ -247,9 +247,9 @@ class AlgorithmRun:
         for ticks in self._ticks:
             for created, obj in ticks.due(now_ns):
                 if created:
-                    self._create(obj)
+                    self._create_object(obj)
                 elif obj["kind"] == "Pod":
-                    self._discard(key_of(obj))
+                    self._remove_pod(key_of(obj))
                 else:
                     self._model.delete(obj)
         for paced in self._paced:
@@ -304,12 +304,12 @@ class AlgorithmRun:
             if attempt is None:
                 break
             tried = True
-            self._follow(attempt)
+            self._apply_attempt(attempt)
         if self._record.throughput is not None:
             self._progress(self._record.throughput.count)
         return tried
 
-    def _follow(self, attempt: SchedulingAttempt) -> None:
+    def _apply_attempt(self, attempt: SchedulingAttempt) -> None:
         uid = attempt.pod.uid
         self._pending.tried(uid)
         binding = attempt.binding
@@ -325,7 +325,7 @@ class AlgorithmRun:
         for effect in attempt.effects:
             if isinstance(effect, EvictPod):
                 self._progress_ns = self._now_ns()
-                victim = self._discard(effect.pod.uid)
+                victim = self._remove_pod(effect.pod.uid)
                 if victim is not None and field(victim, "spec", "nodeName"):
                     self._record.evicted.append(victim)
             elif isinstance(effect, WriteObject):

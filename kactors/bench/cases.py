@@ -60,7 +60,7 @@ def workload_of(name: str, nodes: int, pods: int) -> Workload:
             f"nodes, which hold {case.pods_max(nodes)}: ask for more nodes or fewer pods"
         )
     params = {"initNodes": nodes, "initPods": before, "measurePods": pods}
-    (workload,) = read_config(OWN_CONFIG, partial(_only, case.name, params))
+    (workload,) = read_config(OWN_CONFIG, partial(_params_if_named, case.name, params))
     return workload
 
 
@@ -72,10 +72,10 @@ def workload_on(name: str, objects: Sequence[Object], pods: int, *, where: str) 
         where: the name of the cluster in results.
     """
     params = {"initNodes": 1, "initPods": 1, "measurePods": pods}
-    (known,) = read_config(OWN_CONFIG, partial(_only, CASES[name].name, params))
+    (known,) = read_config(OWN_CONFIG, partial(_params_if_named, CASES[name].name, params))
     steps = (CreateObjects(index=0, objects=tuple(objects)), known.measured)
     return attrs.evolve(known, name=f"{where}_{pods}Pods", operations=steps)
 
 
-def _only(wanted: str, params: Mapping[str, int], name: str) -> Mapping[str, int] | None:
+def _params_if_named(wanted: str, params: Mapping[str, int], name: str) -> Mapping[str, int] | None:
     return params if name == wanted else None

@@ -44,7 +44,9 @@ class Ticks:
                 yield False, obj
             self._deleting = bool(self._there)
             return
-        objects = [self._make(index, template) for index, template in enumerate(self._objects())]
+        objects = [
+            self._make(index, template) for index, template in enumerate(self._objects_of_tick())
+        ]
         self._tick += 1
         for obj in objects:
             yield True, obj
@@ -54,7 +56,7 @@ class Ticks:
         elif churn.number and self._tick == churn.number:
             self.next_ns = None
 
-    def _objects(self) -> Iterator[Object]:
+    def _objects_of_tick(self) -> Iterator[Object]:
         for template in self._churn.templates:
             yield template.object(self._tick, self._churn.number)
 

@@ -113,7 +113,7 @@ class BenchCluster:
     async def admin(self, system: System) -> Client:
         """Return a client with all rights, after all apiservers are ready."""
         for replica in self._replicas:
-            while not await _serves(system, replica):
+            while not await _is_replica_ready(system, replica):
                 await sleep(0.1)
         token = self._authority.for_user(admin_user())
         config = ClientConfig(replicas=self._replicas, token=token, timeout=600.0)
@@ -124,7 +124,7 @@ class BenchCluster:
         return EtcdClient(HostRequester(system, "bare"), list(self._members))
 
 
-async def _serves(system: System, replica: Address) -> bool:
+async def _is_replica_ready(system: System, replica: Address) -> bool:
     try:
         return (await system.ref(replica).request(Health(), timeout=1.0)).ready
     except RequestError:

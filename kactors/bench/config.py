@@ -169,7 +169,7 @@ class Entry:
     @property
     def threshold(self) -> float | None:
         """The minimum result in upstream's own runs, in pods per second; None if unknown."""
-        return _threshold(self._workload)
+        return _read_threshold(self._workload)
 
     def read(self) -> Workload:
         """Parse the workload.
@@ -185,7 +185,7 @@ class Entry:
             raise params_part.broken(f"params are {params_part.value!r}: write a mapping")
         params = Params({} if params_part is None else params_part.value)
         gates = {**_gates(case), **_gates(workload)}
-        operations = _operations(case, params)
+        operations = _read_operations(case, params)
         unused = [name for name in params.unused if name not in _OF_HOOKS]
         if unused:
             raise (params_part or workload).broken(
@@ -304,18 +304,18 @@ def _overridden(case: Part, name: str, params: Mapping[str, int]) -> Workload:
     title = f"{known['initNodes']}Nodes_{known['measurePods']}Pods"
     threshold = next(
         (
-            _threshold(part)
+            _read_threshold(part)
             for part in case.parts("workloads")
             if (part.value.get("params") or {}).get("initNodes") == known["initNodes"]
             and part.value.get("threshold")
         ),
         None,
     )
-    operations = _operations(case, Params(known))
+    operations = _read_operations(case, Params(known))
     return Workload(case=name, name=title, operations=operations, threshold=threshold)
 
 
-def _operations(case: Part, params: Params) -> tuple[Operation, ...]:
+def _read_operations(case: Part, params: Params) -> tuple[Operation, ...]:
     steps = case.parts("workloadTemplate")
     default_pod = find_template(case, "defaultPodTemplatePath")
     operations = tuple(
@@ -347,7 +347,7 @@ def _gates(owner: Part) -> dict[str, bool]:
     return {name: gates.truth(name) for name in gates.value}
 
 
-def _threshold(workload: Part) -> float | None:
+def _read_threshold(workload: Part) -> float | None:
     threshold = workload.part("threshold")
     if threshold is None or not threshold.value:
         return None

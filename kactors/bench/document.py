@@ -65,17 +65,17 @@ class Part:
 
     def text(self, name: str, default: Any = _REQUIRED) -> str:
         """Return a string field; ``default`` if it is missing."""
-        text: str = self._typed(name, str, "text", default)
+        text: str = self._typed_field(name, str, "text", default)
         return text
 
     def integer(self, name: str, default: Any = _REQUIRED) -> int:
         """Return a non-negative integer field; ``default`` if it is missing."""
-        number: int = self._typed(name, int, "an integer from 0", default)
+        number: int = self._typed_field(name, int, "an integer from 0", default)
         return number
 
     def truth(self, name: str) -> bool:
         """Return a boolean field; False if it is missing."""
-        return bool(self._typed(name, bool, "true or false", False))
+        return bool(self._typed_field(name, bool, "true or false", False))
 
     def parts(self, name: str) -> list[Self]:
         """Return the items of a list field; empty if it is missing."""
@@ -100,7 +100,7 @@ class Part:
     def _child(self, key: str | int) -> Self:
         return type(self)(self.file, self.value[key], (*self._path, key), self._lines)
 
-    def _typed(self, name: str, kind: type, words: str, default: Any) -> Any:
+    def _typed_field(self, name: str, kind: type, words: str, default: Any) -> Any:
         field = self.part(name)
         if field is None:
             if default is _REQUIRED:

@@ -117,6 +117,7 @@ class EndToEndRun:
         return core
 
     async def _main(self, cluster: BenchCluster, system: System) -> None:
+        """Run the workload's operations against the cluster."""
         client = await cluster.admin(system)
         self._record.baseline = await _bare_writes(cluster, system)
         async with open_nursery() as nursery:
@@ -129,10 +130,10 @@ class EndToEndRun:
             try:
                 for operation in self._record.workload.operations:
                     if isinstance(operation, Churn):
-                        await self._need_namespace(client, operation.namespace)
+                        await self._ensure_namespace(client, operation.namespace)
                         nursery.start_soon(self._churn, client, operation)
                     else:
-                        await self._do(client, operation)
+                        await self._run_operation(client, operation)
                 await sleep(_SETTLE)  # until what was deleted last is seen to be gone
                 self._record.complete = True
             finally:
@@ -140,7 +141,7 @@ class EndToEndRun:
                 self._record.nodes = list(nodes.lister.list())
             nursery.cancel_scope.cancel()
 
-    async def _do(self, client: Client, operation: Operation) -> None:
+    async def _run_operation(self, client: Client, operation: Operation) -> None:
         match operation:
             case CreateNodes():
                 nodes = list(making.nodes(operation))
@@ -152,7 +153,7 @@ class EndToEndRun:
             case CreatePods():
                 await self._create_pods(client, operation)
             case Barrier():
-                await self._wait(
+                await self._wait_for_pods(
                     operation.namespaces,
                     attempted=operation.attempted,
                     selector=operation.selector,
@@ -168,7 +169,7 @@ class EndToEndRun:
             case DeletePods():
                 await self._delete_pods(client, operation)
             case StartCollecting():
-                self._start()
+                self._start_collecting()
             case StopCollecting():
                 await self._stop()
 
@@ -176,12 +177,12 @@ class EndToEndRun:
         selector = operation.selector
         for pod in list(self._pods.list(operation.namespace)):
             if selector is None or selector.matches(labels_of(pod)):
-                await _delete(client, pod)
+                await _delete_if_present(client, pod)
                 self._record.deleted += 1
                 if operation.per_second:
                     await sleep(1 / operation.per_second)
 
-    def _start(self) -> None:
+    def _start_collecting(self) -> None:
         self._watcher.collected = self._record.workload.collected
         self._began_cpu = cpu_ns()
         self._record.throughput = Throughput(wall_ns())
@@ -193,31 +194,31 @@ class EndToEndRun:
             await sleep(0.001)
         if scheduler.recorder.dropped:
             raise BenchError(f"{scheduler.recorder.dropped} events were never written")
-        self._note_cpu()
+        self._record_cpu_time()
 
-    def _note_cpu(self) -> None:
+    def _record_cpu_time(self) -> None:
         if self._began_cpu is not None:
             self._record.cpu_seconds = (cpu_ns() - self._began_cpu) / 1e9
             self._began_cpu = None
 
     async def _create_pods(self, client: Client, operation: CreatePods) -> None:
-        await self._need_namespace(client, operation.namespace)
+        await self._ensure_namespace(client, operation.namespace)
         pods = making.pods(operation)
         if operation.measured:
-            self._start()
+            self._start_collecting()
         try:
             await _all(pods, partial(self._create_pod, client))
             if not operation.goes_on:
-                await self._wait((operation.namespace,))
+                await self._wait_for_pods((operation.namespace,))
             if operation.measured:
                 await self._stop()
         finally:
             if operation.measured:
-                self._note_cpu()
+                self._record_cpu_time()
 
     async def _create(self, client: Client, obj: Object) -> None:
         if obj["kind"] == "Pod":
-            await self._need_namespace(client, namespace_of(obj))
+            await self._ensure_namespace(client, namespace_of(obj))
             await self._create_pod(client, obj)
         else:
             await _create(client, obj)
@@ -226,12 +227,12 @@ class EndToEndRun:
         self._watcher.created(key_of(pod), namespace_of(pod), labels_of(pod))
         await _create(client, pod)
 
-    async def _need_namespace(self, client: Client, name: str) -> None:
+    async def _ensure_namespace(self, client: Client, name: str) -> None:
         if name not in self._namespaces:
             self._namespaces.add(name)
             await _create(client, making.namespace(name))
 
-    async def _wait(
+    async def _wait_for_pods(
         self,
         namespaces: tuple[str, ...],
         *,
@@ -248,6 +249,7 @@ class EndToEndRun:
             )
 
     async def _churn(self, client: Client, churn: Churn) -> None:
+        """Create and delete the churn's objects at every tick."""
         ticks = Ticks(churn, current_time_ns())
         while ticks.next_ns is not None:
             await sleep(max(ticks.next_ns - current_time_ns(), 0) / 1e9)
@@ -257,7 +259,7 @@ class EndToEndRun:
                 elif created:
                     await _create(client, obj)
                 else:
-                    await _delete(client, obj)
+                    await _delete_if_present(client, obj)
         await sleep_forever()
 
 
@@ -301,7 +303,7 @@ async def _create(client: Client, obj: Object) -> None:
         raise Refused(f"{obj['kind']} {key_of(obj)} cannot be created: {problem}") from problem
 
 
-async def _delete(client: Client, obj: Object) -> None:
+async def _delete_if_present(client: Client, obj: Object) -> None:
     try:
         options = {"gracePeriodSeconds": 0}
         await _resource(client, obj).delete(name_of(obj), namespace_of(obj), options=options)

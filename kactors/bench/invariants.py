@@ -62,7 +62,7 @@ def over_committed(
     used = _used(pods)
     for node in nodes:
         name = name_of(node)
-        has = _allocatable(node)
+        has = _allocatable_amounts(node)
         for resource, amount in sorted(used.pop(name, Counter()).items()):
             if amount > has[resource] and resource not in devices:
                 yield f"node {name} has {has[resource]} of {resource}, its pods ask for {amount}"
@@ -133,7 +133,7 @@ def needless_evictions(
     gone = dict.fromkeys(_node_of(pod) for pod in evicted)
     for node in nodes:
         name = name_of(node)
-        has = _allocatable(node)
+        has = _allocatable_amounts(node)
         if name in gone and all(amount <= has[resource] for resource, amount in used[name].items()):
             yield f"node {name} had room for everything, and yet pods were evicted from it"
 
@@ -161,21 +161,21 @@ def _used(pods: Iterable[Object]) -> dict[str, Amounts]:
     used: dict[str, Amounts] = defaultdict(Counter)
     for pod in pods:
         if node := _node_of(pod):
-            used[node].update(_asked(pod))
+            used[node].update(_requested_amounts(pod))
     return used
 
 
-def _asked(pod: Object) -> Amounts:
-    return _amounts(pod_requests(pod["spec"])[0], pods=1)
+def _requested_amounts(pod: Object) -> Amounts:
+    return _as_amounts(pod_requests(pod["spec"])[0], pods=1)
 
 
-def _allocatable(node: Object) -> Amounts:
+def _allocatable_amounts(node: Object) -> Amounts:
     status = node.get("status") or {}
     allocatable = resources_of(status.get("allocatable") or status.get("capacity") or {})
-    return _amounts(allocatable, pods=allocatable.pods)
+    return _as_amounts(allocatable, pods=allocatable.pods)
 
 
-def _amounts(resources: Resources, *, pods: int) -> Amounts:
+def _as_amounts(resources: Resources, *, pods: int) -> Amounts:
     return Counter(
         {
             "cpu (milli)": resources.cpu_milli,

@@ -54,12 +54,12 @@ def nodes(operation: CreateNodes) -> Iterator[Object]:
     """Yield the nodes, each with its name as a label."""
     prefix = f"node-{operation.index}-"
     for number in range(operation.count):
-        node = _from(operation.template, _NODE, number, operation.count)
+        node = _object_or_default(operation.template, _NODE, number, operation.count)
         node = named(node, f"{number:05}", prefix=prefix)
         metadata = node["metadata"]
         labels = {**(metadata.get("labels") or {}), _HOSTNAME: metadata["name"]}
         if operation.label is not None:
-            labels[operation.label.key] = _label(operation.label, number)
+            labels[operation.label.key] = _label_value(operation.label, number)
         status = node.get("status") or {}
         if "allocatable" not in status:  # as the API's defaulting does
             status = {**status, "allocatable": status.get("capacity") or {}}
@@ -69,14 +69,14 @@ def nodes(operation: CreateNodes) -> Iterator[Object]:
         yield {**node, "metadata": {**metadata, "labels": labels}, "status": status}
 
 
-def _label(label: NodeLabel, number: int) -> str:
+def _label_value(label: NodeLabel, number: int) -> str:
     return label.values[number % len(label.values)] if label.values else str(number)
 
 
 def namespaces(operation: CreateNamespaces) -> Iterator[Object]:
     """Yield the namespaces."""
     for number in range(operation.count):
-        base = _from(operation.template, namespace(""), number, operation.count)
+        base = _object_or_default(operation.template, namespace(""), number, operation.count)
         name = f"{operation.prefix}-{number}"
         yield {**base, "metadata": {**(base.get("metadata") or {}), "name": name}}
 
@@ -108,7 +108,7 @@ def pods(operation: CreatePods, turn: int = 0) -> Iterator[Object]:
     """Yield the pods; those of later ``turn`` values have other names."""
     again = f"-{turn}" if turn else ""
     for number in range(operation.count):
-        pod = _from(operation.template, _POD, number, operation.count)
+        pod = _object_or_default(operation.template, _POD, number, operation.count)
         named_pod = named(
             pod, f"{operation.index}{again}-{number:06}", namespace=operation.namespace
         )
@@ -204,5 +204,7 @@ def named(obj: Object, number: str, *, prefix: str = "", namespace: str = "") ->
     return {**obj, "metadata": metadata}
 
 
-def _from(template: Template | None, default: Object, number: int, count: int) -> Object:
+def _object_or_default(
+    template: Template | None, default: Object, number: int, count: int
+) -> Object:
     return default if template is None else template.object(number, count)

@@ -192,7 +192,7 @@ class ModelCluster:
             volumes = self._others.get("PersistentVolume", {}).values()
             volume = next((volume for volume in volumes if is_bound_to(volume, claim)), None)
             if volume is None:
-                volume = _provisioned(claim)
+                volume = _provisioned_volume(claim)
                 self.put(volume)
             bound = bound_claim(claim, volume)
             meant = bound_volume(volume, claim)
@@ -202,7 +202,7 @@ class ModelCluster:
                 self.put(bound)
 
 
-def _provisioned(claim: Object) -> Object:
+def _provisioned_volume(claim: Object) -> Object:
     spec = claim["spec"]
     name = f"pvc-{claim['metadata']['uid']}"
     node = annotations_of(claim).get(SELECTED_NODE, "")

@@ -39,6 +39,7 @@ class PendingPods:
 
     @measured.setter
     def measured(self, namespace: str) -> None:
+        """Measure the pods of a namespace; none if it is empty."""
         self.collected = Collected(namespace, (namespace,)) if namespace else None
 
     def created(
@@ -140,12 +141,12 @@ class PodWatcher(PendingPods):
     def on_add(self, obj: Object, *, is_in_initial_list: bool) -> None:
         """Record a new pod."""
         del is_in_initial_list
-        self._seen(obj)
+        self._on_pod_changed(obj)
 
     def on_update(self, old: Object, new: Object) -> None:
         """Record a change of a pod."""
         del old
-        self._seen(new)
+        self._on_pod_changed(new)
 
     def on_delete(self, obj: Object, *, final_state_unknown: bool) -> None:
         """Record the deletion of a pod, and whether it was preempted."""
@@ -155,7 +156,7 @@ class PodWatcher(PendingPods):
             self._record.evicted.append(obj)
         self._changed.set()
 
-    def _seen(self, pod: Object) -> None:
+    def _on_pod_changed(self, pod: Object) -> None:
         key = key_of(pod)
         if get_condition(pod, "PodScheduled") is not None and self.tried(key):
             self._changed.set()

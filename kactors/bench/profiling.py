@@ -35,14 +35,14 @@ def watch_plugins(core: SchedulerCore) -> PluginTimes:
             for point, kind in EXTENSION_POINTS.items():
                 if isinstance(plugin, kind):
                     for method in _METHODS[point]:
-                        _wrap(plugin, method, point, plugin.name, times)
+                        _time_method(plugin, method, point, plugin.name, times)
     if isinstance(core.algorithm, VectorAlgorithm):
         for method, label in _STEPS.items():
-            _wrap(core.algorithm.engine, method, "filter, score", label, times)
+            _time_method(core.algorithm.engine, method, "filter, score", label, times)
     return times
 
 
-def _wrap(owner: object, method: str, point: str, name: str, times: PluginTimes) -> None:
+def _time_method(owner: object, method: str, point: str, name: str, times: PluginTimes) -> None:
     inner: Callable[..., Any] = getattr(owner, method)
 
     def watched(*arguments: Any, **more: Any) -> Any:

@@ -58,7 +58,7 @@ class Params:
         parameter = op.part(f"{name}Param")
         if parameter is None:
             return op.integer(name) if default is None else op.integer(name, default)
-        value = self._value(parameter)
+        value = self._substitute_parameter(parameter)
         if not isinstance(value, int) or isinstance(value, bool) or value < 0:
             raise parameter.broken(
                 f"the parameter {parameter.value!r} is {value!r}: give an integer from 0"
@@ -70,7 +70,7 @@ class Params:
         parameter = op.part(f"{name}Param")
         if parameter is None:
             return op.truth(name)
-        value = self._value(parameter)
+        value = self._substitute_parameter(parameter)
         if not isinstance(value, bool):
             raise parameter.broken(
                 f"the parameter {parameter.value!r} is {value!r}: give true or false"
@@ -88,13 +88,13 @@ class Params:
             part = parameters.part(name)
             assert part is not None, "a value for a template is null"
             is_name = isinstance(part.value, str) and part.value.startswith("$")
-            values[name] = self._value(part) if is_name else part.value
+            values[name] = self._substitute_parameter(part) if is_name else part.value
         return values
 
     def seconds(self, op: Part, name: str) -> float:
         """Return a duration in seconds, given directly or as the name of a parameter."""
         parameter = op.part(f"{name}Param")
-        value = op.text(name) if parameter is None else self._value(parameter)
+        value = op.text(name) if parameter is None else self._substitute_parameter(parameter)
         source = parameter or op.part(name) or op
         text = str(value)
         nanoseconds = duration_or_none(text)
@@ -102,7 +102,7 @@ class Params:
             raise source.broken(f"{name} is {text!r}: write a duration such as 500ms, 10s or 1m30s")
         return nanoseconds / 1e9
 
-    def _value(self, parameter: Part) -> object:
+    def _substitute_parameter(self, parameter: Part) -> object:
         text = parameter.value
         if not isinstance(text, str) or not text.startswith("$"):
             raise parameter.broken(f"a parameter is written {text!r}: write $ and its name")
@@ -140,7 +140,7 @@ def find_template(owner: Part, field: str) -> Template | None:
     part = owner.part(field)
     if part is None:
         return None
-    return _template_at(part)
+    return _load_template(part)
 
 
 def _filled(op: Part, field: str, params: Params) -> Template:
@@ -149,11 +149,11 @@ def _filled(op: Part, field: str, params: Params) -> Template:
     part = op.part(field)
     if part is None:
         raise op.broken(f"the field {field!r} is missing: write the path of a template")
-    template = _template_at(part, check=not values)
+    template = _load_template(part, check=not values)
     return template.with_values(values) if values else template
 
 
-def _template_at(part: Part, *, check: bool = True) -> Template:
+def _load_template(part: Part, *, check: bool = True) -> Template:
     if not isinstance(part.value, str):
         raise part.broken(f"found {part.value!r}: write the path of a template")
     folder = part.file.parent
@@ -183,11 +183,11 @@ def _create_nodes(op: Part, index: int, params: Params, _: Template | None) -> C
         index=index,
         count=params.integer(op, "count"),
         template=find_template(op, "nodeTemplatePath"),
-        label=_node_label(op),
+        label=_read_node_label(op),
     )
 
 
-def _node_label(op: Part) -> NodeLabel | None:
+def _read_node_label(op: Part) -> NodeLabel | None:
     turns, unique = op.part("labelNodePrepareStrategy"), op.part("uniqueNodeLabelStrategy")
     if turns is not None and unique is not None:
         raise unique.broken("nodes are labelled in two ways: keep one of the strategies")
@@ -295,7 +295,7 @@ def _delete_pods(op: Part, index: int, _: Params, __: Template | None) -> Delete
     )
 
 
-def _start(op: Part, index: int, _: Params, __: Template | None) -> StartCollecting:
+def _read_start(op: Part, index: int, _: Params, __: Template | None) -> StartCollecting:
     namespaces = op.texts("namespaces")
     if not namespaces:
         raise op.broken("namespaces are missing: write whose pods are measured")
@@ -303,7 +303,7 @@ def _start(op: Part, index: int, _: Params, __: Template | None) -> StartCollect
     return StartCollecting(index=index, namespaces=namespaces, name=name, selector=_selector(op))
 
 
-def _stop(_op: Part, index: int, _: Params, __: Template | None) -> StopCollecting:
+def _read_stop(_op: Part, index: int, _: Params, __: Template | None) -> StopCollecting:
     return StopCollecting(index=index)
 
 
@@ -316,11 +316,11 @@ def _create_driver(op: Part, index: int, params: Params, _: Template | None) -> 
     )
 
 
-def _allocate(op: Part, index: int, _: Params, __: Template | None) -> AllocateClaims:
+def _read_allocate(op: Part, index: int, _: Params, __: Template | None) -> AllocateClaims:
     return AllocateClaims(index=index, namespace=op.text("namespace"))
 
 
-def _barrier(op: Part, index: int, _: Params, __: Template | None) -> Barrier:
+def _read_barrier(op: Part, index: int, _: Params, __: Template | None) -> Barrier:
     stage = op.text("stageRequirement", "Scheduled")
     if stage not in {"Scheduled", "Attempted"}:
         raise op.broken(f"stageRequirement is {stage!r}: write Scheduled or Attempted")
@@ -332,13 +332,13 @@ def _barrier(op: Part, index: int, _: Params, __: Template | None) -> Barrier:
     )
 
 
-def _churn(op: Part, index: int, _: Params, __: Template | None) -> Churn:
+def _read_churn(op: Part, index: int, _: Params, __: Template | None) -> Churn:
     mode, number = op.text("mode"), op.integer("number", 0)
     if mode not in {"create", "recreate"}:
         raise op.broken(f"mode is {mode!r}: write create or recreate")
     if mode == "recreate" and not number:
         raise op.broken("number is missing: say how many ticks create before as many delete")
-    templates = tuple(map(_template_at, op.parts("templatePaths")))
+    templates = tuple(map(_load_template, op.parts("templatePaths")))
     if not templates:
         raise op.broken("templatePaths are missing: write at least one")
     milliseconds = op.integer("intervalMilliseconds", 500)
@@ -354,7 +354,7 @@ def _churn(op: Part, index: int, _: Params, __: Template | None) -> Churn:
     )
 
 
-def _sleep(op: Part, index: int, params: Params, _: Template | None) -> Sleep:
+def _read_sleep(op: Part, index: int, params: Params, _: Template | None) -> Sleep:
     return Sleep(index=index, seconds=params.seconds(op, "duration"))
 
 
@@ -382,10 +382,10 @@ _PODS: Final = frozenset(
 )
 _ANY: Final = frozenset({"templatePath", "namespace", "count", "countParam", "templateParams"})
 _READERS: Final[Mapping[str, tuple[_Reader, frozenset[str]]]] = {
-    "allocResourceClaims": (_allocate, frozenset({"namespace"})),
-    "barrier": (_barrier, frozenset({"namespaces", "stageRequirement", "labelSelector"})),
+    "allocResourceClaims": (_read_allocate, frozenset({"namespace"})),
+    "barrier": (_read_barrier, frozenset({"namespaces", "stageRequirement", "labelSelector"})),
     "churn": (
-        _churn,
+        _read_churn,
         frozenset({"mode", "number", "intervalMilliseconds", "namespace", "templatePaths"}),
     ),
     "createAny": (_create_any, _ANY),
@@ -422,8 +422,8 @@ _READERS: Final[Mapping[str, tuple[_Reader, frozenset[str]]]] = {
         _delete_pods,
         frozenset({"namespace", "labelSelector", "deletePodsPerSecond", "skipWaitToCompletion"}),
     ),
-    "sleep": (_sleep, frozenset({"duration", "durationParam"})),
-    "startCollectingMetrics": (_start, frozenset({"name", "namespaces", "labelSelector"})),
-    "stopCollectingMetrics": (_stop, frozenset()),
+    "sleep": (_read_sleep, frozenset({"duration", "durationParam"})),
+    "startCollectingMetrics": (_read_start, frozenset({"name", "namespaces", "labelSelector"})),
+    "stopCollectingMetrics": (_read_stop, frozenset()),
     "updateAny": (_update_any, _ANY | {"updatePerSecond", "subresources"}),
 }

@@ -18,7 +18,7 @@ from kactors.bench.thresholds import missed_thresholds
 _THRESHOLDS: Final = (50_000, 20, 1000)
 
 
-def _algorithm(
+def _run_algorithm(
     record: Record, progress: Progress, seed: int, masters: int, settings: Settings
 ) -> None:
     del masters
@@ -34,7 +34,7 @@ def _end_to_end(
 
 
 METERS: Final[Mapping[str, Callable[[Record, Progress, int, int, Settings], None]]] = {
-    "algorithm": _algorithm,
+    "algorithm": _run_algorithm,
     "end-to-end": _end_to_end,
 }
 

@@ -25,20 +25,20 @@ Number = int | float
 _PLACE: Final = re.compile(r"\{\{-?(.*?)-?\}\}")
 
 
-def _integers(function: Callable[[int, int], int]) -> Callable[[Number, Number], Number]:
+def _on_integers(function: Callable[[int, int], int]) -> Callable[[Number, Number], Number]:
     return lambda a, b: function(int(a), int(b))
 
 
 FUNCTIONS: Final[Mapping[str, Callable[[Number, Number], Number]]] = {
     "AddFloat": operator.add,
-    "AddInt": _integers(operator.add),
+    "AddInt": _on_integers(operator.add),
     "DivideFloat": operator.truediv,
-    "DivideInt": _integers(operator.floordiv),
-    "Mod": _integers(operator.mod),
+    "DivideInt": _on_integers(operator.floordiv),
+    "Mod": _on_integers(operator.mod),
     "MultiplyFloat": operator.mul,
-    "MultiplyInt": _integers(operator.mul),
+    "MultiplyInt": _on_integers(operator.mul),
     "SubtractFloat": operator.sub,
-    "SubtractInt": _integers(operator.sub),
+    "SubtractInt": _on_integers(operator.sub),
 }
 
 
@@ -64,7 +64,7 @@ class Template:
             BrokenConfig: the result is not an object.
         """
         named = tuple((f".{name}", value) for name, value in values.items())
-        return _checked(attrs.evolve(self, fixed=None, values=named))
+        return _check_template(attrs.evolve(self, fixed=None, values=named))
 
     def object(self, index: int, count: int) -> Object:
         """Return the object with this ``index``, from 0; parts of it may be shared with others.
@@ -96,7 +96,7 @@ class Template:
             BrokenConfig: the result is not an object.
         """
         left = iter(values)
-        return _object(self.file, _PLACE.sub(lambda _: str(next(left)), self.text))
+        return _parse_object(self.file, _PLACE.sub(lambda _: str(next(left)), self.text))
 
 
 class _Form:
@@ -114,20 +114,20 @@ class _Form:
         self._text = re.compile("|".join(map(str, self._marks)))
         self._form = template.parse(self._marks)
         values = template.fill_places(3, 7)
-        self._good = self._filled(self._form, values) == template.parse(values)
+        self._good = self._fill_in(self._form, values) == template.parse(values)
 
     def fill(self, values: Sequence[Number | str]) -> Object | None:
         """Return the object with these values; None if its text must be parsed instead."""
-        return self._filled(self._form, values) if self._good else None
+        return self._fill_in(self._form, values) if self._good else None
 
-    def _filled(self, node: Any, values: Sequence[Number | str]) -> Any:
+    def _fill_in(self, node: Any, values: Sequence[Number | str]) -> Any:
         if isinstance(node, dict):
             return {
-                self._filled(name, values): self._filled(value, values)
+                self._fill_in(name, values): self._fill_in(value, values)
                 for name, value in node.items()
             }
         if isinstance(node, list):
-            return [self._filled(item, values) for item in node]
+            return [self._fill_in(item, values) for item in node]
         if isinstance(node, str):
             return self._text.sub(lambda mark: str(values[self._marks[int(mark[0])]]), node)
         return values[self._marks[node]] if node in self._marks else node
@@ -152,10 +152,10 @@ def read_template(file: Path, *, check: bool = True) -> Template:
     except MalformedDocument as problem:
         raise BrokenConfig(file, problem.line, problem.problem) from problem
     template = Template(file, text)
-    return _checked(template) if check else template
+    return _check_template(template) if check else template
 
 
-def _checked(template: Template) -> Template:
+def _check_template(template: Template) -> Template:
     text = template.text
     try:
         first = template.object(0, 1)
@@ -168,10 +168,12 @@ def _checked(template: Template) -> Template:
 def _evaluate(words: list[str], values: Mapping[str, Number | str]) -> Number | str:
     match words:
         case [word]:
-            return values[word] if word in values else _number(word, values)
+            return values[word] if word in values else _number_or_variable(word, values)
         case [name, left, right] if name in FUNCTIONS:
             try:
-                return FUNCTIONS[name](_number(left, values), _number(right, values))
+                return FUNCTIONS[name](
+                    _number_or_variable(left, values), _number_or_variable(right, values)
+                )
             except ZeroDivisionError:
                 raise BrokenTemplate(
                     f"'{{{{{' '.join(words)}}}}}' divides by zero: change it"
@@ -182,7 +184,7 @@ def _evaluate(words: list[str], values: Mapping[str, Number | str]) -> Number | 
     )
 
 
-def _number(word: str, values: Mapping[str, Number | str]) -> Number:
+def _number_or_variable(word: str, values: Mapping[str, Number | str]) -> Number:
     value = values.get(word)
     if isinstance(value, int | float):
         return value
@@ -194,7 +196,7 @@ def _number(word: str, values: Mapping[str, Number | str]) -> Number:
         ) from None
 
 
-def _object(file: Path, text: str) -> Object:
+def _parse_object(file: Path, text: str) -> Object:
     document = read_document(file, text)
     value = document.value
     if not isinstance(value, dict) or not isinstance(value.get("kind"), str):

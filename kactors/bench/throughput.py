@@ -39,13 +39,13 @@ class Throughput:
     def scheduled(self, now_ns: int) -> None:
         """Add a pod."""
         while now_ns >= self._next_ns:
-            self._sample()
+            self._take_sample()
             self._next_ns += _SECOND
         self.count += 1
         self.ended_ns = now_ns
         self.times.append(now_ns)
 
-    def _sample(self) -> None:
+    def _take_sample(self) -> None:
         if self._sampled is None:
             if self.count:
                 self._sampled = self.count

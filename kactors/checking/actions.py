@@ -141,10 +141,10 @@ def perform(store: MutableMapping[Key, Value], action: Action) -> Result:
         case Txn():
             holds = all((store.get(c.key) == c.value) is c.equal for c in action.compare)
             branch = action.success if holds else action.failure
-            return TxnResult(holds, tuple([_simple(store, part) for part in branch]))
+            return TxnResult(holds, tuple([_perform_single(store, part) for part in branch]))
 
 
-def _simple(store: MutableMapping[Key, Value], action: Simple) -> Value | None:
+def _perform_single(store: MutableMapping[Key, Value], action: Simple) -> Value | None:
     answer = perform(store, action)
     assert not isinstance(answer, TxnResult)
     return answer

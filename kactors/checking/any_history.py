@@ -228,14 +228,14 @@ def history_of(
     if used & {"txn"}:
         return AnyHistory(name, transactions=invocations)
     if not model:
-        model = _model_for(used, invocations)
+        model = _guess_model(used, invocations)
     if model == "register":
         keyed = _are_keyed(invocations)
         actions = _begun(
             [_register_operation(invocation, keyed) for invocation in invocations], initial
         )
     else:
-        actions = [_call(invocation) for invocation in invocations]
+        actions = [_call_operation(invocation) for invocation in invocations]
     return AnyHistory(name, operations=actions, model=model)
 
 
@@ -277,10 +277,12 @@ def _transaction(invocation: Invocation) -> Operation:
         actions.append(Get(_scalar(key)) if reads else Put(_scalar(key), _scalar(value)))
         answers.append(_scalar(value) if reads else None)
     result = TxnResult(succeeded=True, results=tuple(answers)) if done else None
-    return _operation(invocation, Txn(success=tuple(actions)), result, invocation.outcome == "fail")
+    return _build_operation(
+        invocation, Txn(success=tuple(actions)), result, invocation.outcome == "fail"
+    )
 
 
-def _model_for(used: set[str], invocations: list[Invocation]) -> str:
+def _guess_model(used: set[str], invocations: list[Invocation]) -> str:
     if used <= set(_STORE) and "append" not in used:
         return "register"
     fitting = [name for name, model in OBJECT_MODELS.items() if used <= set(model.names)]
@@ -346,16 +348,16 @@ def _register_operation(invocation: Invocation, keyed: bool) -> Operation:
         and end.value is not None
     ):
         refused = False  # It has compared, and found something else.
-    return _operation(invocation, action, result, refused)
+    return _build_operation(invocation, action, result, refused)
 
 
-def _call(invocation: Invocation) -> Operation:
+def _call_operation(invocation: Invocation) -> Operation:
     action = Call(invocation.invoke.f, plain(invocation.invoke.value), plain(invocation.invoke.key))
     result = None if invocation.end is None else plain(invocation.end.value)
-    return _operation(invocation, action, result, invocation.outcome == "fail")
+    return _build_operation(invocation, action, result, invocation.outcome == "fail")
 
 
-def _operation(invocation: Invocation, action: Any, result: Any, refused: bool) -> Operation:
+def _build_operation(invocation: Invocation, action: Any, result: Any, refused: bool) -> Operation:
     error = None
     if refused and invocation.end is not None:
         error = str(invocation.end.error or "it failed")

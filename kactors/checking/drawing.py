@@ -24,17 +24,17 @@ _BAR = LANE - 12
 
 def draw(check: Check, *, title: str) -> str:
     """Return the HTML page for a linearizability check; ``title`` is the name of the history."""
-    body = _failure(check.failure) if check.failure is not None else _NOTHING
+    body = _draw_failure(check.failure) if check.failure is not None else _NOTHING
     return _PAGE.substitute(
         title=escape(title),
         verdict=escape(check.verdict),
         tone="bad" if check.verdict is Verdict.NOT_LINEARIZABLE else "plain",
-        facts=escape(_facts(check)),
+        facts=escape(_summary_line(check)),
         body=body,
     )
 
 
-def _facts(check: Check) -> str:
+def _summary_line(check: Check) -> str:
     facts = [
         f"operations: {check.operations:,}",
         f"independent parts: {check.parts:,}",
@@ -45,7 +45,7 @@ def _facts(check: Check) -> str:
     return " · ".join(facts)
 
 
-def _failure(failure: Failure) -> str:
+def _draw_failure(failure: Failure) -> str:
     layout = lay_out(failure, MOST_DRAWN)
     left_out = (
         f"<p class=note>{layout.left_out:,} earlier operations are not drawn.</p>"
@@ -59,14 +59,14 @@ def _failure(failure: Failure) -> str:
         count=f"{len(failure.linearization):,}",
         until=f"{failure.until_ns:,}",
         left_out=left_out,
-        lanes=_lanes(layout),
-        drawing=_drawing(layout, failure),
-        rows=_rows(failure),
+        lanes=_draw_lane_names(layout),
+        drawing=_draw_timeline(layout, failure),
+        rows=_table_rows(failure),
         tail=f": the last {MOST_LISTED}" if len(failure.linearization) > MOST_LISTED else "",
     )
 
 
-def _lanes(layout: Layout) -> str:
+def _draw_lane_names(layout: Layout) -> str:
     names = "".join(
         f'<text x="8" y="{(lane.top + lane.bottom) / 2 + 1:.0f}">{escape(lane.client)}</text>'
         for lane in layout.lanes
@@ -76,17 +76,17 @@ def _lanes(layout: Layout) -> str:
     return f'<svg class=names width="{width}" height="{layout.height:.0f}">{names}</svg>'
 
 
-def _drawing(layout: Layout, failure: Failure) -> str:
+def _draw_timeline(layout: Layout, failure: Failure) -> str:
     height = layout.height
     bands = "".join(
         f'<rect class=band x="0" y="{lane.top - 4:.0f}" width="{layout.width:.0f}"'
         f' height="{lane.bottom - lane.top + 2:.0f}"/>'
         for lane in layout.lanes
     )
-    bars = "".join(_bar(bar, failure) for bar in layout.bars)
+    bars = "".join(_draw_bar(bar, failure) for bar in layout.bars)
     placed = sorted((bar for bar in layout.bars if bar.place), key=lambda bar: bar.place)
     points = " ".join(f"{bar.dot:.1f},{bar.top + _BAR:.1f}" for bar in placed)
-    dots = "".join(_dot(bar) for bar in placed)
+    dots = "".join(_draw_linearization_point(bar) for bar in placed)
     return (
         f'<svg width="{layout.width:.0f}" height="{height:.0f}" role="img"'
         f' aria-label="operations by client">{bands}'
@@ -98,7 +98,7 @@ def _drawing(layout: Layout, failure: Failure) -> str:
     )
 
 
-def _bar(bar: Bar, failure: Failure) -> str:
+def _draw_bar(bar: Bar, failure: Failure) -> str:
     kinds = ["bar"]
     if bar.operation is failure.blocked:
         kinds.append("blocked")
@@ -115,7 +115,7 @@ def _bar(bar: Bar, failure: Failure) -> str:
     )
 
 
-def _dot(bar: Bar) -> str:
+def _draw_linearization_point(bar: Bar) -> str:
     y = bar.top + _BAR
     return (
         f"<g class=dot><title>{bar.place}. {escape(str(bar.operation))}</title>"
@@ -124,7 +124,7 @@ def _dot(bar: Bar) -> str:
     )
 
 
-def _rows(failure: Failure) -> str:
+def _table_rows(failure: Failure) -> str:
     first = max(0, len(failure.linearization) - MOST_LISTED)
     rows = [
         f"<tr><td>{number}<td>{escape(op.client)}<td>{escape(str(op.action))}"

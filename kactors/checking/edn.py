@@ -33,7 +33,7 @@ def parse_edn(text: str) -> Any:
         MalformedEdn: the text is malformed, or contains several values.
     """
     value, end = parse_some_edn(text, 0)
-    end = _skip(text, end)
+    end = _skip_whitespace(text, end)
     if end < len(text):
         raise MalformedEdn(f"after the value there is {text[end : end + 20]!r}")
     return value
@@ -45,23 +45,23 @@ def parse_some_edn(text: str, offset: int) -> tuple[Any, int]:
     Raises:
         MalformedEdn: there is no valid value.
     """
-    return _value(text, offset, 0)
+    return _parse_value(text, offset, 0)
 
 
-def _skip(text: str, offset: int) -> int:
+def _skip_whitespace(text: str, offset: int) -> int:
     match = _SKIPPED.match(text, offset)
     return offset if match is None else match.end()
 
 
-def _value(text: str, offset: int, depth: int) -> tuple[Any, int]:
-    offset = _skip(text, offset)
+def _parse_value(text: str, offset: int, depth: int) -> tuple[Any, int]:
+    offset = _skip_whitespace(text, offset)
     if offset >= len(text):
         raise MalformedEdn("the text ends too early")
     if depth > _DEPTH_MAX:
         raise MalformedEdn(f"values are nested more than {_DEPTH_MAX} deep")
     opening = "#{" if text.startswith("#{", offset) else text[offset]
     if opening in _CLOSING:
-        return _collection(text, offset + len(opening), opening, depth)
+        return _parse_collection(text, offset + len(opening), opening, depth)
     if opening == '"':
         match = _STRING.match(text, offset)
         if match is None:
@@ -70,23 +70,23 @@ def _value(text: str, offset: int, depth: int) -> tuple[Any, int]:
             r"\\(.)", lambda escape: _ESCAPES.get(escape[1], escape[1]), match[1]
         ), match.end()
     if text.startswith("#_", offset):
-        _, offset = _value(text, offset + 2, depth + 1)
-        return _value(text, offset, depth + 1)
+        _, offset = _parse_value(text, offset + 2, depth + 1)
+        return _parse_value(text, offset, depth + 1)
     match = _ATOM.match(text, offset)
     if match is None:
         raise MalformedEdn(f"{opening!r} stands where a value is expected")
     if opening == "#":  # a tag, such as that of a record
-        return _value(text, match.end(), depth + 1)
-    return _atom(match[0]), match.end()
+        return _parse_value(text, match.end(), depth + 1)
+    return _parse_atom(match[0]), match.end()
 
 
-def _collection(text: str, offset: int, opening: str, depth: int) -> tuple[Any, int]:
+def _parse_collection(text: str, offset: int, opening: str, depth: int) -> tuple[Any, int]:
     items = []
     while True:
-        offset = _skip(text, offset)
+        offset = _skip_whitespace(text, offset)
         if text.startswith(_CLOSING[opening], offset):
             break
-        item, offset = _value(text, offset, depth + 1)
+        item, offset = _parse_value(text, offset, depth + 1)
         items.append(item)
     if opening == "{":
         if len(items) % 2:
@@ -99,7 +99,7 @@ def _hashable(value: Any) -> Any:
     return tuple(value.items()) if isinstance(value, dict) else value
 
 
-def _atom(text: str) -> Any:
+def _parse_atom(text: str) -> Any:
     if text in _CONSTANTS:
         return _CONSTANTS[text]
     if text[0] == ":":

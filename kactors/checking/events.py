@@ -158,7 +158,7 @@ def edn_events(lines: Iterator[tuple[int, str]]) -> Iterator[Event]:
             name: None if nothing else int(digits) if digits else keyword[1:] or text
             for name, nothing, digits, keyword, text in _PAIR.findall(line)
         }
-        yield _event(number, fields)
+        yield _parse_event(number, fields)
 
 
 def _nested_events(lines: Iterator[tuple[int, str]]) -> Iterator[Event]:
@@ -170,7 +170,7 @@ def _nested_events(lines: Iterator[tuple[int, str]]) -> Iterator[Event]:
     text = "\n".join(texts)
     offset = line_at = 0
     counted = 0
-    while (begin := _next_map(text, offset)) < len(text):
+    while (begin := _next_map_offset(text, offset)) < len(text):
         line_at += text.count("\n", counted, begin)
         counted = begin
         try:
@@ -178,13 +178,13 @@ def _nested_events(lines: Iterator[tuple[int, str]]) -> Iterator[Event]:
         except MalformedEdn as problem:
             remedy = "write the history as Jepsen does, in history.edn"
             raise MalformedHistory(numbers[line_at], str(problem), remedy) from problem
-        yield _event(numbers[line_at], parsed)
+        yield _parse_event(numbers[line_at], parsed)
 
 
 _BETWEEN: Final = re.compile(r"(?:[\s,\[\]()]+|;[^\n]*)*")
 
 
-def _next_map(text: str, offset: int) -> int:
+def _next_map_offset(text: str, offset: int) -> int:
     match = _BETWEEN.match(text, offset)
     return offset if match is None else match.end()
 
@@ -202,10 +202,10 @@ def json_events(lines: Iterator[tuple[int, str]]) -> Iterator[Event]:
                 number, f"not JSON: {problem}", "write one event on each line"
             ) from problem
         for record in decoded if isinstance(decoded, list) else [decoded]:
-            yield _event(number, record)
+            yield _parse_event(number, record)
 
 
-def _event(line: int, record: Any) -> Event:
+def _parse_event(line: int, record: Any) -> Event:
     if not isinstance(record, Mapping):
         raise MalformedHistory(
             line, f"{record!r} is no event", "write a map with type, f and value"

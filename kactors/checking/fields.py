@@ -53,7 +53,7 @@ def show(item: Json) -> str:
     return text if len(text) <= _SHOWN else text[: _SHOWN - 3] + "..."
 
 
-def _well_formed(text: str, name: str) -> str:
+def _require_valid_unicode(text: str, name: str) -> str:
     try:
         text.encode()
     except UnicodeEncodeError:
@@ -68,7 +68,7 @@ def client(line: dict[str, Json]) -> str:
     client = line.get("client")
     if isinstance(client, bool) or not isinstance(client, str | int):
         raise FieldFault(f"'client' is {show(client)}", "name the client by a string or an integer")
-    return _well_formed(str(client), "'client'")
+    return _require_valid_unicode(str(client), "'client'")
 
 
 def time(line: dict[str, Json], name: str) -> int:
@@ -100,7 +100,7 @@ def text(line: dict[str, Json], name: str) -> str:
     content = line.get(name)
     if not isinstance(content, str):
         raise FieldFault(f"'{name}' is {show(content)}", "write a string")
-    return _well_formed(content, f"'{name}'")
+    return _require_valid_unicode(content, f"'{name}'")
 
 
 def objects(line: dict[str, Json], name: str) -> list[dict[str, Json]]:
@@ -138,7 +138,7 @@ def value(raw: Json, name: str) -> Value | None:
         case None:
             return None
         case str():
-            return _well_formed(raw, name)
+            return _require_valid_unicode(raw, name)
         case int() if not isinstance(raw, bool):
             return raw
         case {"base64": str(encoded), **others} if not others:

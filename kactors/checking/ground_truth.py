@@ -108,7 +108,7 @@ def check_ground_truth(
         MalformedLog: revisions do not increase, or times decrease or are partly missing.
         TypeError: an action is not one of `kactors.checking.actions`.
     """
-    _validate(log)
+    _validate_log(log)
     truth = _Truth(log, operations, initial_revision)
     violations = truth.replay()
     violations += _real_time_order(truth.positions, operations)
@@ -117,7 +117,7 @@ def check_ground_truth(
     return violations
 
 
-def _validate(log: Sequence[Applied]) -> None:
+def _validate_log(log: Sequence[Applied]) -> None:
     timed = [entry.at_ns for entry in log if entry.at_ns is not None]
     if len(timed) not in (0, len(log)):
         raise MalformedLog(
@@ -129,15 +129,17 @@ def _validate(log: Sequence[Applied]) -> None:
                 f"revision {later.revision} follows {earlier.revision}: "
                 f"give each entry once, in order"
             )
-        if timed and _at(later) < _at(earlier):
+        if timed and _applied_at_ns(later) < _applied_at_ns(earlier):
             raise MalformedLog(
-                f"revision {later.revision} was applied at {time_text(_at(later))}, before "
-                f"revision {earlier.revision} at {time_text(_at(earlier))}: record when each was "
+                f"revision {later.revision} was applied at {time_text(_applied_at_ns(later))}, "
+                "before "
+                f"revision {earlier.revision} at {time_text(_applied_at_ns(earlier))}: record "
+                "when each was "
                 "first applied"
             )
 
 
-def _at(entry: Applied) -> int:
+def _applied_at_ns(entry: Applied) -> int:
     assert entry.at_ns is not None
     return entry.at_ns
 
@@ -186,7 +188,7 @@ class _Truth:
                 answer = perform(self.store, self.log[number].action)
             is_last = number + 1 == len(self.log)
             after = self.last + 1 if is_last else self.log[number + 1].revision
-            while index is not None and self._revision(index) < after:
+            while index is not None and self._revision_of(index) < after:
                 violations += self._judge(index, number, answer)
                 index = next(waiting)
         while index is not None:
@@ -195,7 +197,7 @@ class _Truth:
             index = next(waiting)
         return violations
 
-    def _revision(self, index: int) -> int:
+    def _revision_of(self, index: int) -> int:
         revision = self.operations[index].revision
         assert revision is not None
         return revision

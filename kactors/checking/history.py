@@ -44,7 +44,7 @@ def parse_history(lines: Iterable[bytes]) -> Iterator[Operation]:
     for number, line in enumerate(lines, start=1):
         if line.strip():
             try:
-                yield _operation(fields.decode(line))
+                yield _parse_operation(fields.decode(line))
             except FieldFault as problem:
                 raise MalformedHistory(number, problem.found, problem.remedy) from None
 
@@ -62,8 +62,8 @@ def write_history(operations: Iterable[Operation], file: IO[str]) -> None:
 # Reading ------------------------------------------------------------------------------------
 
 
-def _operation(line: dict[str, Json]) -> Operation:
-    action = _action(line)
+def _parse_operation(line: dict[str, Json]) -> Operation:
+    action = _parse_action(line)
     call = fields.time(line, "call")
     if "return" not in line:
         raise FieldFault("'return' is missing", "give the time of the answer, or null if none came")
@@ -85,7 +85,7 @@ def _operation(line: dict[str, Json]) -> Operation:
     return Operation(
         client=fields.client(line),
         action=action,
-        result=None if returned is None or error is not None else _result(action, result),
+        result=None if returned is None or error is not None else _parse_result(action, result),
         call_ns=call,
         return_ns=returned,
         error=error,
@@ -94,7 +94,7 @@ def _operation(line: dict[str, Json]) -> Operation:
     )
 
 
-def _action(line: dict[str, Json]) -> Action:
+def _parse_action(line: dict[str, Json]) -> Action:
     match line.get("op"):
         case "cas":
             pair = line.get("value")
@@ -106,12 +106,12 @@ def _action(line: dict[str, Json]) -> Action:
             new = fields.present(pair[1], "the new value of a cas")
             return Cas(fields.key(line), fields.value(pair[0], "the expected value"), new)
         case "txn":
-            return _txn(line.get("value"))
+            return _parse_txn(line.get("value"))
         case _:
-            return _simple(line, "'op'")
+            return _parse_single_action(line, "'op'")
 
 
-def _simple(line: dict[str, Json], context: str) -> Simple:
+def _parse_single_action(line: dict[str, Json], context: str) -> Simple:
     match line.get("op"):
         case "put":
             return Put(fields.key(line), fields.present(line.get("value"), "the value of a put"))
@@ -126,24 +126,30 @@ def _simple(line: dict[str, Json], context: str) -> Simple:
             raise FieldFault(f"{context} is {fields.show(other)}", f"use one of {one_of}")
 
 
-def _txn(body: Json) -> Txn:
+def _parse_txn(body: Json) -> Txn:
     if not isinstance(body, dict):
         raise FieldFault(
             f"the value of a txn is {fields.show(body)}",
             'write {"compare": [...], "success": [...], "failure": [...]}',
         )
     return Txn(
-        compare=tuple([_compare(item) for item in fields.objects(body, "compare")]),
+        compare=tuple([_parse_compare(item) for item in fields.objects(body, "compare")]),
         success=tuple(
-            [_simple(i, "an 'op' in 'success'") for i in fields.objects(body, "success")]
+            [
+                _parse_single_action(i, "an 'op' in 'success'")
+                for i in fields.objects(body, "success")
+            ]
         ),
         failure=tuple(
-            [_simple(i, "an 'op' in 'failure'") for i in fields.objects(body, "failure")]
+            [
+                _parse_single_action(i, "an 'op' in 'failure'")
+                for i in fields.objects(body, "failure")
+            ]
         ),
     )
 
 
-def _compare(item: dict[str, Json]) -> Compare:
+def _parse_compare(item: dict[str, Json]) -> Compare:
     sign = item.get("is", "=")
     if sign not in ("=", "!="):
         raise FieldFault(f"'is' in a compare is {fields.show(sign)}", 'use "=" or "!="')
@@ -152,7 +158,7 @@ def _compare(item: dict[str, Json]) -> Compare:
     )
 
 
-def _result(action: Action, result: Json) -> Result:
+def _parse_result(action: Action, result: Json) -> Result:
     match action:
         case Put():
             if result not in (None, "ok", True):
@@ -163,7 +169,7 @@ def _result(action: Action, result: Json) -> Result:
         case Get():
             return fields.value(result, "the result of a get")
         case Delete():
-            return _deleted(result)
+            return _parse_deleted_count(result)
         case Cas():
             if not isinstance(result, bool):
                 raise FieldFault(
@@ -171,10 +177,10 @@ def _result(action: Action, result: Json) -> Result:
                 )
             return result
         case Txn():
-            return _txn_result(action, result)
+            return _parse_txn_result(action, result)
 
 
-def _deleted(result: Json) -> int | None:
+def _parse_deleted_count(result: Json) -> int | None:
     if result is None or result == "ok":
         return None
     if isinstance(result, bool | int) and int(result) in (0, 1):
@@ -185,7 +191,7 @@ def _deleted(result: Json) -> int | None:
     )
 
 
-def _txn_result(action: Txn, result: Json) -> TxnResult:
+def _parse_txn_result(action: Txn, result: Json) -> TxnResult:
     succeeded = result.get("succeeded") if isinstance(result, dict) else None
     if not isinstance(result, dict) or not isinstance(succeeded, bool):
         raise FieldFault(
@@ -199,7 +205,7 @@ def _txn_result(action: Txn, result: Json) -> TxnResult:
             f"'results' of a txn is {fields.show(results)}, its branch has {len(branch)} parts",
             "list one answer for each, or none at all",
         )
-    answers = [_result(part, answer) for part, answer in zip(branch, results, strict=False)]
+    answers = [_parse_result(part, answer) for part, answer in zip(branch, results, strict=False)]
     return TxnResult(succeeded, tuple(fields.plain(answers)))
 
 
@@ -232,14 +238,14 @@ def to_json(operation: Operation) -> dict[str, Json]:
 def _action_json(action: Action) -> dict[str, Json]:
     match action:
         case Put():
-            return _line("put", action.key, fields.scalar(action.value))
+            return _op_record("put", action.key, fields.scalar(action.value))
         case Get():
-            return _line("get", action.key, None)
+            return _op_record("get", action.key, None)
         case Delete():
-            return _line("delete", action.key, None)
+            return _op_record("delete", action.key, None)
         case Cas():
             pair: list[Json] = [fields.scalar(action.expected), fields.scalar(action.new)]
-            return _line("cas", action.key, pair)
+            return _op_record("cas", action.key, pair)
         case Txn():
             body: dict[str, Json] = {
                 "compare": [_compare_json(item) for item in action.compare],
@@ -249,7 +255,7 @@ def _action_json(action: Action) -> dict[str, Json]:
             return {"op": "txn", "key": None, "value": body}
 
 
-def _line(name: str, key: Key, value: Json) -> dict[str, Json]:
+def _op_record(name: str, key: Key, value: Json) -> dict[str, Json]:
     return {"op": name, "key": fields.scalar(key), "value": value}
 
 

@@ -214,14 +214,14 @@ def _knots(edges: _Edges) -> Iterator[list[Any]]:
                 if work:
                     low[work[-1][0]] = min(low[work[-1][0]], low[node])
                 if low[node] == index[node]:
-                    start = stack.index(node) if len(stack) < 8 else _last(stack, node)
+                    start = stack.index(node) if len(stack) < 8 else _last_index(stack, node)
                     knot, stack[start:] = stack[start:], []
                     there.difference_update(knot)
                     if len(knot) > 1:
                         yield knot
 
 
-def _last(stack: list[Any], node: Any) -> int:
+def _last_index(stack: list[Any], node: Any) -> int:
     index = len(stack) - 1
     while stack[index] != node:
         index -= 1

@@ -89,7 +89,7 @@ def lay_out(failure: Failure, most: int) -> Layout:
         bars.append(
             Bar(
                 operation=operation,
-                label=_cut(labels[index], right - left),
+                label=_truncate_label(labels[index], right - left),
                 left=left,
                 right=right,
                 top=tops[index],
@@ -126,7 +126,7 @@ def _label(operation: Operation) -> str:
     return f"{operation.action} → {operation.answer}"
 
 
-def _cut(label: str, width: float) -> str:
+def _truncate_label(label: str, width: float) -> str:
     room = max(1, int((width - 10) / CHARACTER))
     return label if len(label) <= room else label[: room - 1] + "…"
 

@@ -125,7 +125,7 @@ def check(
     undecided = 0
     for part in sorted(parts, key=lambda part: len(part.operations)):
         try:
-            failure = _decide(part, allowance)
+            failure = _check_part(part, allowance)
         except OutOfBudget:
             undecided += 1
         else:
@@ -145,7 +145,7 @@ def check(
     )
 
 
-def _decide(part: Part, budget: Budget) -> Failure | None:
+def _check_part(part: Part, budget: Budget) -> Failure | None:
     model, operations = part.model, part.operations
     decision = model.shortcut(operations)
     if decision is None:

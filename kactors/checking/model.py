@@ -160,7 +160,7 @@ class KeyValue(Model[tuple[Value | None, ...]]):
 
     def describe(self, state: tuple[Value | None, ...]) -> str:
         """Return each key with its value."""
-        return ", ".join(_held(k, held) for k, held in zip(self.keys, state, strict=True))
+        return ", ".join(_describe_key(k, held) for k, held in zip(self.keys, state, strict=True))
 
 
 class Register(Model[Value | None]):
@@ -210,10 +210,10 @@ class Register(Model[Value | None]):
 
     def describe(self, state: Value | None) -> str:
         """Return the key with its value."""
-        return _held(self.key, state)
+        return _describe_key(self.key, state)
 
 
-def _held(key: Key, value: Value | None) -> str:
+def _describe_key(key: Key, value: Value | None) -> str:
     return f"{key!r} is absent" if value is None else f"{key!r} is {value!r}"
 
 
@@ -262,6 +262,7 @@ class _Groups:
         self._parent: dict[Key, Key] = {}
 
     def root(self, key: Key) -> Key:
+        """Return the representative of a key's group."""
         path = []
         while self._parent[key] != key:
             path.append(key)
@@ -271,6 +272,7 @@ class _Groups:
         return key
 
     def join(self, keys: Sequence[Key]) -> None:
+        """Put keys into one group."""
         for key in keys:
             self._parent.setdefault(key, key)
             self._parent[self.root(key)] = self.root(keys[0])

@@ -102,11 +102,15 @@ class AppendStore(ObjectModel):
                 known = operation.return_ns is not None
                 return REFUSED if known and (operation.result or "") != state else state
             case "put":
-                return self._noticed(str(action.argument))
+                return self._text_if_observed(str(action.argument))
             case _:
-                return state if state == _UNSEEN else self._noticed(state + str(action.argument))
+                return (
+                    state
+                    if state == _UNSEEN
+                    else self._text_if_observed(state + str(action.argument))
+                )
 
-    def _noticed(self, text: str) -> str:
+    def _text_if_observed(self, text: str) -> str:
         if self._seen is None:
             return text
         index = bisect_left(self._seen, text)

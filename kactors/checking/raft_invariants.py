@@ -177,13 +177,13 @@ class RaftObserver:
         elif view.term == before.term and before.vote not in (None, view.vote):
             self.note(
                 Invariant.VOTE_ONCE,
-                _two_votes(member, view.term, before.vote, view.vote),
+                _double_vote_message(member, view.term, before.vote, view.vote),
                 member,
             )
         if (view.last_index, view.last_term) != (before.last_index, before.last_term):
-            self._follow_log(member, seen, view, log)
+            self._check_log(member, seen, view, log)
         if view.commit_index != before.commit_index:
-            self._follow_commit(member, before, view, log)
+            self._check_commit(member, before, view, log)
         if view.role is Role.LEADER and (
             before.role is not Role.LEADER or view.term != before.term
         ):
@@ -195,7 +195,7 @@ class RaftObserver:
             self._check_release(member, view, log)
         seen.view = view
 
-    def _follow_log(self, member: int, seen: _Seen, view: MemberView, log: LogView) -> None:
+    def _check_log(self, member: int, seen: _Seen, view: MemberView, log: LogView) -> None:
         terms, before = seen.terms, seen.view
         fresh: list[tuple[int, int, Any]] = []
         for index in range(view.last_index, view.first_index - 1, -1):
@@ -238,12 +238,13 @@ class RaftObserver:
         if known[1] != payload:
             self.note(
                 Invariant.LOG_MATCHING,
-                f"Entry {index} of term {term} is {_short(payload)} in the log of member {member}, "
-                f"but {_short(known[1])} in another log.",
+                f"Entry {index} of term {term} is {_short_repr(payload)} in the log of member "
+                f"{member}, "
+                f"but {_short_repr(known[1])} in another log.",
                 member,
             )
 
-    def _follow_commit(
+    def _check_commit(
         self, member: int, before: MemberView, view: MemberView, log: LogView
     ) -> None:
         if view.commit_index < before.commit_index:
@@ -264,22 +265,25 @@ class RaftObserver:
         for index in range(max(before.commit_index + 1, view.first_index), view.commit_index + 1):
             entry = log.entry(index)
             assert entry is not None, f"member {member} has no committed entry at {index}: {view}"
-            self._decide(member, index, entry, view.term)
+            self._record_committed(member, index, entry, view.term)
         if view.commit_index > self.highest:
             self.highest = view.commit_index
             if view.role is Role.LEADER:
                 self._latest = (member, view, before)
                 self._check_quorum()
 
-    def _decide(self, member: int, index: int, entry: tuple[int, Any], known_in: int) -> None:
+    def _record_committed(
+        self, member: int, index: int, entry: tuple[int, Any], known_in: int
+    ) -> None:
         decided = self._decided.get(index)
         if decided is None:
             self._decided[index] = _Decided(entry[0], entry[1], known_in)
         elif (decided.term, decided.payload) != entry:
             self.note(
                 Invariant.STATE_MACHINE_SAFETY,
-                f"Member {member} committed {_short(entry[1])} of term {entry[0]} as entry "
-                f"{index}, where {_short(decided.payload)} of term {decided.term} was committed "
+                f"Member {member} committed {_short_repr(entry[1])} of term {entry[0]} as entry "
+                f"{index}, where {_short_repr(decided.payload)} of term {decided.term} was "
+                "committed "
                 "before.",
                 member,
             )
@@ -298,7 +302,7 @@ class RaftObserver:
         if decided is None:  # compacted before it was seen
             return
         term = decided.term
-        holders = self._holders(index, term)
+        holders = self._members_holding(index, term)
         if also is not None and also not in holders:
             holders.append(also)
         # The entry itself may have brought the present configuration.
@@ -327,7 +331,7 @@ class RaftObserver:
         has_all = view.last_index >= self.highest and log.entry(self.highest) is not None
         self._check_quorum(also=member if has_all else None)
 
-    def _holders(self, index: int, term: int) -> list[int]:
+    def _members_holding(self, index: int, term: int) -> list[int]:
         # A wiped member counts, too: until the others have decided without it, it does not
         # vote, so no leader can be elected by a majority that does not know of the entry.
         held = list(self._disks.items())
@@ -384,7 +388,7 @@ class RaftObserver:
             elif term == before[0] and before[1] not in (None, vote):
                 self.note(
                     Invariant.VOTE_ONCE,
-                    _two_votes(member, term, before[1], vote),
+                    _double_vote_message(member, term, before[1], vote),
                     member,
                 )
             if commit_index < before[2]:
@@ -418,7 +422,7 @@ class RaftObserver:
         if first != vote.candidate:
             self.note(
                 Invariant.VOTE_ONCE,
-                _two_votes(member, vote.term, first, vote.candidate),
+                _double_vote_message(member, vote.term, first, vote.candidate),
                 member,
             )
 
@@ -487,7 +491,7 @@ class RaftObserver:
             self.broken = Violation(str(invariant), text, member)
 
 
-def _two_votes(member: int, term: int, first: int | None, then: int | None) -> str:
+def _double_vote_message(member: int, term: int, first: int | None, then: int | None) -> str:
     first_name, other = (
         "itself" if voter == member else f"member {voter}" for voter in (first, then)
     )
@@ -496,6 +500,6 @@ def _two_votes(member: int, term: int, first: int | None, then: int | None) -> s
     return f"Member {member} voted for {first_name} and for {other} in term {term}."
 
 
-def _short(payload: Any) -> str:
+def _short_repr(payload: Any) -> str:
     text = repr(payload)
     return text if len(text) <= 60 else f"{text[:60]}..."

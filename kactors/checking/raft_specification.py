@@ -111,13 +111,13 @@ class Specification:
                 return
             member.begun = True
             self._decide(member, event)
-            self._transition(name)(member, event)
+            self._transition_for(name)(member, event)
         except Refused as why:
             raise Deviation(self.steps, event, str(why)) from None
 
-    def _transition(self, name: str) -> Callable[[Member, Fields], None]:
+    def _transition_for(self, name: str) -> Callable[[Member, Fields], None]:
         if name.startswith("Receive"):
-            return self._receive
+            return self._receive_message
         step: Callable[[Member, Fields], None] | None = getattr(self, f"_{name}", None)
         need(step is not None, "there is no such step in the specification")
         assert step is not None
@@ -160,11 +160,13 @@ class Specification:
                 restored = attrs.evolve(candidate, log=candidate.log[:length])
                 break
         # A commit index may be forgotten: nobody relies on it.
-        self._restore(member, attrs.evolve(restored, commit=min(restored.commit, state["commit"])))
+        self._restore_durable_state(
+            member, attrs.evolve(restored, commit=min(restored.commit, state["commit"]))
+        )
         self._compare(member, event)
 
     @staticmethod
-    def _restore(member: Member, durable: Durable) -> None:
+    def _restore_durable_state(member: Member, durable: Durable) -> None:
         member.term, member.vote, member.commit = durable.term, durable.vote, durable.commit
         member.log = list(durable.log)
         member.voters, member.learners = durable.voters, durable.learners
@@ -189,7 +191,9 @@ class Specification:
 
     def _BecomeCandidate(self, member: Member, event: Fields) -> None:  # noqa: N802
         need(member.role != LEADER, "a leader does not campaign")
-        need(member.name in member.voters, f"it is none of the voters {_names(member.voters)}")
+        need(
+            member.name in member.voters, f"it is none of the voters {_members_text(member.voters)}"
+        )
         member.role, member.vote = CANDIDATE, member.name
         member.term += 1
         member.responded, member.granted = set(), set()
@@ -199,7 +203,8 @@ class Specification:
         need(member.role == CANDIDATE, "only a candidate becomes the leader")
         need(
             member.has_quorum(member.granted),
-            f"the votes of {_names(member.granted)} are no majority of {_names(member.voters)}",
+            f"the votes of {_members_text(member.granted)} are no majority of "
+            f"{_members_text(member.voters)}",
         )
         member.role = LEADER
         member.match = {member.name: len(member.log)}
@@ -286,7 +291,7 @@ class Specification:
         target = message["to"]
         need(member.role == LEADER, "only a leader replicates")
         known = member.voters | member.learners
-        need(target in known, f"member {target} is none of {_names(known)}")
+        need(target in known, f"member {target} is none of {_members_text(known)}")
         self._compare(member, event)
         entries: tuple[Entry, ...] = ()
         if message["type"] == "MsgHeartbeat":
@@ -309,7 +314,7 @@ class Specification:
 
     # -- messages that arrive ------------------------------------------------------------
 
-    def _receive(self, member: Member, event: Fields) -> None:
+    def _receive_message(self, member: Member, event: Fields) -> None:
         message = event["msg"]
         self._compare(member, event)
         key = _key(message)
@@ -335,7 +340,7 @@ class Specification:
                     source = message["from"]
                     member.match[source] = max(member.match.get(source, 0), message["index"])
             case "MsgApp" | "MsgHeartbeat" | "MsgSnap":
-                self._append(member, message, entries)
+                self._handle_append(member, message, entries)
             case _:
                 pass
         member.made_follower |= was_candidate and member.role == FOLLOWER
@@ -351,30 +356,30 @@ class Specification:
             return
         if granted:
             member.vote = message["from"]
-        _answer(member, message, "MsgVoteResp", reject=not granted)
+        _queue_response(member, message, "MsgVoteResp", reject=not granted)
 
     @staticmethod
-    def _append(member: Member, message: Fields, entries: tuple[Entry, ...]) -> None:
+    def _handle_append(member: Member, message: Fields, entries: tuple[Entry, ...]) -> None:
         heartbeat = message["type"] == "MsgHeartbeat"
         before = message["index"] if message["type"] == "MsgApp" else 0
         if message["term"] < member.term:
-            _answer(member, message, "MsgAppResp", reject=True)
+            _queue_response(member, message, "MsgAppResp", reject=True)
             return
         need(member.role != LEADER, f"there are two leaders of term {member.term}")
         member.role, member.led = FOLLOWER, True
         if heartbeat:
             member.commit_to(message["commit"])
-            _answer(member, message, "MsgHeartbeatResp")
+            _queue_response(member, message, "MsgHeartbeatResp")
             return
         if before and (before > len(member.log) or member.term_at(before) != message["logTerm"]):
-            _answer(member, message, "MsgAppResp", reject=True)
+            _queue_response(member, message, "MsgAppResp", reject=True)
             return
         if message["type"] == "MsgSnap" and len(entries) > member.commit:
             member.undecided = message, entries  # It may miss an earlier part of it.
             return
         if before < member.commit:
             # It may stop here, as etcd does, or take what follows: its answer will tell.
-            _answer(member, message, "MsgAppResp", index=member.commit)
+            _queue_response(member, message, "MsgAppResp", index=member.commit)
             if before + len(entries) > member.commit:
                 member.undecided = message, entries
             return
@@ -390,7 +395,7 @@ class Specification:
         if message["type"] == "MsgVote":
             member.vote = event["state"]["vote"]
             need(member.vote in {NOBODY, message["from"]}, "it votes for another than who asked")
-            _answer(member, message, "MsgVoteResp", reject=member.vote == NOBODY)
+            _queue_response(member, message, "MsgVoteResp", reject=member.vote == NOBODY)
             return
         if message["type"] == "MsgSnap":
             if event["log"] >= len(entries) <= event["state"]["commit"]:
@@ -422,7 +427,9 @@ class Specification:
             ]
         for name, actual, expected in pairs:
             if actual != expected:
-                shown = (_names(side) if name == "voters" else side for side in (actual, expected))
+                shown = (
+                    _members_text(side) if name == "voters" else side for side in (actual, expected)
+                )
                 raise Refused("its {} is {}, and should be {}".format(name, *shown))
 
 
@@ -436,10 +443,10 @@ def _take(member: Member, message: Fields, entries: tuple[Entry, ...]) -> None:
             break
     last = before + len(entries)
     member.commit_to(min(message["commit"] if message["type"] == "MsgApp" else last, last))
-    _answer(member, message, "MsgAppResp", index=last)
+    _queue_response(member, message, "MsgAppResp", index=last)
 
 
-def _answer(
+def _queue_response(
     member: Member, message: Fields, kind: str, *, reject: bool = False, index: int = 0
 ) -> None:
     answer = {
@@ -453,5 +460,5 @@ def _answer(
     member.unsent[_key(answer)] = ()
 
 
-def _names(members: Iterable[str]) -> str:
+def _members_text(members: Iterable[str]) -> str:
     return ", ".join(sorted(members)) or "nobody"

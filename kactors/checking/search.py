@@ -128,6 +128,7 @@ class _Search:
         self.best: Chain = None
 
     def run(self) -> Decision:
+        """Search depth first for a linearization."""
         first = self.model.initial()
         stack = [_Frame(first, None, self._choices(first))]
         while self.next[0]:
@@ -140,9 +141,9 @@ class _Search:
                 self._note_blocked(len(stack), frame.chain)
                 stack.pop()
                 if frame.chain is None:
-                    return Decision(_listed(self.best), ~self.event[self.furthest])
-                self._lower(frame.chain[0])
-        return Decision(_listed(stack[-1].chain), None)
+                    return Decision(_chain_to_order(self.best), ~self.event[self.furthest])
+                self._unmark_linearized(frame.chain[0])
+        return Decision(_chain_to_order(stack[-1].chain), None)
 
     def _choices(self, state: Hashable) -> Iterator[tuple[int, Hashable]]:
         """Yield each operation to try next, with the state after it.
@@ -154,7 +155,7 @@ class _Search:
         while (index := self.event[node]) >= 0:
             if not self.readonly[index]:
                 candidates.append((self.return_node[index], index))
-            elif self._step(state, index) is not REFUSED:
+            elif self._apply_operation(state, index) is not REFUSED:
                 yield index, state
                 return
             node = self.next[node]
@@ -162,13 +163,13 @@ class _Search:
         for _, index in sorted(candidates):
             if self.effect[index] not in tried:
                 tried.add(self.effect[index])
-                after = self._step(state, index)
+                after = self._apply_operation(state, index)
                 if after is not REFUSED:
                     yield index, after
         for index in self._unknown_before(node):
             if self.effect[index] not in tried:
                 tried.add(self.effect[index])
-                after = self._step(state, index)
+                after = self._apply_operation(state, index)
                 if after is not REFUSED and after != state:
                     yield index, after
 
@@ -177,7 +178,7 @@ class _Search:
         last = bisect_left(self.before, node)
         return [self.unknown[rank] for rank in range(last) if not self.maybe >> rank & 1]
 
-    def _step(self, state: Hashable, index: int) -> Hashable:
+    def _apply_operation(self, state: Hashable, index: int) -> Hashable:
         self.budget.spend()
         after: Hashable = self.model.step(state, self.operations[index])
         return after
@@ -186,16 +187,16 @@ class _Search:
 
     def _enter(self, index: int, after: Hashable) -> bool:
         """Place an operation; return False if the resulting configuration was already visited."""
-        self._lift(index)
+        self._mark_linearized(index)
         head = self.rank[self.event[self.next[0]]] if self.next[0] else len(self.operations)
         spent = self.seen.setdefault((head, self.mask >> head, after), [])
         if any(less & ~self.maybe == 0 for less in spent):
-            self._lower(index)
+            self._unmark_linearized(index)
             return False
         spent.append(self.maybe)
         return True
 
-    def _lift(self, index: int) -> None:
+    def _mark_linearized(self, index: int) -> None:
         if self.operations[index].unknown:
             self.maybe ^= 1 << self.rank[index]
             return
@@ -204,7 +205,7 @@ class _Search:
             self.next[self.previous[node]] = self.next[node]
             self.previous[self.next[node]] = self.previous[node]
 
-    def _lower(self, index: int) -> None:
+    def _unmark_linearized(self, index: int) -> None:
         if self.operations[index].unknown:
             self.maybe ^= 1 << self.rank[index]
             return
@@ -243,7 +244,7 @@ def _known_events_before(events: Sequence[int], operations: Sequence[Operation])
     return counts
 
 
-def _listed(chain: Chain) -> tuple[int, ...]:
+def _chain_to_order(chain: Chain) -> tuple[int, ...]:
     order = []
     while chain is not None:
         index, chain = chain

@@ -41,11 +41,11 @@ class Transaction:
     return_ns: int | None
 
     def __str__(self) -> str:
-        steps = "; ".join(f"{name} {key} {_shown(value)}" for name, key, value in self.steps)
+        steps = "; ".join(f"{name} {key} {_value_text(value)}" for name, key, value in self.steps)
         return f"T{self.number} (process {self.process}): {steps}"
 
 
-def _shown(value: Any) -> str:
+def _value_text(value: Any) -> str:
     if isinstance(value, tuple):
         text = f"[{' '.join(map(str, value))}]"
         return text if len(text) <= 40 else f"[... {' '.join(map(str, value[-4:]))}]"
@@ -153,9 +153,9 @@ def dependencies(transactions: Sequence[Transaction]) -> Graph:
         if transaction.outcome == "ok":
             graph.anomalies += _of_one(transaction, writers)
     if any(name == "append" for transaction in transactions for name, _, _ in transaction.steps):
-        _of_lists(transactions, writers, graph)
+        _add_list_dependencies(transactions, writers, graph)
     else:
-        _of_registers(transactions, writers, graph)
+        _add_register_dependencies(transactions, writers, graph)
     return graph
 
 
@@ -212,7 +212,7 @@ def _reads(transactions: Sequence[Transaction]) -> Iterator[tuple[Transaction, A
                 yield transaction, key, value
 
 
-def _of_lists(
+def _add_list_dependencies(
     transactions: Sequence[Transaction], writers: dict[tuple[Any, Any], Transaction], graph: Graph
 ) -> None:
     longest = _longest_lists(transactions)
@@ -223,7 +223,7 @@ def _of_lists(
     for key, items in longest.items():
         repeated = [item for item, count in Counter(items).items() if count > 1]
         if repeated:
-            text = f"{repeated[0]} is in {key} more than once: {_shown(items)}"
+            text = f"{repeated[0]} is in {key} more than once: {_value_text(items)}"
             graph.anomalies.append(Anomaly("duplicate elements", text, "read-uncommitted"))
         known = [writers[key, item] for item in items if (key, item) in writers]
         order = list(pairwise(known))
@@ -234,7 +234,7 @@ def _of_lists(
     for transaction, key, value in _reads(transactions):
         items, read = longest[key], value or ()
         if items[: len(read)] != read:
-            text = f"{key} was read as {_shown(read)} and as {_shown(items)}"
+            text = f"{key} was read as {_value_text(read)} and as {_value_text(items)}"
             graph.anomalies.append(Anomaly("incompatible order", text, "read-committed"))
             continue
         if read and (key, read[-1]) in writers:
@@ -259,7 +259,7 @@ def _longest_lists(transactions: Sequence[Transaction]) -> defaultdict[Any, tupl
     return longest
 
 
-def _of_registers(
+def _add_register_dependencies(
     transactions: Sequence[Transaction], writers: dict[tuple[Any, Any], Transaction], graph: Graph
 ) -> None:
     readers: defaultdict[tuple[Any, Any], list[Transaction]] = defaultdict(list)
@@ -274,7 +274,8 @@ def _of_registers(
         ]
         if len(updates) > 1:
             text = (
-                f"T{updates[0].number} and T{updates[1].number} both read {_shown(value)} of {key} "
+                f"T{updates[0].number} and T{updates[1].number} both read {_value_text(value)} "
+                f"of {key} "
                 "and overwrote it"
             )
             graph.anomalies.append(Anomaly("lost update", text, "snapshot-isolation"))
@@ -290,5 +291,5 @@ def _of_registers(
                 why = f"wrote {value} to {key}, which T{other.number} replaced"
                 graph.add(writers[key, value], other, "ww", why)
             for user in users:
-                why = f"read {_shown(value)} of {key}, which T{other.number} replaced"
+                why = f"read {_value_text(value)} of {key}, which T{other.number} replaced"
                 graph.add(user, other, "rw", why)

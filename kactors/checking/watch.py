@@ -185,12 +185,13 @@ class _Truth:
         }
 
     def check(self, watch: Watch) -> Iterator[Broken]:
-        yield from _ordered(watch)
-        yield from _unique(watch)
-        yield from _atomic(watch)
+        """Yield the guarantees that a watch has broken."""
+        yield from _check_ordered(watch)
+        yield from _check_unique(watch)
+        yield from _check_atomic(watch)
         yield from self._contents(watch)
         yield from self._reliable_and_resumable(watch)
-        yield from self._bookmarkable(watch)
+        yield from self._check_bookmarkable(watch)
 
     def _wanted(self, watch: Watch, first: int, last: int) -> Iterator[Event]:
         """Yield the events that the watch should report for the revisions ``first .. last``."""
@@ -199,26 +200,28 @@ class _Truth:
 
     def _contents(self, watch: Watch) -> Iterator[Broken]:
         """Check the guarantees Reliable (no invented events), Filter, PrevKV and IsCreate."""
-        for number, event in _delivered(watch):
+        for number, event in _delivered_events(watch):
             if not watch.wants(event):
-                yield _broken(Guarantee.FILTER, watch, number, f"delivered {event}")
+                yield _broken_guarantee(Guarantee.FILTER, watch, number, f"delivered {event}")
             true = self.by_name.get((event.revision, event.key))
             if true is None or (true.change, true.value) != (event.change, event.value):
                 happened = "nothing like it happened" if true is None else f"the truth is {true}"
-                yield _broken(
+                yield _broken_guarantee(
                     Guarantee.RELIABLE, watch, number, f"delivered {event}, but {happened}"
                 )
                 continue
             if event.is_create is not true.is_create:
                 verb = "creates" if event.is_create else "does not create"
-                yield _broken(Guarantee.IS_CREATE, watch, number, f"{event} {verb} the key")
+                yield _broken_guarantee(
+                    Guarantee.IS_CREATE, watch, number, f"{event} {verb} the key"
+                )
             excused = not watch.prev_kv or event.revision <= self.compacted
             if event.previous != true.previous and not (excused and event.previous is None):
                 text = f"{event} replaced {true.previous!r}, but it says {event.previous!r}"
-                yield _broken(Guarantee.PREV_KV, watch, number, text)
+                yield _broken_guarantee(Guarantee.PREV_KV, watch, number, text)
 
     def _reliable_and_resumable(self, watch: Watch) -> Iterator[Broken]:
-        delivered = list(_delivered(watch))
+        delivered = list(_delivered_events(watch))
         if not delivered:
             return
         names = {(event.revision, event.key) for _, event in delivered}
@@ -229,17 +232,19 @@ class _Truth:
         if start is not None:
             if first < start:
                 text = f"delivered {delivered[0][1]}, which is before revision {start}"
-                yield _broken(Guarantee.RESUMABLE, watch, number, text)
+                yield _broken_guarantee(Guarantee.RESUMABLE, watch, number, text)
             skipped = next(self._wanted(watch, start, first - 1), None)
             if skipped is not None:
                 text = f"began with {delivered[0][1]}, but before it there was {skipped}"
-                yield _broken(Guarantee.RESUMABLE, watch, number, text)
+                yield _broken_guarantee(Guarantee.RESUMABLE, watch, number, text)
         for event in self._wanted(watch, first, last):
             if (event.revision, event.key) not in names:
                 number = next(n for n, later in delivered if later.revision >= event.revision)
-                yield _broken(Guarantee.RELIABLE, watch, number, f"{event} is missing before it")
+                yield _broken_guarantee(
+                    Guarantee.RELIABLE, watch, number, f"{event} is missing before it"
+                )
 
-    def _bookmarkable(self, watch: Watch) -> Iterator[Broken]:
+    def _check_bookmarkable(self, watch: Watch) -> Iterator[Broken]:
         bookmark, judged = 0, _start(watch)
         names: set[tuple[int, bytes]] = set()
         for number, response in enumerate(watch.responses):
@@ -247,7 +252,7 @@ class _Truth:
                 names.add((event.revision, event.key))
                 if event.revision <= bookmark:
                     text = f"{event} came after progress up to revision {bookmark}"
-                    yield _broken(Guarantee.BOOKMARKABLE, watch, number, text)
+                    yield _broken_guarantee(Guarantee.BOOKMARKABLE, watch, number, text)
             if not response.progress:
                 continue
             bookmark = max(bookmark, response.revision)
@@ -255,7 +260,7 @@ class _Truth:
                 for event in self._wanted(watch, judged, bookmark):
                     if (event.revision, event.key) not in names:
                         text = f"progress up to revision {bookmark} without {event}"
-                        yield _broken(Guarantee.BOOKMARKABLE, watch, number, text)
+                        yield _broken_guarantee(Guarantee.BOOKMARKABLE, watch, number, text)
                 judged = max(judged, bookmark + 1)
 
 
@@ -266,41 +271,41 @@ def _start(watch: Watch) -> int | None:
     return None if watch.created_revision is None else watch.created_revision + 1
 
 
-def _delivered(watch: Watch) -> Iterator[tuple[int, Event]]:
+def _delivered_events(watch: Watch) -> Iterator[tuple[int, Event]]:
     for number, response in enumerate(watch.responses):
         for event in response.events:
             yield number, event
 
 
-def _ordered(watch: Watch) -> Iterator[Broken]:
+def _check_ordered(watch: Watch) -> Iterator[Broken]:
     last = 0
-    for number, event in _delivered(watch):
+    for number, event in _delivered_events(watch):
         if event.revision < last:
-            yield _broken(
+            yield _broken_guarantee(
                 Guarantee.ORDERED, watch, number, f"{event} came after an event of revision {last}"
             )
         last = max(last, event.revision)
 
 
-def _unique(watch: Watch) -> Iterator[Broken]:
+def _check_unique(watch: Watch) -> Iterator[Broken]:
     seen: dict[tuple[int, bytes], int] = {}
-    for number, event in _delivered(watch):
+    for number, event in _delivered_events(watch):
         name = (event.revision, event.key)
         if name in seen:
             text = f"{event} was already in response {seen[name]}"
-            yield _broken(Guarantee.UNIQUE, watch, number, text)
+            yield _broken_guarantee(Guarantee.UNIQUE, watch, number, text)
         seen.setdefault(name, number)
 
 
-def _atomic(watch: Watch) -> Iterator[Broken]:
+def _check_atomic(watch: Watch) -> Iterator[Broken]:
     last, more = 0, False
     for number, response in enumerate(watch.responses):
         if response.events:
             if response.events[0].revision == last and not more:
                 text = f"revision {last} is split between this response and the one before"
-                yield _broken(Guarantee.ATOMIC, watch, number, text)
+                yield _broken_guarantee(Guarantee.ATOMIC, watch, number, text)
             last, more = response.events[-1].revision, response.more
 
 
-def _broken(guarantee: Guarantee, watch: Watch, response: int, text: str) -> Broken:
+def _broken_guarantee(guarantee: Guarantee, watch: Watch, response: int, text: str) -> Broken:
     return Broken(guarantee=guarantee, watch=watch, response=response, text=text)

@@ -391,13 +391,14 @@ def _table(results: Sequence[Rounds], earlier: Earlier) -> Table:
     if earlier:
         table.caption_justify = "left"
         table.caption = "\n".join(
-            f"{result.workload.title}, compared with earlier: {_compared(result, earlier)}"
+            f"{result.workload.title}, compared with earlier: "
+            f"{_comparison_verdict(result, earlier)}"
             for result in results
         )
     return table
 
 
-def _compared(result: Rounds, earlier: Earlier) -> str:
+def _comparison_verdict(result: Rounds, earlier: Earlier) -> str:
     comparison = result.compared(earlier)
     return "not measured then" if comparison is None else comparison.verdict
 

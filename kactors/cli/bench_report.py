@@ -50,12 +50,12 @@ def draw_report(results: Sequence[Rounds], earlier: Earlier, problems: Sequence[
         head=tag("header", head, class_="bad" if problems else "good"),
         failures=tag("ol", wrong, class_="violations") if problems else "",
         clients="",
-        rows="".join(line for result in results for line in _workload(result, earlier)),
+        rows="".join(line for result in results for line in _draw_workload(result, earlier)),
         legend=tag("p", "".join(keys), class_="legend"),
     )
 
 
-def _workload(result: Rounds, earlier: Earlier) -> Iterator[str]:
+def _draw_workload(result: Rounds, earlier: Earlier) -> Iterator[str]:
     record, rates = result.typical, result.rates
     throughput = record.throughput
     if throughput is None or not throughput.count:
@@ -67,19 +67,19 @@ def _workload(result: Rounds, earlier: Earlier) -> Iterator[str]:
     if len(rates) > 1:
         facts.append(f"{len(rates)} rounds, {min(rates):,.0f} to {max(rates):,.0f}")
     yield heading(f"{result.workload.title} · {record.meter} · {' · '.join(facts)}")
-    yield _over_time(throughput)
+    yield _draw_throughput(throughput)
     for name, histogram in sorted(record.attempts.items()):
-        yield _latency(f"scheduling attempt: {name}", histogram)
+        yield _draw_latency(f"scheduling attempt: {name}", histogram)
     if record.waits.count:
-        yield _latency("from creation to binding", record.waits)
+        yield _draw_latency("from creation to binding", record.waits)
     comparison = result.compared(earlier)
     if comparison is not None:
-        yield _compared(comparison)
+        yield _draw_comparison(comparison)
     if record.profile is not None:
-        yield from _plugins(record.profile)
+        yield from _draw_plugin_times(record.profile)
 
 
-def _over_time(throughput: Throughput) -> str:
+def _draw_throughput(throughput: Throughput) -> str:
     rates = throughput.over_time(_PARTS)
     most = max(rates)
     ends = [WIDTH * (number + 1) / _PARTS for number in range(_PARTS)]
@@ -92,15 +92,15 @@ def _over_time(throughput: Throughput) -> str:
     return row("pods per second, over time", drawn)
 
 
-def _latency(name: str, histogram: Histogram) -> str:
+def _draw_latency(name: str, histogram: Histogram) -> str:
     milliseconds = histogram.milliseconds()
     low, high = (
-        _place(milliseconds[f"Perc{percentile}"])
+        _log_scale_x(milliseconds[f"Perc{percentile}"])
         for percentile in (PERCENTILES[0], PERCENTILES[-1])
     )
     shapes = [rect(low, high, 3, _HEIGHT - 3, "p50")]
     shapes += [
-        rect(_place(milliseconds[f"Perc{percentile}"]), 0, 1, _HEIGHT - 1, "p99")
+        rect(_log_scale_x(milliseconds[f"Perc{percentile}"]), 0, 1, _HEIGHT - 1, "p99")
         for percentile in PERCENTILES[1:]
     ]
     values = " · ".join(
@@ -110,12 +110,12 @@ def _latency(name: str, histogram: Histogram) -> str:
     return row(name, plot(_HEIGHT, shapes, [text_at(WIDTH, 3, text, "chip", before=True)]))
 
 
-def _place(milliseconds: float) -> float:
+def _log_scale_x(milliseconds: float) -> float:
     low, high = _POWERS
     return WIDTH * (log10(max(milliseconds, 10.0**low)) - low) / (high - low)
 
 
-def _compared(comparison: Comparison) -> str:
+def _draw_comparison(comparison: Comparison) -> str:
     most = max(*comparison.before, *comparison.now)
     shapes = [
         rect(WIDTH * 0.7 * rate / most - 3, WIDTH * 0.7 * rate / most + 3, top, top + 9, look)
@@ -128,7 +128,7 @@ def _compared(comparison: Comparison) -> str:
     return row("compared with earlier rounds", plot(_HEIGHT, shapes, texts))
 
 
-def _plugins(times: PluginTimes) -> Iterator[str]:
+def _draw_plugin_times(times: PluginTimes) -> Iterator[str]:
     plugin_rows = list(times.rows())
     total = sum(seconds for *_, seconds in plugin_rows) or 1.0
     most = max((seconds for *_, seconds in plugin_rows), default=1.0)

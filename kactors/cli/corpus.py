@@ -76,7 +76,7 @@ def corpus(
             rows=list,
             run_of=partial(_run_of, package),
             columns=_COLUMNS,
-            cells=_cells,
+            cells=_table_cells,
             is_found=lambda catch: catch.caught,
             as_json=partial(as_json, of=len(chosen)),
             markdown=markdown,
@@ -159,21 +159,21 @@ def as_json(catches: Sequence[Catch], of: int) -> dict[str, Any]:
     }
 
 
-def _cells(catch: Catch) -> tuple[str, ...]:
+def _table_cells(catch: Catch) -> tuple[str, ...]:
     from kactors.scenario.campaigns.planted_bugs import REPLAYS
 
     return (
         catch.id,
         f"{catch.scenario}, {catch.component}" if catch.component else catch.scenario,
-        _or_none(catch.seed),
+        _number_or_dash(catch.seed),
         str(catch.runs),
-        _or_none(catch.faults),
-        _or_none(catch.shrunk_faults),
+        _number_or_dash(catch.faults),
+        _number_or_dash(catch.shrunk_faults),
         f"{catch.replayed}/{REPLAYS}" + ("" if catch.holds_without or catch.seed is None else "!"),
         f"{catch.cpu_s:.0f}",
         catch.signature or f"not found: {catch.breaks}",
     )
 
 
-def _or_none(number: int | None) -> str:
+def _number_or_dash(number: int | None) -> str:
     return "-" if number is None else str(number)

@@ -94,7 +94,7 @@ def front_of(
         raise click.UsageError("--cert-file and --key-file must be given together")
     tls = None
     if cert is not None and key is not None:
-        tls = _server_context(cert, key, authority, client_cert_auth=client_cert_auth)
+        tls = _server_tls_context(cert, key, authority, client_cert_auth=client_cert_auth)
     try:
         return FrontConfig(urls=tuple(map(ClientUrl.parse, listen.split(","))), tls=tls)
     except KactorsError as problem:
@@ -123,7 +123,7 @@ def advertised(front: FrontConfig | None, urls: str | None) -> tuple[str, ...]:
         raise click.UsageError(str(problem)) from problem
 
 
-def _server_context(
+def _server_tls_context(
     cert: Path, key: Path, authority: Path | None, *, client_cert_auth: bool
 ) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

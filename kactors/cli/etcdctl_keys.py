@@ -25,14 +25,14 @@ def prefix_end(key: bytes) -> bytes:
     return stripped[:-1] + bytes([stripped[-1] + 1]) if stripped else b"\0"
 
 
-def _range_of(key: str, end: str | None, *, prefix: bool) -> tuple[bytes, bytes]:
+def _key_range(key: str, end: str | None, *, prefix: bool) -> tuple[bytes, bytes]:
     first = key.encode()
     if prefix:
         return first or b"\0", prefix_end(first)
     return first, b"" if end is None else end.encode()
 
 
-def _lines(kvs: tuple[KeyValue, ...], *, values: bool = True) -> str:
+def _key_value_lines(kvs: tuple[KeyValue, ...], *, values: bool = True) -> str:
     return "\n".join(
         part
         for kv in kvs
@@ -53,7 +53,7 @@ def put(control: Control, key: str, value: str, lease: int, prev_kv: bool) -> No
 
     async def story(client: EtcdClient) -> None:
         answer = await client.put(key.encode(), value.encode(), lease=lease, prev_kv=prev_kv)
-        before = _lines((answer.prev_kv,)) if answer.prev_kv is not None else ""
+        before = _key_value_lines((answer.prev_kv,)) if answer.prev_kv is not None else ""
         control.show(answer, f"OK\n{before}".rstrip())
 
     control.run(story)
@@ -89,7 +89,7 @@ def get(
     """Print KEY, or the keys from KEY up to, but not including, END."""
     from kactors.etcd.messages import Range, SortOrder, SortTarget
 
-    first, last = _range_of(key, end, prefix=prefix)
+    first, last = _key_range(key, end, prefix=prefix)
     request = Range(
         first,
         last,
@@ -103,7 +103,7 @@ def get(
 
     async def story(client: EtcdClient) -> None:
         answer = await client.range(request)
-        control.show(answer, _lines(answer.kvs, values=not keys_only))
+        control.show(answer, _key_value_lines(answer.kvs, values=not keys_only))
 
     control.run(story)
 
@@ -116,11 +116,11 @@ def get(
 @click.pass_obj
 def delete(control: Control, key: str, end: str | None, prefix: bool, prev_kv: bool) -> None:
     """Delete KEY, or the keys from KEY up to, but not including, END."""
-    first, last = _range_of(key, end, prefix=prefix)
+    first, last = _key_range(key, end, prefix=prefix)
 
     async def story(client: EtcdClient) -> None:
         answer = await client.delete(first, last, prev_kv=prev_kv)
-        control.show(answer, f"{answer.deleted}\n{_lines(answer.prev_kvs)}".rstrip())
+        control.show(answer, f"{answer.deleted}\n{_key_value_lines(answer.prev_kvs)}".rstrip())
 
     control.run(story)
 
@@ -157,7 +157,7 @@ def watch(
     """Watch KEY, or the keys from KEY up to END, until Ctrl-C."""
     from kactors.etcd.messages import EventType, Watch
 
-    first, last = _range_of(key, end, prefix=prefix)
+    first, last = _key_range(key, end, prefix=prefix)
     request = Watch(first, last, rev, progress_notify, prev_kv=prev_kv, fragment=True)
 
     async def story(client: EtcdClient) -> None:
@@ -168,8 +168,8 @@ def watch(
                 for event in response.events:
                     lines.append("DELETE" if event.type is EventType.DELETE else "PUT")
                     if event.prev_kv is not None:
-                        lines.append(_lines((event.prev_kv,)))
-                    lines.append(_lines((event.kv,)))
+                        lines.append(_key_value_lines((event.prev_kv,)))
+                    lines.append(_key_value_lines((event.kv,)))
                 control.show(response, "\n".join(lines))
                 seen += len(response.events)
                 if 0 < count <= seen:
@@ -236,8 +236,8 @@ def txn(
 
     request = Txn(
         tuple(map(condition, conditions)),
-        _branch(puts, deletes, gets),
-        _branch(else_puts, else_deletes, else_gets),
+        _txn_operations(puts, deletes, gets),
+        _txn_operations(else_puts, else_deletes, else_gets),
     )
 
     async def story(client: EtcdClient) -> None:
@@ -245,7 +245,7 @@ def txn(
         lines = ["SUCCESS" if answer.succeeded else "FAILURE"]
         for response in answer.responses:
             kvs = getattr(response, "kvs", None)
-            lines.append("OK" if kvs is None else _lines(kvs))
+            lines.append("OK" if kvs is None else _key_value_lines(kvs))
         control.show(answer, "\n".join(line for line in lines if line))
 
     control.run(story)
@@ -275,7 +275,7 @@ def condition(words: tuple[str, str, str, str]) -> Compare:
     return compare
 
 
-def _branch(
+def _txn_operations(
     puts: tuple[tuple[str, str], ...], deletes: tuple[str, ...], gets: tuple[str, ...]
 ) -> tuple[Operation, ...]:
     from kactors.etcd.messages import DeleteRange, Put, Range

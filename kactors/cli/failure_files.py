@@ -20,13 +20,13 @@ _LONGEST: Final = 60
 
 def file_name(scenario: str, seed: int, signature: str) -> str:
     """Return the name of a failure's files, without a suffix."""
-    slug = _words(signature.lower())
+    slug = _slugify(signature.lower())
     if len(slug) > _LONGEST:  # the end may be all that tells two failures apart
         slug = f"{slug[:_LONGEST]}_{sha256(signature.encode()).hexdigest()[:6]}"
-    return f"{_words(scenario)}_{seed}_{slug}"
+    return f"{_slugify(scenario)}_{seed}_{slug}"
 
 
-def _words(text: str) -> str:
+def _slugify(text: str) -> str:
     return re.sub(r"\W+", "_", text).strip("_")
 
 

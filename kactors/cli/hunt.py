@@ -133,7 +133,7 @@ def hunt(
             _shrink(campaign, names, hunting, failures, images, reference=reference)
     campaign.complete = hunting.complete
     wall_s = hunting.wall_s
-    hunting.write(campaign, campaign.as_json(wall_s), lambda: _show(campaign, wall_s))
+    hunting.write(campaign, campaign.as_json(wall_s), lambda: _show_summary(campaign, wall_s))
     context.exit(VIOLATED if campaign.failures or not campaign.complete else 0)
 
 
@@ -196,7 +196,7 @@ def _shrink(
     hunting.interrupted = shrinking.interrupted
 
 
-def _show(campaign: Campaign, wall_s: float) -> None:
+def _show_summary(campaign: Campaign, wall_s: float) -> None:
     failed = campaign.runs - campaign.held
     click.echo(f"{campaign.runs} runs: {campaign.held} held, {failed} violated")
     if campaign.starts:

@@ -166,7 +166,7 @@ class Hunting:
             preload: modules that the workers need.
             at_once: called with each result as soon as it is known.
         """
-        runs = _Runs(groups, add, at_once, self._journal(kind, options), results)
+        runs = _Runs(groups, add, at_once, self._open_journal(kind, options), results)
         total = total if self.until == inf else None
         try:
             for then in _DEATHS:
@@ -189,7 +189,7 @@ class Hunting:
             runs.add_rest()
             self.lost += runs.lost
 
-    def _journal(self, kind: type[T], options: str) -> Journal[T] | None:
+    def _open_journal(self, kind: type[T], options: str) -> Journal[T] | None:
         from kactors.testing.engine.journal import Journal, JournalError
 
         if self.resume is None:

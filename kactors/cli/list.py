@@ -74,7 +74,7 @@ def show_list(
       kactors list --copy master-loss
     """
     if copy is not None:
-        _copy(copy)
+        _copy_to_working_directory(copy)
     elif topic is not None:
         _show_topic(topic, names, json_file)
     else:
@@ -90,8 +90,8 @@ def _show_overview(context: click.Context, folder: Path | None, json_file: IO[st
         scenarios = {name: load(path).summary for name, path in _scenarios(folder).items()}
     overview = {
         "scenarios": scenarios,
-        "faults": {fault.__name__: _first_line(fault) for fault in FAULTS},
-        "oracles": {oracle.name: _first_line(oracle) for oracle in ORACLES},
+        "faults": {fault.__name__: _docstring_summary(fault) for fault in FAULTS},
+        "oracles": {oracle.name: _docstring_summary(oracle) for oracle in ORACLES},
     }
     write_json(overview, json_file)
     if is_stdout(json_file):
@@ -117,25 +117,25 @@ def _show_topic(topic: str, names: Sequence[str], json_file: IO[str] | None) -> 
     if is_stdout(json_file):
         return
     for entry in chosen:
-        _show(topic, entry)
+        _show_entry(topic, entry)
     if common := shared(topic):
         click.echo(f"All {topic} have:")
         for parameter in common:
-            click.echo(_wrapped(phrase(parameter), 4))
+            click.echo(_wrap_text(phrase(parameter), 4))
 
 
-def _show(topic: str, entry: Entry) -> None:
+def _show_entry(topic: str, entry: Entry) -> None:
     from kactors.scenario.reference import own, phrase
 
-    click.echo(_wrapped(f"{entry.name}: {entry.text}", 0))
+    click.echo(_wrap_text(f"{entry.name}: {entry.text}", 0))
     for parameter in own(topic, entry):
-        click.echo(_wrapped(phrase(parameter), 4))
+        click.echo(_wrap_text(phrase(parameter), 4))
     if entry.example:
         click.echo(f"    >>> {entry.example}")
     click.echo()
 
 
-def _wrapped(text: str, indent: int) -> str:
+def _wrap_text(text: str, indent: int) -> str:
     width = min(get_terminal_size().columns, 100)
     space = " " * indent
     return textwrap.fill(
@@ -158,7 +158,7 @@ def _scenarios(folder: Path | None) -> dict[str, Path]:
     return {str(path): path for path in find_files([folder or here])}
 
 
-def _copy(file: Path) -> None:
+def _copy_to_working_directory(file: Path) -> None:
     target = Path(file.name)
     if target.exists():
         raise click.ClickException(f"{target} already exists: move it away, or run it")
@@ -173,5 +173,5 @@ def _copy(file: Path) -> None:
     click.echo(f"{target}: run it with `kactors run {target}`")
 
 
-def _first_line(documented: type) -> str:
+def _docstring_summary(documented: type) -> str:
     return (documented.__doc__ or "").strip().partition("\n")[0]

@@ -50,7 +50,7 @@ class _Maelstrom(click.Command):
         return super().parse_args(ctx, args[1:] if args[:1] == ["test"] else args)
 
 
-def _kinds(
+def _parse_nemesis_kinds(
     context: click.Context, parameter: click.Parameter, value: str | None
 ) -> tuple[str, ...]:
     kinds = tuple(part.strip() for part in (value or "").split(",") if part.strip())
@@ -61,7 +61,7 @@ def _kinds(
     return kinds
 
 
-def _models(context: click.Context, parameter: click.Parameter, value: str) -> str:
+def _parse_models(context: click.Context, parameter: click.Parameter, value: str) -> str:
     models = [part.strip() for part in value.split(",")]
     for model in models:
         if model not in MODELS:
@@ -70,7 +70,9 @@ def _models(context: click.Context, parameter: click.Parameter, value: str) -> s
     return ",".join(models)
 
 
-def _share(context: click.Context, parameter: click.Parameter, value: str | None) -> float | None:
+def _parse_availability(
+    context: click.Context, parameter: click.Parameter, value: str | None
+) -> float | None:
     if value is None:
         return None
     try:
@@ -141,7 +143,7 @@ def _concurrency(value: str, nodes: int) -> int:
 @seed_option
 @click.option(
     "--nemesis",
-    callback=_kinds,
+    callback=_parse_nemesis_kinds,
     metavar="FAULTS",
     help=f"Faults to inject, separated by commas: {', '.join(NEMESES)}.",
 )
@@ -184,7 +186,7 @@ def _concurrency(value: str, nodes: int) -> int:
 @click.option(
     "--consistency-models",
     "model",
-    callback=_models,
+    callback=_parse_models,
     default="strict-serializable",
     show_default=True,
     metavar="MODELS",
@@ -192,7 +194,7 @@ def _concurrency(value: str, nodes: int) -> int:
 )
 @click.option(
     "--availability",
-    callback=_share,
+    callback=_parse_availability,
     metavar="SHARE",
     help="Share of requests that must succeed: 'total', or a number from 0 to 1.  [default: any]",
 )

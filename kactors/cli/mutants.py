@@ -98,7 +98,7 @@ def mutants(
         rows=partial(_grades, chosen),
         run_of=partial(_run_of, package),
         columns=_COLUMNS,
-        cells=_cells,
+        cells=_table_cells,
         is_found=is_found,
         as_json=partial(as_json, of=len(chosen)),
         markdown=markdown,
@@ -122,7 +122,7 @@ def _grades(chosen: Sequence[Mutant], results: list[Try]) -> list[Grade]:
     return [grade(mutant, tries[mutant.name]) for mutant in chosen if tries[mutant.name]]
 
 
-def _command_of(result: Try, package: str) -> str:
+def _rerun_command(result: Try, package: str) -> str:
     return (
         f"kactors mutants --corpus {package} --only {result.mutant} --seed {result.seed} --tries 1"
     )
@@ -138,7 +138,7 @@ def _run_of(package: str, result: Try) -> Run:
         seed=result.seed,
         signature=missed,
         text=missed and f"not found by {result.trials} schedules",
-        command=_command_of(result, package),
+        command=_rerun_command(result, package),
         wall_s=result.cpu_s,
     )
 
@@ -151,7 +151,7 @@ def _write_schedule(result: Try, files: FailureFiles, package: str) -> None:
     text = (
         f"{result.mutant}: {failure.text}\n"
         f"Found by schedule {result.trials - 1} of seed {result.seed}; to find it again:\n"
-        f"{_command_of(result, package)}\n\n"
+        f"{_rerun_command(result, package)}\n\n"
         f"{result.shrunk or failure.schedule}\n"
     )
     files.write_text(f"mutant_{result.mutant}_{result.seed}.txt", text)
@@ -201,7 +201,7 @@ def as_json(grades: Sequence[Grade], of: int) -> dict[str, Any]:
     }
 
 
-def _cells(grade: Grade) -> tuple[str, ...]:
+def _table_cells(grade: Grade) -> tuple[str, ...]:
     return (
         str(grade.number),
         grade.name,

@@ -33,7 +33,9 @@ _SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _ENGINE: Final = "kactors.engine"
 
 
-def _release(_context: click.Context, _option: click.Parameter, text: str | None) -> str | None:
+def _parse_release(
+    _context: click.Context, _option: click.Parameter, text: str | None
+) -> str | None:
     if text is None:
         return None
     from kactors.api.releases import minor_of
@@ -47,7 +49,7 @@ def _release(_context: click.Context, _option: click.Parameter, text: str | None
 kubernetes_option = click.option(
     "--kubernetes",
     metavar="RELEASE",
-    callback=_release,
+    callback=_parse_release,
     help="Kubernetes release whose API versions the cluster serves, such as 1.24.  "
     "[default: the newest]",
 )
@@ -199,7 +201,7 @@ timeout_option: Final = click.option(
 )
 
 
-def _engine(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
+def _parse_engine(context: click.Context, parameter: click.Parameter, value: str | None) -> None:
     if value is None:
         return
     scheme, separator, address = value.partition("://")
@@ -210,7 +212,7 @@ def _engine(context: click.Context, parameter: click.Parameter, value: str | Non
     context.meta[_ENGINE] = DaskWorkers(address)
 
 
-def _jobs(context: click.Context, _parameter: click.Parameter, value: int) -> Workers:
+def _workers_option(context: click.Context, _parameter: click.Parameter, value: int) -> Workers:
     workers: Workers = context.meta.get(_ENGINE, value)
     return workers
 
@@ -222,13 +224,13 @@ def jobs_option(command: CommandT) -> CommandT:
         "--jobs",
         type=click.IntRange(min=1),
         default=os.cpu_count() or 1,
-        callback=_jobs,
+        callback=_workers_option,
         help="Number of worker processes.  [default: number of CPU cores]",
     )
     engine = click.option(
         "--engine",
         metavar="dask://HOST:PORT",
-        callback=_engine,
+        callback=_parse_engine,
         is_eager=True,
         expose_value=False,
         help="Run on the workers of this Dask cluster instead of local processes.",

@@ -106,12 +106,12 @@ def _saved(file: OutputFile) -> Iterator[None]:
         yield
     except click.exceptions.Exit as end:
         if end.exit_code == 0 or file.tell():
-            _save(file)
+            _save_or_warn(file)
         raise
-    _save(file)
+    _save_or_warn(file)
 
 
-def _save(file: OutputFile, content: str | None = None) -> None:
+def _save_or_warn(file: OutputFile, content: str | None = None) -> None:
     with warns_unwritten(file.name):
         if content is None:
             file.save()
@@ -125,7 +125,7 @@ def write_text(text: str, file: IO[str] | None) -> None:
     Long commands may call this for every partial result: each replaces the one before.
     """
     if isinstance(file, OutputFile):
-        _save(file, text)
+        _save_or_warn(file, text)
     elif file is not None:
         file.write(text)
 

@@ -31,11 +31,11 @@ def as_json(
         "skipped": list(result.skipped),
         "lost": list(result.lost),
         "complete": result.complete,
-        "failures": [_failure(*pair) for pair in zip(result.found, files, strict=True)],
+        "failures": [_finding_json(*pair) for pair in zip(result.found, files, strict=True)],
     }
 
 
-def _failure(finding: Found, file: Path | None) -> dict[str, Any]:
+def _finding_json(finding: Found, file: Path | None) -> dict[str, Any]:
     evidence, outcome = finding.evidence, finding.outcome
     parts = {
         "steps": evidence.steps,
@@ -55,7 +55,7 @@ def _failure(finding: Found, file: Path | None) -> dict[str, Any]:
         "faults": len(outcome.scenario.plan),
         "cpu_s": round(finding.cpu_s, 1),
         "file": None if file is None else str(file),
-        "command": None if file is None else _command(file),
+        "command": None if file is None else _replay_command(file),
         **{
             name: [{"at_s": at_s, "text": text} for at_s, text in lines]
             for name, lines in parts.items()
@@ -73,7 +73,7 @@ def _between(finding: Found) -> list[Line]:
     )
 
 
-def _command(file: Path) -> str:
+def _replay_command(file: Path) -> str:
     return f"kactors replay {quote(str(file))}"
 
 
@@ -109,7 +109,7 @@ def _show_finding(finding: Found, file: Path | None) -> None:
         _show_lines("The object", evidence.history)
         _show_lines("The object without faults", evidence.usual)
     _show_lines("The log", evidence.log)
-    click.echo(f"    {outcome.scenario.plan!r}" if file is None else f"    {_command(file)}")
+    click.echo(f"    {outcome.scenario.plan!r}" if file is None else f"    {_replay_command(file)}")
 
 
 def _show_lines(heading: str, lines: Sequence[Line]) -> None:

@@ -49,12 +49,12 @@ class Session:
         """Run until the end; return the exit status."""
         scenario = self._settings.opening.scenario
         masters, nodes = scenario.topology.masters, scenario.topology.nodes
-        self._tell(f"starting {masters} control plane nodes and {nodes} nodes ...")
+        self._print_to_stderr(f"starting {masters} control plane nodes and {nodes} nodes ...")
         try:
             play(
                 self._directory,
                 self._settings,
-                log=self._tell,
+                log=self._print_to_stderr,
                 opened=self._set_opened,
                 until=self._play,
             )
@@ -65,13 +65,14 @@ class Session:
         return self._status
 
     @staticmethod
-    def _tell(text: str) -> None:
+    def _print_to_stderr(text: str) -> None:
         click.echo(text, err=True)
 
     def _set_opened(self, opened: Opened) -> None:
         self._opened = opened
 
     async def _play(self, server: PlayServer) -> None:
+        """Serve the cluster until the session ends or a signal arrives, then write the report."""
         with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
             async with trio.open_nursery() as nursery:
 
@@ -84,7 +85,7 @@ class Session:
                 await server.worlds.ready.wait()
                 self._failure = server.worlds.failed
                 if not self._failure:
-                    self._welcome()
+                    self._print_welcome()
                     if self._command is None:
                         await self._watch(server)
                     else:
@@ -98,24 +99,26 @@ class Session:
             text = await server.command("report", {})
             await trio.Path(path).write_text(text, encoding="utf-8")
         except (CannotPlay, OSError) as problem:
-            self._tell(f"Warning: no report was written: {problem}")
+            self._print_to_stderr(f"Warning: no report was written: {problem}")
         else:
-            self._tell(f"report: {path}")
+            self._print_to_stderr(f"report: {path}")
 
-    def _welcome(self) -> None:
+    def _print_welcome(self) -> None:
         opened = self._opened
         assert opened is not None, "the server says so before the cluster is ready"
         for note in self._settings.opening.notes:
-            self._tell(note)
+            self._print_to_stderr(note)
         click.echo(f"kubeconfig: {opened.kubeconfig}")
         click.echo(f"page:       {opened.page}")
         if self._command is None:
-            self._tell("")
-            self._tell("In another terminal:")
-            self._tell(f"  export KUBECONFIG={shlex.quote(opened.kubeconfig)}")
-            self._tell("  kubectl get pods")
-            self._tell("  kactors play forward 10m    # also: back, stop, step, speed, fault, save")
-            self._tell("")
+            self._print_to_stderr("")
+            self._print_to_stderr("In another terminal:")
+            self._print_to_stderr(f"  export KUBECONFIG={shlex.quote(opened.kubeconfig)}")
+            self._print_to_stderr("  kubectl get pods")
+            self._print_to_stderr(
+                "  kactors play forward 10m    # also: back, stop, step, speed, fault, save"
+            )
+            self._print_to_stderr("")
         sys.stdout.flush()
 
     async def _watch(self, server: PlayServer) -> None:
@@ -128,7 +131,7 @@ class Session:
 
     async def _execute(self, server: PlayServer, command: str) -> None:
         """Run a command; virtual time stops while it computes."""
-        assert self._opened is not None, "see `_welcome`"
+        assert self._opened is not None, "see `_print_welcome`"
         environment = {
             **os.environ,
             "KUBECONFIG": self._opened.kubeconfig,
@@ -154,7 +157,7 @@ class Session:
         self._status = status if status >= 0 else 128 - status
         now: dict[str, Any] = server.worlds.now
         ending = f"exit status {self._status}"
-        self._tell(f"{command}: {ending} after {clock_of(now['now_s'])} of virtual time")
+        self._print_to_stderr(f"{command}: {ending} after {clock_of(now['now_s'])} of virtual time")
 
 
 def _end_session(process: trio.Process) -> None:

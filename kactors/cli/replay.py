@@ -82,14 +82,18 @@ def replay(
         if Path(source).is_file():
             loaded, seed, expected = load(Path(source), images), 0, None
             warn_of_other_images(loaded)
-            _warn(loaded.build)
+            _warn_of_other_build(loaded.build)
             seed = loaded.seed or 0
         else:
             token = Token.parse(source)
-            loaded, seed, expected = _named(folder, token.scenario, images), token.seed, token
+            loaded, seed, expected = (
+                _load_by_name(folder, token.scenario, images),
+                token.seed,
+                token,
+            )
             scenario = attrs.evolve(loaded.scenario, later_seeds=token.later_seeds)
             loaded = attrs.evolve(loaded, scenario=scenario)
-            _warn(token.build)
+            _warn_of_other_build(token.build)
         with (
             located(loaded.path, loaded.source),
             interrupts() as interrupted,
@@ -113,7 +117,7 @@ def replay(
     context.exit(0 if outcome.verdict == "held" else VIOLATED)
 
 
-def _named(folder: Path, name: str, images: tuple[str, ...]) -> LoadedScenario:
+def _load_by_name(folder: Path, name: str, images: tuple[str, ...]) -> LoadedScenario:
     from kactors.scenario.errors import UnknownToken
     from kactors.scenario.loader import load
     from kactors.scenario.shipped import named_in
@@ -127,7 +131,7 @@ def _named(folder: Path, name: str, images: tuple[str, ...]) -> LoadedScenario:
     return load(path, images)
 
 
-def _warn(build: str) -> None:
+def _warn_of_other_build(build: str) -> None:
     from kactors.scenario.build import build_id
 
     if build and build != build_id():

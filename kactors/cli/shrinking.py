@@ -80,7 +80,7 @@ def shrink_file(
     smallest_yet: list[Smaller] = []
 
     def told(outcome: Outcome, runs: int) -> None:
-        smallest_yet[:] = [_smaller(loaded, chosen, outcome, runs)]
+        smallest_yet[:] = [_shrunk_case(loaded, chosen, outcome, runs)]
         if on_smaller is not None:
             on_smaller(smallest_yet[-1])
 
@@ -103,7 +103,7 @@ def shrink_file(
         )
     if shrunk is None:
         return None
-    smallest = _smaller(loaded, chosen, shrunk.outcome, shrunk.runs)
+    smallest = _shrunk_case(loaded, chosen, shrunk.outcome, shrunk.runs)
     return attrs.evolve(smallest, complete=shrunk.complete)
 
 
@@ -122,7 +122,7 @@ def shrink_seeds(
         yield shrunk or Death("did not fail again")
 
 
-def _smaller(loaded: LoadedScenario, chosen: int, outcome: Outcome, runs: int) -> Smaller:
+def _shrunk_case(loaded: LoadedScenario, chosen: int, outcome: Outcome, runs: int) -> Smaller:
     text = outcome.violations[0].text
     return Smaller(
         signature=outcome.signature,
@@ -136,11 +136,11 @@ def _smaller(loaded: LoadedScenario, chosen: int, outcome: Outcome, runs: int) -
 
 def _attempt(branches: Branches, scenario: Scenario, seed: int) -> Outcome:
     """Run a scenario, reusing the started cluster if possible."""
-    outcome = branches.run(scenario, seed, _whole)
+    outcome = branches.run(scenario, seed, _identity)
     if isinstance(outcome, Death):
         raise ScenarioError(f"the process of the run {outcome.why}")
     return outcome
 
 
-def _whole(outcome: Outcome) -> Outcome:
+def _identity(outcome: Outcome) -> Outcome:
     return outcome

@@ -111,7 +111,7 @@ class Table:
         self._rows: dict[str, _Row] = {}
         self._seen = Seen()
         self._latest = "starting"
-        self._live = Live(self._rendered(), console=console, auto_refresh=False)
+        self._live = Live(self._render(), console=console, auto_refresh=False)
         self._live.start()
 
     def show(self, event: ClusterEvent) -> None:
@@ -128,19 +128,19 @@ class Table:
                 self._latest = in_words(event)
         if isinstance(event, (ProcessEnded, Reachable)):
             self._live.console.print(Text(in_words(event)))
-        self._live.update(self._rendered(), refresh=True)
+        self._live.update(self._render(), refresh=True)
 
     def close(self) -> None:
         """Stop updating; the last table stays on the screen."""
         self._live.stop()
 
-    def _rendered(self) -> Group:
+    def _render(self) -> Group:
         table = RichTable("PROCESS", "PID", "STATE", "STARTS", "ROLES", box=None)
         for name, row in self._rows.items():
-            table.add_row(name, row.pid, Text(row.state), str(row.starts), self._serves(name))
+            table.add_row(name, row.pid, Text(row.state), str(row.starts), self._roles_of(name))
         return Group(Text(self._latest), table)
 
-    def _serves(self, process: str) -> str:
+    def _roles_of(self, process: str) -> str:
         if process == NODES_PROCESS:
             return f"{len(self._seen.nodes)} nodes ready"
         parts = ["API server"] if process in self._seen.apiservers else []

@@ -113,14 +113,14 @@ class ReplicaLiveness:
         """Add a watch that was just opened."""
         self._listeners[listener] = None
         if len(self._listeners) == 1:
-            self._expect_word()
+            self._start_deadline()
 
     def leave(self, listener: Listener) -> None:
         """Remove a watch; do nothing if it was cut."""
-        was_first = listener is self._first
+        was_first = listener is self._first_listener
         self._listeners.pop(listener, None)
-        if was_first and self._first is not None:
-            self._first.wake()
+        if was_first and self._first_listener is not None:
+            self._first_listener.wake()
 
     def deadline(self, listener: Listener) -> float:
         """Return when a watch must call `look`; infinity for all but the first one."""
@@ -129,16 +129,16 @@ class ReplicaLiveness:
     def look(self) -> None:
         """Ping the replica after too long a silence; cut all watches if a ping went unanswered."""
         now = current_time()
-        if self._first is None or now < self._deadline - MOMENT:
+        if self._first_listener is None or now < self._deadline - MOMENT:
             return
         word_at = max([listener.heard_at for listener in self._listeners])
         if self._asked_at is not None and word_at <= self._asked_at:
-            self._cut()
+            self._cut_off_listeners()
         elif now - word_at < self._ping - MOMENT:
             self._asked_at = None
             self._deadline = word_at + self._ping
         else:
-            self._ask()
+            self._send_probe()
 
     def answered(self, now: float) -> None:
         """Note the answer to a ping, which spares the `look` at the end of its time."""
@@ -147,24 +147,24 @@ class ReplicaLiveness:
 
     def doubt(self) -> None:
         """Ping the replica now, because a request to it has failed or is overdue."""
-        if self._first is not None and self._asked_at is None:
-            self._ask()
-            self._first.wake()
+        if self._first_listener is not None and self._asked_at is None:
+            self._send_probe()
+            self._first_listener.wake()
 
     @property
-    def _first(self) -> Listener | None:
+    def _first_listener(self) -> Listener | None:
         return next(iter(self._listeners), None)
 
-    def _ask(self) -> None:
-        self._expect_word()
-        if self._first is not None:
-            self._first.ask_for_word()
+    def _send_probe(self) -> None:
+        self._start_deadline()
+        if self._first_listener is not None:
+            self._first_listener.ask_for_word()
 
-    def _expect_word(self) -> None:
+    def _start_deadline(self) -> None:
         self._asked_at = current_time()
         self._deadline = self._asked_at + self._silence
 
-    def _cut(self) -> None:
+    def _cut_off_listeners(self) -> None:
         listeners, self._listeners = self._listeners, {}
         self._asked_at, self._deadline = None, math.inf
         for listener in listeners:

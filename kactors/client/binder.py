@@ -68,7 +68,7 @@ class Binder:
             finally:
                 if self._gathering.get(namespace) is others:
                     del self._gathering[namespace]
-            problems = await self._outcomes([first, *(other.binding for other in others)])
+            problems = await self._bind_all([first, *(other.binding for other in others)])
         finally:
             if not problems:  # this task was cancelled
                 problems = [OutcomeUnknown("the request was given up")] * (1 + len(others))
@@ -76,7 +76,7 @@ class Binder:
                 binding.outcome.wake(problem)
         return problems[0]
 
-    async def _outcomes(self, bindings: Sequence[Object]) -> list[_Problem]:
+    async def _bind_all(self, bindings: Sequence[Object]) -> list[_Problem]:
         try:
             refusals = await self._create_all(bindings)
         except (ApiError, ClientError) as problem:

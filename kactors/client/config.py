@@ -23,7 +23,7 @@ def ignore_warning(_warning: str) -> None:
     """Ignore a warning of an apiserver: the default."""
 
 
-def _anonymous() -> str:
+def _no_token() -> str:
     return ""
 
 
@@ -31,11 +31,11 @@ def _token_source(source: TokenSource | str) -> TokenSource:
     return (lambda: source) if isinstance(source, str) else source
 
 
-def _addresses(addresses: Iterable[Address]) -> tuple[Address, ...]:
+def _address_tuple(addresses: Iterable[Address]) -> tuple[Address, ...]:
     return tuple(addresses)
 
 
-def _not_empty(config: object, attribute: object, replicas: tuple[Address, ...]) -> None:
+def _require_replicas(config: object, attribute: object, replicas: tuple[Address, ...]) -> None:
     del config, attribute
     if not replicas:
         raise ValueError("a client needs at least one apiserver: give the replicas' addresses")
@@ -67,8 +67,10 @@ class ClientConfig:
             never change them save the copies. What informers hold is always shared.
     """
 
-    replicas: tuple[Address, ...] = attrs.field(converter=_addresses, validator=_not_empty)
-    token: TokenSource = attrs.field(default=_anonymous, converter=_token_source, repr=False)
+    replicas: tuple[Address, ...] = attrs.field(
+        converter=_address_tuple, validator=_require_replicas
+    )
+    token: TokenSource = attrs.field(default=_no_token, converter=_token_source, repr=False)
     timeout: float = attrs.field(default=30.0, validator=above(0))
     read_timeout: float = attrs.field(default=5.0, validator=above(0))
     write_timeout: float = attrs.field(default=10.0, validator=above(0))

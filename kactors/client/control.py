@@ -241,7 +241,7 @@ class PodControl:
         """
         pod = pod_from_template(template, owner, prefix)
         try:
-            created = await self._create(pod, owner)
+            created = await self._create_with_retries(pod, owner)
         except (ApiError, ClientError) as problem:
             if not namespace_terminates(problem):
                 self._recorder.event(owner, WARNING, "FailedCreate", f"Error creating: {problem}")
@@ -249,7 +249,7 @@ class PodControl:
         self._recorder.event(owner, NORMAL, "SuccessfulCreate", f"Created pod: {name_of(created)}")
         return created
 
-    async def _create(self, pod: Object, owner: Object) -> Object:
+    async def _create_with_retries(self, pod: Object, owner: Object) -> Object:
         unknown: OutcomeUnknown | None = None
         for _ in range(TRIES_MAX):
             if unknown is None:
@@ -299,15 +299,15 @@ class PodControl:
                 return False
             except OutcomeUnknown as problem:
                 if number == TRIES_MAX:
-                    self._failed_delete(owner, problem)
+                    self._record_failed_delete(owner, problem)
                     raise
             except (ApiError, ClientError) as problem:
-                self._failed_delete(owner, problem)
+                self._record_failed_delete(owner, problem)
                 raise
         self._recorder.event(owner, NORMAL, "SuccessfulDelete", f"Deleted pod: {name}")
         return True
 
-    def _failed_delete(self, owner: Object, problem: Exception) -> None:
+    def _record_failed_delete(self, owner: Object, problem: Exception) -> None:
         self._recorder.event(owner, WARNING, "FailedDelete", f"Error deleting: {problem}")
 
     async def create_pods(

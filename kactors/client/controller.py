@@ -258,6 +258,7 @@ class Controller(Actor):
         self.start_soon(self._run, name="controller")
 
     async def _run(self) -> None:
+        """Wait for the caches, then run the workers, while leading if there is an elector."""
         try:
             while True:
                 for informer in self._observed:
@@ -272,6 +273,7 @@ class Controller(Actor):
                 registration.remove()  # the informers may be others' and live on
 
     async def _work(self) -> None:
+        """Run the workers."""
         self._state = "working"
         self.on_leading()
         async with open_nursery() as nursery:
@@ -279,6 +281,7 @@ class Controller(Actor):
                 nursery.start_soon(self._worker, name=f"worker {number}")
 
     async def _worker(self) -> None:
+        """Reconcile keys from the queue, one at a time."""
         # A controller belongs to the process of its manager, whose child it is.
         process = self.host.hardware.process(self.name.partition("/")[0])
         while True:

@@ -96,7 +96,7 @@ class EventCorrelator:
         subject = _subject(event)
         event, key = self._aggregate(event, subject)
         result = self._observe(event, key)
-        return result if self._bucket(subject).try_accept() else None
+        return result if self._spam_limiter(subject).try_accept() else None
 
     def _aggregate(self, event: Object, subject: tuple[Any, ...]) -> tuple[Object, tuple[Any, ...]]:
         """Return the event, or one that summarises many similar ones, with its key."""
@@ -137,7 +137,7 @@ class EventCorrelator:
         }
         return Correlated(known, patch)
 
-    def _bucket(self, subject: tuple[Any, ...]) -> BucketRateLimiter:
+    def _spam_limiter(self, subject: tuple[Any, ...]) -> BucketRateLimiter:
         bucket = self._spam.get(subject)
         if bucket is None:
             bucket = BucketRateLimiter(SPAM_QPS, SPAM_BURST)
@@ -230,6 +230,7 @@ class EventRecorder:
             await self._write_all(0)
 
     async def _write_all(self, writer: int) -> NoReturn:
+        """Write the events that are queued for one writer."""
         waiting = self._waiting[writer]
         while True:
             await self._more[writer].wait()

@@ -77,7 +77,7 @@ class Indexer:
             self._keys[name] = {}
             self._values[name] = {}
             for key, obj in self._objects.items():
-                self._enter(name, key, obj)
+                self._add_to_index(name, key, obj)
 
     def put(self, key: str, obj: Object) -> Object | None:
         """Store an object; return the one that was there before."""
@@ -86,7 +86,7 @@ class Indexer:
         for name, function in self._functions.items():
             # An object keeps its namespace, which is a part of its key.
             if before is None or function is not index_by_namespace:
-                self._enter(name, key, obj)
+                self._add_to_index(name, key, obj)
         return before
 
     def remove(self, key: str) -> Object | None:
@@ -94,7 +94,7 @@ class Indexer:
         before = self._objects.pop(key, None)
         if before is not None:
             for name in self._functions:
-                self._leave(name, key)
+                self._remove_from_index(name, key)
         return before
 
     def get(self, key: str) -> Object | None:
@@ -122,17 +122,17 @@ class Indexer:
         """Return the values under which index ``name`` finds anything. Raises: as `by_index`."""
         return tuple(self._keys[name])
 
-    def _enter(self, name: str, key: str, obj: Object) -> None:
+    def _add_to_index(self, name: str, key: str, obj: Object) -> None:
         values = tuple(self._functions[name](obj))
         if self._values[name].get(key) == values:
             return
-        self._leave(name, key)
+        self._remove_from_index(name, key)
         self._values[name][key] = values
         keys = self._keys[name]
         for value in values:
             keys.setdefault(value, {})[key] = None
 
-    def _leave(self, name: str, key: str) -> None:
+    def _remove_from_index(self, name: str, key: str) -> None:
         keys = self._keys[name]
         for value in self._values[name].pop(key, ()):
             members = keys.get(value)

@@ -321,6 +321,7 @@ class SharedInformerFactory:
         return informer
 
     async def _run(self, informer: SharedInformer) -> None:
+        """Run an informer in a scope in which `stop` can cancel it."""
         with cancel_scope() as scope:
             self._scopes[informer] = scope
             await informer.run()

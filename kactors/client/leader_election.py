@@ -172,25 +172,25 @@ class LeaderElector:
         Returns when ``lead`` has returned or was cancelled because the Lease could not be renewed;
         to become the leader again, call it again.
         """
-        await self._acquire()
-        self._record("became leader")
+        await self._acquire_lease()
+        self._record_event("became leader")
         try:
             await self._serve_term(lead)
         finally:
-            self._record("stopped leading")
+            self._record_event("stopped leading")
             if self.leading and self.config.release_on_cancel:
                 with move_on_after(_RELEASE_SECONDS, shield=True):
                     await self._release()
             self._leading = False
 
-    def _record(self, change: str) -> None:
+    def _record_event(self, change: str) -> None:
         if self._recorder is not None and self._observed is not None:
             text = f"{self.identity} {change}"
             self._recorder.event(self._observed, NORMAL, "LeaderElection", text)
 
     # -- a term ------------------------------------------------------------------------------
 
-    async def _acquire(self) -> None:
+    async def _acquire_lease(self) -> None:
         while True:
             with move_on_after(self.config.renew_deadline):
                 if await self._try_acquire_or_renew():

@@ -126,27 +126,27 @@ class Reflector:
         """List and watch until cancelled."""
         while True:
             try:
-                await self._list()
+                await self._list_and_replace()
                 await self._watch()
             except (ApiError, ClientError) as problem:
                 self.problem = problem
             await sleep(self._backoff.next())
 
-    async def _list(self) -> None:
+    async def _list_and_replace(self) -> None:
         try:
-            listed = await self._read(None if self._latest else self.revision)
+            listed = await self._request_list(None if self._latest else self.revision)
         except (Expired, Timeout) as problem:
             if self._latest or not _out_of_reach(problem):
                 raise
             sometimes(_SET_BACK)
-            listed = await self._read(None)
+            listed = await self._request_list(None)
         self._latest = False
         self.lists += 1
         self._store.replace(listed.items)
         self.revision = listed.revision
         self.problem = None
 
-    async def _read(self, revision: int | None) -> ObjectList:
+    async def _request_list(self, revision: int | None) -> ObjectList:
         return await self._client.list_shared(
             self._selection.namespace,
             label_selector=self._selection.label_selector,

@@ -90,8 +90,10 @@ class ResourceClient:
         self, name: str, namespace: str = "", *, revision: int | None = None, subresource: str = ""
     ) -> Object:
         """Return one object. Raises: see the class; `NotFound`, if there is none."""
-        query = {} if revision is None else {"resourceVersion": str(self._floor(revision))}
-        response = await self._call("get", namespace, name, subresource, query=query)
+        query = (
+            {} if revision is None else {"resourceVersion": str(self._minimum_revision(revision))}
+        )
+        response = await self._send_request("get", namespace, name, subresource, query=query)
         return self._object(response)
 
     async def get_scale(self, name: str, namespace: str) -> Object:
@@ -172,12 +174,12 @@ class ResourceClient:
         if continue_token:
             query["continue"] = continue_token
         elif revision is not None:
-            floor = self._floor(revision)
+            floor = self._minimum_revision(revision)
             query["resourceVersion"] = str(floor)
             if floor:
                 query["resourceVersionMatch"] = "NotOlderThan"
         asked_at = self._revisions.seen(self.resource)
-        response = await self._call("list", namespace, query=query)
+        response = await self._send_request("list", namespace, query=query)
         if revision is None and not continue_token:
             self._revisions.see_latest(self.resource, response.revision, asked_at=asked_at)
         else:
@@ -221,7 +223,7 @@ class ResourceClient:
             query=query,
             token=self._session.config.token(),
         )
-        return Watch(self._session, request, self._see)
+        return Watch(self._session, request, self._record_revision)
 
     def nobody_serves(self) -> bool:
         """Return whether every replica has failed lately: the next try should wait a little."""
@@ -249,7 +251,7 @@ class ResourceClient:
             field_manager: the name under which ``metadata.managedFields`` records the write.
         """
         query = _write_options(field_validation, field_manager)
-        response = await self._call(
+        response = await self._send_request(
             "create", namespace_of(obj), name, subresource, query=query, body=obj
         )
         return self._object(response)
@@ -274,13 +276,13 @@ class ResourceClient:
         first, *others = objects
         name = name_of(first) if subresource else ""
         further = tuple(map(encode_value, others))
-        response = await self._call(
+        response = await self._send_request(
             "create", namespace_of(first), name, subresource, body=first, further=further
         )
         if not response.items:  # one object only, or an apiserver that ignores further ones
-            self._see(response.revision)
+            self._record_revision(response.revision)
             return (None, *[await self._refusal(other, subresource) for other in others])
-        self._see(max(item.revision for item in response.items))
+        self._record_revision(max(item.revision for item in response.items))
         return tuple(
             [from_status(decode(item.body)) if item.body else None for item in response.items]
         )
@@ -306,7 +308,7 @@ class ResourceClient:
         If it has a ``metadata.resourceVersion``, that must be the latest. Raises: see the class;
         `Conflict` if it is not.
         """
-        response = await self._call(
+        response = await self._send_request(
             "update",
             namespace_of(obj),
             name_of(obj),
@@ -336,7 +338,7 @@ class ResourceClient:
         field_manager: str = "",
     ) -> Object:
         """Change an object; return it as it was stored."""
-        response = await self._call(
+        response = await self._send_request(
             "patch",
             namespace,
             name,
@@ -358,7 +360,7 @@ class ResourceClient:
             force: whether to take over fields of other managers, instead of raising `Conflict`.
         """
         query = {"fieldManager": field_manager, **({"force": "true"} if force else {})}
-        response = await self._call(
+        response = await self._send_request(
             "patch",
             namespace_of(obj),
             name_of(obj),
@@ -379,7 +381,7 @@ class ResourceClient:
                 ``propagationPolicy``.
         """
         body = delete_options(options)
-        return self._object(await self._call("delete", namespace, name, body=body))
+        return self._object(await self._send_request("delete", namespace, name, body=body))
 
     async def delete_collection(
         self,
@@ -392,8 +394,8 @@ class ResourceClient:
         """Delete all objects that the selectors match."""
         query = selectors(label_selector, field_selector)
         body = delete_options(options)
-        response = await self._call("deletecollection", namespace, query=query, body=body)
-        self._see(response.revision)
+        response = await self._send_request("deletecollection", namespace, query=query, body=body)
+        self._record_revision(response.revision)
 
     async def bind(self, pod: Object, node: str) -> None:
         """Bind a pod to a node; refused if the pod was replaced, or is bound already.
@@ -407,11 +409,11 @@ class ResourceClient:
     ) -> None:
         """Delete a pod unless a disruption budget forbids it. Raises: `TooManyRequests`, if so."""
         wanted = eviction(name, namespace, options)
-        await self._call("create", namespace, name, "eviction", body=wanted)
+        await self._send_request("create", namespace, name, "eviction", body=wanted)
 
     # -- inside ------------------------------------------------------------------------------
 
-    async def _call(
+    async def _send_request(
         self,
         verb: str,
         namespace: str,
@@ -447,15 +449,15 @@ class ResourceClient:
         return response
 
     def _object(self, response: ApiResponse) -> Object:
-        self._see(response.revision)
+        self._record_revision(response.revision)
         return self._own(decode(response.body, response.revision))
 
     def _own(self, obj: Object) -> Object:
         """Return a copy that the caller may change; ``obj`` itself if objects are shared."""
         return deep_copy(obj) if self._session.config.own_copies else obj
 
-    def _see(self, revision: int) -> None:
+    def _record_revision(self, revision: int) -> None:
         self._revisions.see(self.resource, revision)
 
-    def _floor(self, revision: int) -> int:
+    def _minimum_revision(self, revision: int) -> int:
         return max(revision, self._revisions.seen(self.resource))

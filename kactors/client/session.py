@@ -249,7 +249,7 @@ class Session:
                 raise Unavailable(f"{_name(request)} cannot be served: {problem}") from problem
             if reads:
                 raise _Again(problem) from problem
-            raise _unknown(request, attempt, problem) from problem
+            raise _outcome_unknown_error(request, attempt, problem) from problem
         except cancelled_class():
             attempt.given_up()
             raise
@@ -270,7 +270,7 @@ class Session:
         if faulty and (reads or (error.code == 503 and error.retry_after_s)):
             raise _Again(error)
         if error.code in UNKNOWN_CODES:
-            raise _unknown(request, attempt, error)
+            raise _outcome_unknown_error(request, attempt, error)
         raise error
 
 
@@ -314,7 +314,9 @@ def _retry_after(problem: Exception) -> float:
     return float(problem.retry_after_s) if isinstance(problem, ApiError) else 0.0
 
 
-def _unknown(request: ApiRequest, attempt: Attempt, problem: Exception) -> OutcomeUnknown:
+def _outcome_unknown_error(
+    request: ApiRequest, attempt: Attempt, problem: Exception
+) -> OutcomeUnknown:
     return OutcomeUnknown(f"{_name(request)} was sent to {attempt.address}, and then: {problem}")
 
 

@@ -148,9 +148,9 @@ class Watch:
     def ask_for_word(self) -> None:
         """Ping the replica, as it has been silent."""
         if self._stream is not None:
-            self._stream.ask_for_word(self._answered)
+            self._stream.ask_for_word(self._record_liveness)
 
-    def _answered(self) -> None:
+    def _record_liveness(self) -> None:
         if self._stream is not None and self._attempt is not None:
             now, liveness = self._stream.heard_at, self._attempt.liveness
             liveness.answered(now)

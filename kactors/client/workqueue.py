@@ -160,9 +160,9 @@ class WorkQueue(Generic[ItemT]):
                 return item
             if self._shutting_down:
                 raise ShutDown(f"the work queue {self.name!r} is shut down: stop taking items")
-            await self._wait(next_due)
+            await self._wait_for_key(next_due)
 
-    async def _wait(self, until_ns: int | None) -> None:
+    async def _wait_for_key(self, until_ns: int | None) -> None:
         mine: Waiter[None] = waiter()
         self._waiting[mine] = None
         woken = False

@@ -75,14 +75,17 @@ class CloudControllerManager(Actor):
         self.start_soon(self._run, name="election")
 
     async def _run(self) -> None:
+        """Wait for the caches, then stand for election again and again."""
         await self.informers.wait_for_cache_sync()
         while True:
             await self.elector.run(self._lead)
 
     async def _lead(self) -> None:
+        """Run the controllers for one term of leadership."""
         self._terms += 1  # in the names: those of the last term may not be gone yet
         controllers = {
-            f"{name}.{self._terms}": factory for name, factory in self._controllers().items()
+            f"{name}.{self._terms}": factory
+            for name, factory in self._controller_factories().items()
         }
         self.leading = True
         try:
@@ -94,7 +97,7 @@ class CloudControllerManager(Actor):
             for name in controllers:
                 self.stop_child(name)
 
-    def _controllers(self) -> Mapping[str, Callable[[], Controller]]:
+    def _controller_factories(self) -> Mapping[str, Callable[[], Controller]]:
         config = self._config
         context = ControllerContext(
             config=config.client, informers=self.informers, guard=self.elector.remaining

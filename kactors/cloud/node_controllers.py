@@ -63,7 +63,7 @@ class NodeController(Controller):
 
     def setup(self) -> None:
         """Watch Nodes that are not initialised."""
-        informer = self.observes("nodes", _if_uninitialised)
+        informer = self.observes("nodes", _keys_if_uninitialised)
         self._nodes = informer.lister
 
     def on_leading(self) -> None:
@@ -91,5 +91,5 @@ class NodeController(Controller):
         return REFRESH_SECONDS
 
 
-def _if_uninitialised(node: Object) -> tuple[str, ...]:
+def _keys_if_uninitialised(node: Object) -> tuple[str, ...]:
     return (node["metadata"]["name"],) if is_uninitialised(node) else ()

@@ -61,7 +61,7 @@ class CloudNodeLifecycleController(Controller):
 
     def setup(self) -> None:
         """Watch Nodes that are not ready, or have the taint of stopped instances."""
-        self._nodes = self.observes("nodes", _if_suspect).lister
+        self._nodes = self.observes("nodes", _keys_if_suspect).lister
 
     async def reconcile(self, key: str) -> float | None:
         """Delete a Node whose instance is gone, and taint one whose instance is stopped."""
@@ -70,24 +70,24 @@ class CloudNodeLifecycleController(Controller):
             return None
         if is_ready(node):
             if has_shutdown_taint(node):
-                await self._update(with_shutdown_taint(node, there=False))
+                await self._update_node(with_shutdown_taint(node, there=False))
             return None
         instance = await self._provider.instance_of(node)
         if instance is None:
-            await self._delete(node)
+            await self._delete_node(node)
             return None
-        return await self._mark(node, instance)
+        return await self._taint_if_stopped(node, instance)
 
-    async def _mark(self, node: Object, instance: Instance) -> float:
+    async def _taint_if_stopped(self, node: Object, instance: Instance) -> float:
         off = not instance.running
         if off and not has_shutdown_taint(node):
-            await self._update(with_shutdown_taint(node, there=True))
+            await self._update_node(with_shutdown_taint(node, there=True))
         return MONITOR_SECONDS
 
-    async def _update(self, node: Object) -> None:
+    async def _update_node(self, node: Object) -> None:
         await self.client.resource("nodes").update(node)
 
-    async def _delete(self, node: Object) -> None:
+    async def _delete_node(self, node: Object) -> None:
         name = name_of(node)
         message = f"Deleting node {name} because it does not exist in the cloud provider"
         self.recorder.event(node, NORMAL, "DeletingNode", message)
@@ -98,5 +98,5 @@ class CloudNodeLifecycleController(Controller):
             return
 
 
-def _if_suspect(node: Object) -> tuple[str, ...]:
+def _keys_if_suspect(node: Object) -> tuple[str, ...]:
     return (name_of(node),) if not is_ready(node) or has_shutdown_taint(node) else ()

@@ -49,7 +49,7 @@ class CloudProvider:
         self._api = api
         self._seconds = seconds
 
-    async def _call(self, call: Request[AnswerT]) -> AnswerT:
+    async def _call_cloud_api(self, call: Request[AnswerT]) -> AnswerT:
         try:
             return await self._requester.request(self._api, call, timeout=self._seconds)
         except (CloudError, RequestError) as error:
@@ -60,7 +60,7 @@ class CloudProvider:
         """Return the instance of a Node; ``None`` if the cloud has none."""
         provider_id = field(node, "spec", "providerID", default="")
         try:
-            return await self._call(DescribeInstance(provider_id, name_of(node)))
+            return await self._call_cloud_api(DescribeInstance(provider_id, name_of(node)))
         except CloudCallFailed as error:
             if isinstance(error.__cause__, NotFound):
                 return None
@@ -68,15 +68,15 @@ class CloudProvider:
 
     async def list_routes(self) -> tuple[Route, ...]:
         """Return all routes."""
-        return (await self._call(ListRoutes())).routes
+        return (await self._call_cloud_api(ListRoutes())).routes
 
     async def create_route(self, route: Route) -> None:
         """Create a route."""
-        await self._call(CreateRoute(route))
+        await self._call_cloud_api(CreateRoute(route))
 
     async def delete_route(self, name: str) -> None:
         """Delete a route."""
-        await self._call(DeleteRoute(name))
+        await self._call_cloud_api(DeleteRoute(name))
 
     async def ensure_load_balancer(
         self,
@@ -86,20 +86,20 @@ class CloudProvider:
         families: tuple[str, ...] = (IPV4,),
     ) -> LoadBalancer:
         """Create or update a load balancer, with an address for each IP family."""
-        return await self._call(EnsureLoadBalancer(name, ports, nodes, families))
+        return await self._call_cloud_api(EnsureLoadBalancer(name, ports, nodes, families))
 
     async def ensure_load_balancer_deleted(self, name: str) -> None:
         """Delete a load balancer."""
-        await self._call(DeleteLoadBalancer(name))
+        await self._call_cloud_api(DeleteLoadBalancer(name))
 
     async def node_groups(self) -> tuple[NodeGroup, ...]:
         """Return all node groups."""
-        return (await self._call(ListNodeGroups())).groups
+        return (await self._call_cloud_api(ListNodeGroups())).groups
 
     async def grow(self, group: str, count: int) -> None:
         """Add instances to a node group."""
-        await self._call(GrowNodeGroup(group, count))
+        await self._call_cloud_api(GrowNodeGroup(group, count))
 
     async def delete_instances(self, names: tuple[str, ...]) -> None:
         """Delete instances."""
-        await self._call(DeleteInstances(names))
+        await self._call_cloud_api(DeleteInstances(names))

@@ -63,7 +63,7 @@ class ServiceController(Controller):
 
     def setup(self) -> None:
         """Watch Services, and Nodes, whose changes affect all load balancers."""
-        self._services = self.observes("services", _if_concerned).lister
+        self._services = self.observes("services", _keys_if_balanced).lister
         nodes = self.observes("nodes", lambda _: ())
         self._nodes = nodes.lister
         changed = self._nodes_changed
@@ -88,13 +88,13 @@ class ServiceController(Controller):
         if service is None:
             return None
         if wants_balancer(service) and not is_being_deleted(service):
-            await self._ensure(service)
+            await self._ensure_balancer(service)
         elif FINALIZER in finalizers_of(service):
             await self._provider.ensure_load_balancer_deleted(balancer_name(service))
             await self._release(service)
         return None
 
-    async def _ensure(self, service: Object) -> None:
+    async def _ensure_balancer(self, service: Object) -> None:
         services = self.client.resource("services")
         if FINALIZER not in finalizers_of(service):
             updated: Object = deep_copy(service)
@@ -110,25 +110,25 @@ class ServiceController(Controller):
         balancer = await self._provider.ensure_load_balancer(name, ports, nodes, families)
         ingress = [{"ip": ip, "ipMode": balancer.mode} for ip in balancer.ips]
         if field(service, "status", "loadBalancer", "ingress", default=[]) != ingress:
-            await self._say(service, {"ingress": ingress})
+            await self._update_balancer_status(service, {"ingress": ingress})
             message = f"Ensured load balancer {balancer.name}"
             self.recorder.event(service, NORMAL, "EnsuredLoadBalancer", message)
 
     async def _release(self, service: Object) -> None:
         """Clear the Service's status, and remove its finalizer."""
         if field(service, "status", "loadBalancer", default={}) and not is_being_deleted(service):
-            service = await self._say(service, {})
+            service = await self._update_balancer_status(service, {})
         updated: Object = deep_copy(service)
         updated["metadata"]["finalizers"] = [
             finalizer for finalizer in finalizers_of(service) if finalizer != FINALIZER
         ]
         await self.client.resource("services").update(updated)
 
-    async def _say(self, service: Object, balancer: Object) -> Object:
+    async def _update_balancer_status(self, service: Object, balancer: Object) -> Object:
         status = {**(service.get("status") or {}), "loadBalancer": balancer}
         return await self.client.resource("services").update_status({**service, "status": status})
 
 
-def _if_concerned(service: Object) -> tuple[str, ...]:
+def _keys_if_balanced(service: Object) -> tuple[str, ...]:
     concerned = wants_balancer(service) or FINALIZER in finalizers_of(service)
     return (key_of(service),) if concerned else ()

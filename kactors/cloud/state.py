@@ -25,7 +25,7 @@ _PUBLIC: Final = {IPV4: "203.0.113.{}", IPV6: "2001:db8:113::{:x}"}
 _PUBLIC_MAX: Final = 254
 
 
-def _ordered(troubles: object, field: object, seconds: tuple[float, float]) -> None:
+def _check_range(troubles: object, field: object, seconds: tuple[float, float]) -> None:
     del troubles, field
     shortest, longest = seconds
     if not 0 <= shortest <= longest:
@@ -44,7 +44,7 @@ class CloudFaults:
         load_balancers, routes: the maximum numbers of load balancers and routes.
     """
 
-    seconds: tuple[float, float] = attrs.field(default=(0.02, 0.2), validator=_ordered)
+    seconds: tuple[float, float] = attrs.field(default=(0.02, 0.2), validator=_check_range)
     failure: float = attrs.field(default=0.0, validator=share)
     silence: float = attrs.field(default=0.0, validator=share)
     calls_per_minute: int | None = None
@@ -237,7 +237,7 @@ class CloudState:
         if (name := self._balancer_of.get(ip)) is not None:
             balancer = self.load_balancers[name]
             return self._next_node(balancer) if balancer.mode == "VIP" else None
-        instance_id = self._by_address().get(ip)
+        instance_id = self._instances_by_address().get(ip)
         if instance_id is None:
             instance_id = self._routed(number_of(ip))
         instance = None if instance_id is None else self.instances.get(instance_id)
@@ -271,7 +271,7 @@ class CloudState:
                 return name
         return None
 
-    def _by_address(self) -> dict[str, str]:
+    def _instances_by_address(self) -> dict[str, str]:
         if self._addresses is None:
             self._addresses = {
                 ip: instance.id
@@ -315,15 +315,19 @@ class CloudTroubles:
 
     def failure(self) -> float:
         """Return the probability that a call fails."""
-        return max((trouble.fault.probability for trouble in self._met(CloudOutage)), default=0.0)
+        return max(
+            (trouble.fault.probability for trouble in self._active_troubles(CloudOutage)),
+            default=0.0,
+        )
 
     def quota(self) -> int:
         """Return the maximum number of instances."""
         return min(
-            (trouble.fault.instances for trouble in self._met(CloudQuota)), default=_UNLIMITED
+            (trouble.fault.instances for trouble in self._active_troubles(CloudQuota)),
+            default=_UNLIMITED,
         )
 
-    def _met(self, kind: type) -> list[_Trouble]:
+    def _active_troubles(self, kind: type) -> list[_Trouble]:
         met = [trouble for trouble in self._troubles.values() if type(trouble.fault) is kind]
         for trouble in met:
             trouble.felt = True

@@ -72,10 +72,10 @@ class CertManager(Controller):
         """Watch cert-manager's kinds, their Secrets, and objects that may want the authority."""
         self._authority = SigningAuthority.from_seed(_AUTHORITY_SEED)
         self._listers = {
-            plural: self.observes(_resource(plural), partial(_keys, plural)).lister
+            plural: self.observes(_resource_for(plural), partial(_queue_keys, plural)).lister
             for plural in (*_KINDS, *_INJECTED)
         }
-        self.observes("secrets", _certificate_of)
+        self.observes("secrets", _certificate_keys)
 
     async def reconcile(self, key: str) -> None:
         """Serve one object; its key begins with the plural name of its kind."""
@@ -84,9 +84,9 @@ class CertManager(Controller):
         obj = self._listers[plural].get(name, namespace)
         if obj is None:
             return
-        objects = self.client.resource(_resource(plural))
+        objects = self.client.resource(_resource_for(plural))
         if plural in _INJECTED:
-            if (injected := self._with_authority(obj)) != obj:
+            if (injected := self._with_ca_bundle(obj)) != obj:
                 await objects.update(injected)
             return
         if plural == "certificates" and field(obj, "spec", "secretName"):
@@ -96,7 +96,7 @@ class CertManager(Controller):
                 name, _READY, namespace, content_type=MERGE_PATCH, subresource="status"
             )
 
-    def _with_authority(self, obj: Object) -> Object:
+    def _with_ca_bundle(self, obj: Object) -> Object:
         if _INJECT not in annotations_of(obj):
             return obj
         injected: Object = deep_copy(obj)
@@ -104,7 +104,7 @@ class CertManager(Controller):
         clients.append(field(injected, "spec", "conversion", "webhook", "clientConfig"))
         clients.append(injected["spec"] if field(injected, "spec", "service") else None)
         for client in filter(None, clients):
-            client["caBundle"] = _encoded(self._authority.pem)
+            client["caBundle"] = _base64_text(self._authority.pem)
         return injected
 
     async def _fill_secret(self, certificate: Object) -> None:
@@ -144,21 +144,21 @@ class CertManager(Controller):
         )
         private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
         files = {"ca.crt": self._authority.pem, "tls.crt": signed, "tls.key": private}
-        return {name: _encoded(text) for name, text in files.items()}
+        return {name: _base64_text(text) for name, text in files.items()}
 
 
-def _resource(plural: str) -> GroupVersionResource | str:
+def _resource_for(plural: str) -> GroupVersionResource | str:
     return GroupVersionResource(GROUP, "v1", plural) if plural in _KINDS else plural
 
 
-def _keys(plural: str, obj: Object) -> tuple[str]:
+def _queue_keys(plural: str, obj: Object) -> tuple[str]:
     return (f"{plural} {key_of(obj)}",)
 
 
-def _certificate_of(secret: Object) -> tuple[str, ...]:
+def _certificate_keys(secret: Object) -> tuple[str, ...]:
     name = annotations_of(secret).get(_OF_CERTIFICATE)
     return (f"certificates {namespace_of(secret)}/{name}",) if name else ()
 
 
-def _encoded(text: str) -> str:
+def _base64_text(text: str) -> str:
     return b64encode(text.encode()).decode()

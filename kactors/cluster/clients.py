@@ -108,6 +108,7 @@ class RivalClient:
         return Verdict.HOLD
 
     async def _change(self, request: ApiRequest, envelope: Envelope) -> None:
+        """Modify the object of a held request, then release the request."""
         self._changes += 1
         metadata = {"annotations": {_ANNOTATION: str(self._changes)}}
         names = GroupVersionResource(request.group, request.version, request.resource)

@@ -127,6 +127,7 @@ class BalancerHealthChecks(Actor):
         self.start_soon(self._run, name="health checks")
 
     async def _run(self) -> None:
+        """Check the nodes of all load balancers periodically."""
         while True:
             await sleep(PERIOD_SECONDS)
             async with open_nursery() as nursery:  # a dead node delays no other's check

@@ -197,7 +197,7 @@ def figure_text(value: float, unit: str) -> str:
     """Return a figure with its unit.
 
     Example:
-        >>> [figure_text(*each) for each in [(0.125, "%"), (3, "nodes"), (1.5, "pods")]]
+        >>> [figure_text(*pair) for pair in [(0.125, "%"), (3, "nodes"), (1.5, "pods")]]
         ['12.5 %', '3 nodes', '1.5 pods']
     """
     if unit == "%":

@@ -299,7 +299,7 @@ def amount_text(resource: str, amount: int) -> str:
         amount: the amount in the scheduler's units.
 
     Example:
-        >>> [amount_text(*each) for each in [("cpu", 2500), ("memory", 3 << 29), ("pods", 1)]]
+        >>> [amount_text(*pair) for pair in [("cpu", 2500), ("memory", 3 << 29), ("pods", 1)]]
         ['2.5 CPU', '1.5Gi memory', '1 pods']
     """
     if resource == "cpu":

@@ -190,7 +190,7 @@ def _duration(seconds: float) -> str:
     """Return a duration as text.
 
     Example:
-        >>> [_duration(each) for each in (12.4, 360, 3725)]
+        >>> [_duration(seconds) for seconds in (12.4, 360, 3725)]
         ['12 s', '6 min', '1 h 2 min']
     """
     if seconds < 120:

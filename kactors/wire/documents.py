@@ -8,7 +8,7 @@ an error with its line: duplicate keys, an encoding other than UTF-8, excessive 
 Source: k8s.io/apimachinery/pkg/util/yaml decoder.go.
 
 Example:
-    >>> [each.value for each in read_documents("at: 12:30\n---\nmode: 0644")]
+    >>> [document.value for document in read_documents("at: 12:30\n---\nmode: 0644")]
     [{'at': '12:30'}, {'mode': 420}]
 """
 

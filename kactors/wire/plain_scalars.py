@@ -54,7 +54,7 @@ def resolve_plain(text: str) -> Any:
         Infinite: ``.inf``, ``.nan`` and their like.
 
     Example:
-        >>> [resolve_plain(each) for each in ("0644", "yes", "12:30", "1e3", "123e4567")]
+        >>> [resolve_plain(text) for text in ("0644", "yes", "12:30", "1e3", "123e4567")]
         [420, True, '12:30', 1000, '123e4567']
     """
     if text in _CONSTANTS:

@@ -22,12 +22,12 @@ def columns_of(listed: Sequence[Object]) -> Table:
     if not listed:
         return (NAME, attrs.evolve(AGE, type="date"))
     try:
-        return (NAME, *map(_column, listed))
+        return (NAME, *map(_compile_column, listed))
     except MalformedPath:
         return (NAME,)
 
 
-def _column(column: Object) -> Column:
+def _compile_column(column: Object) -> Column:
     path, kind = compile_path(column["jsonPath"]), column["type"]
 
     def cell(obj: Object, now_ns: int) -> Value:

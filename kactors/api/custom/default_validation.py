@@ -18,15 +18,15 @@ Around: TypeAlias = Callable[[Any], Any]
 """Makes the object around a value, as far as the value needs one."""
 
 
-def _whole(value: Any) -> Any:
+def _with_type_meta(value: Any) -> Any:
     return {"kind": "Validation", "apiVersion": "validation/v1", **value}
 
 
-def _within(around: Around, name: str) -> Around:
+def _wrap_as_field(around: Around, name: str) -> Around:
     return lambda value: around({name: value})
 
 
-def _listed(around: Around) -> Around:
+def _wrap_as_item(around: Around) -> Around:
     return lambda value: around([value])
 
 
@@ -38,29 +38,29 @@ def validate_defaults(schema: Object, path: str, *, pruned: bool = True) -> Iter
         pruned: whether unknown fields in defaults are errors.
     """
     root = {**schema, _EMBEDDED: True}
-    yield from _validate(root, root, path, _whole, in_meta=False, pruned=pruned)
+    yield from _validate_defaults(root, root, path, _with_type_meta, in_meta=False, pruned=pruned)
 
 
-def _validate(
+def _validate_defaults(
     schema: Object, root: Object, path: str, around: Around, *, in_meta: bool, pruned: bool
 ) -> Iterator[FieldError]:
     if schema.get(_EMBEDDED):
-        in_meta, root, around = False, schema, _whole
+        in_meta, root, around = False, schema, _with_type_meta
     if schema.get("default") is not None:
         here = f"{path}.default"
         if in_meta:
             yield from _faults_in_meta(schema, root, here, around)
         else:
-            yield from _faults(schema, here, pruned=pruned)
+            yield from _default_errors(schema, here, pruned=pruned)
     if isinstance(items := schema.get("items"), dict):
-        yield from _validate(
-            items, root, f"{path}.items", _listed(around), in_meta=in_meta, pruned=pruned
+        yield from _validate_defaults(
+            items, root, f"{path}.items", _wrap_as_item(around), in_meta=in_meta, pruned=pruned
         )
     for name, inner in (schema.get("properties") or {}).items():
         meta = in_meta or (bool(schema.get(_EMBEDDED)) and name in OF_EVERY_OBJECT)
         inner_path = f"{path}.properties[{name}]"
-        yield from _validate(
-            inner, root, inner_path, _within(around, name), in_meta=meta, pruned=pruned
+        yield from _validate_defaults(
+            inner, root, inner_path, _wrap_as_field(around, name), in_meta=meta, pruned=pruned
         )
 
 
@@ -79,12 +79,12 @@ def _faults_in_meta(
     if fault:
         yield invalid(path, value, f"must result in valid metadata: {fault}")
         return
-    yield from _value_faults(schema, value, path)
+    yield from _value_errors(schema, value, path)
 
 
-def _faults(schema: Object, path: str, *, pruned: bool) -> Iterator[FieldError]:
+def _default_errors(schema: Object, path: str, *, pruned: bool) -> Iterator[FieldError]:
     value = schema["default"]
-    if pruned and not same(_pruned(schema, value), value):
+    if pruned and not same(_prune_value(schema, value), value):
         yield invalid(path, value, "must not have unknown fields")
     try:
         Form(schema).prune(value, "", [])
@@ -94,10 +94,10 @@ def _faults(schema: Object, path: str, *, pruned: bool) -> Iterator[FieldError]:
     if errors := list(EmbeddedCheck(schema).errors(value, path)):
         yield from errors
         return
-    yield from _value_faults(schema, value, path)
+    yield from _value_errors(schema, value, path)
 
 
-def _value_faults(schema: Object, value: Any, path: str) -> Iterator[FieldError]:
+def _value_errors(schema: Object, value: Any, path: str) -> Iterator[FieldError]:
     if errors := compile_schema(schema).errors(value, prefix=path):
         yield from errors
         return
@@ -109,14 +109,14 @@ def _value_faults(schema: Object, value: Any, path: str) -> Iterator[FieldError]
                 return
 
 
-def _pruned(schema: Object, value: Any) -> Any:
+def _prune_value(schema: Object, value: Any) -> Any:
     return Form({**schema, "nullable": True}).prune(value, "", [], drops_null=False)
 
 
 def has_unpruned_defaults(schema: Object) -> bool:
     """Return whether a default has fields that its schema does not specify."""
     value = schema.get("default")
-    if value is not None and not same(_pruned(schema, value), value):
+    if value is not None and not same(_prune_value(schema, value), value):
         return True
     below = [*(schema.get("properties") or {}).values()]
     below += [

@@ -19,22 +19,22 @@ def resources_of(definition: Object, *, served: bool = True) -> tuple[Resource, 
     spec = definition["spec"]
     storage = next(version for version in spec["versions"] if version.get("storage"))
     return tuple(
-        _version(spec, version, storage)
+        _version_conversion(spec, version, storage)
         for version in spec["versions"]
         if bool(version.get("served")) == served
     )
 
 
-def _version(spec: Object, version: Object, storage: Object) -> Resource:
+def _version_conversion(spec: Object, version: Object, storage: Object) -> Resource:
     webhook = None
     if field(spec, "conversion", "strategy") == "Webhook":
         webhook = field(spec, "conversion", "webhook", "clientConfig")
     if version is storage and webhook is None:
-        return _resource(spec, version)
-    shown, stored = _structure(spec, version), _structure(spec, storage)
+        return _resource_of_version(spec, version)
+    shown, stored = _structure_of_version(spec, version), _structure_of_version(spec, storage)
     # Requests are judged by their own version's schema, before objects are converted.
-    twin = _resource(spec, storage, checked=CustomStructure({}))
-    merged = twin if webhook else _resource(spec, storage, checked=shown)
+    twin = _resource_of_version(spec, storage, checked=CustomStructure({}))
+    merged = twin if webhook else _resource_of_version(spec, storage, checked=shown)
     group = spec["group"]
 
     def to_stored(obj: Object) -> Object:
@@ -45,24 +45,26 @@ def _version(spec: Object, version: Object, storage: Object) -> Resource:
         shown.default(converted)
         return converted
 
-    return _resource(
+    return _resource_of_version(
         spec,
         version,
         conversion=Conversion(twin, to_stored, from_stored, webhook=webhook, merged=merged),
     )
 
 
-def _structure(spec: Object, version: Object) -> CustomStructure:
-    schemas = {version["name"]: _schema(version) for version in spec["versions"]}
-    return CustomStructure(_schema(version), schemas, prunes=not spec.get("preserveUnknownFields"))
+def _structure_of_version(spec: Object, version: Object) -> CustomStructure:
+    schemas = {version["name"]: _schema_of_version(version) for version in spec["versions"]}
+    return CustomStructure(
+        _schema_of_version(version), schemas, prunes=not spec.get("preserveUnknownFields")
+    )
 
 
-def _schema(version: Object) -> Object:
+def _schema_of_version(version: Object) -> Object:
     schema: Object = field(version, "schema", "openAPIV3Schema", default={})
     return schema
 
 
-def _resource(
+def _resource_of_version(
     spec: Object,
     version: Object,
     *,
@@ -70,7 +72,7 @@ def _resource(
     conversion: Conversion | None = None,
 ) -> Resource:
     names, parts = spec["names"], version.get("subresources") or {}
-    structure = _structure(spec, version)
+    structure = _structure_of_version(spec, version)
     subresources = []
     if has_status := parts.get("status") is not None:
         subresources.append(Subresource("status"))

@@ -36,13 +36,13 @@ def status_of(definition: Object, others: Iterable[Object], now: str) -> Object:
     """
     status = definition.get("status") or {}
     names, conflict, message = _names(definition, others)
-    accepted = _condition(
+    accepted = _build_condition(
         "NamesAccepted",
         not conflict,
         conflict or "NoConflicts",
         message or "no conflicts found",
     )
-    computed = (accepted, _established(definition, accepted), *_policies(definition))
+    computed = (accepted, _established_condition(definition, accepted), *_policies(definition))
     conditions: Sequence[Object] = [
         condition
         for condition in status.get("conditions") or ()
@@ -54,7 +54,7 @@ def status_of(definition: Object, others: Iterable[Object], now: str) -> Object:
     return {**status, "conditions": conditions, "acceptedNames": names}
 
 
-def _condition(kind: str, holds: bool | None, reason: str, message: str) -> Object:
+def _build_condition(kind: str, holds: bool | None, reason: str, message: str) -> Object:
     shown = "Unknown" if holds is None else str(holds)
     return {"type": kind, "status": shown, "reason": reason, "message": message}
 
@@ -99,18 +99,18 @@ def _names(definition: Object, others: Iterable[Object]) -> tuple[Object, str, s
     return accepted, reason, message
 
 
-def _established(definition: Object, accepted: Object) -> Object:
+def _established_condition(definition: Object, accepted: Object) -> Object:
     message = "the initial names have been accepted"
     if is_true(definition, "Established"):
-        return _condition("Established", True, "InitialNamesAccepted", message)
+        return _build_condition("Established", True, "InitialNamesAccepted", message)
     if accepted["status"] != "True":
-        return _condition("Established", False, "NotAccepted", "not all names are accepted")
+        return _build_condition("Established", False, "NotAccepted", "not all names are accepted")
     webhook = (definition["spec"].get("conversion") or {}).get("webhook") or {}
     bundle = (webhook.get("clientConfig") or {}).get("caBundle")
     if bundle and find_bundle_fault(bundle):
         why = "The conversion webhook CABundle is invalid"
-        return _condition("Established", False, "InvalidCABundle", why)
-    return _condition("Established", True, "InitialNamesAccepted", message)
+        return _build_condition("Established", False, "InvalidCABundle", why)
+    return _build_condition("Established", True, "InitialNamesAccepted", message)
 
 
 def _policies(definition: Object) -> Iterator[Object]:
@@ -119,7 +119,7 @@ def _policies(definition: Object) -> Iterator[Object]:
         state = approval_of(definition)
         reason = f"{state.reason}Annotation"
         kind = "KubernetesAPIApprovalPolicyConformant"
-        yield _condition(kind, state.reason == "Approved", reason, state.message)
+        yield _build_condition(kind, state.reason == "Approved", reason, state.message)
     errors = []
     for at, version in enumerate(definition["spec"].get("versions") or ()):
         schema = (version.get("schema") or {}).get("openAPIV3Schema")
@@ -127,8 +127,8 @@ def _policies(definition: Object) -> Iterator[Object]:
             continue
         if fault := find_unsupported(schema):
             why = f"failed to check validation schema for version {version['name']}: {fault}"
-            yield _condition(_UNSTRUCTURED, None, "StructuralError", why)
+            yield _build_condition(_UNSTRUCTURED, None, "StructuralError", why)
             return
         errors += validate_structural(schema, f"spec.versions[{at}].schema.openAPIV3Schema")
     if errors:
-        yield _condition(_UNSTRUCTURED, True, "Violations", aggregate(errors))
+        yield _build_condition(_UNSTRUCTURED, True, "Violations", aggregate(errors))

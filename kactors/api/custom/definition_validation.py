@@ -38,14 +38,14 @@ def validate_definition(obj: Object) -> list[FieldError]:
         *_name_errors(obj),
         *_spec_errors(obj, None),
         *_status_errors(obj),
-        *_approval(obj, None),
+        *_approval_errors(obj, None),
     ]
 
 
 def validate_definition_update(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with a change of a definition."""
     errors = [*_spec_errors(new, old), *_identity_errors(new, old)]
-    return [*errors, *_status_errors(new), *_approval(new, old)]
+    return [*errors, *_status_errors(new), *_approval_errors(new, old)]
 
 
 def _identity_errors(new: Object, old: Object) -> list[FieldError]:
@@ -53,10 +53,12 @@ def _identity_errors(new: Object, old: Object) -> list[FieldError]:
     spec, before = new.get("spec") or {}, old.get("spec") or {}
     names, old_names = spec.get("names") or {}, before.get("names") or {}
     if is_true(old, "Established"):
-        errors += _changed("spec.scope", spec.get("scope"), before.get("scope"))
-        errors += _changed("spec.names.kind", names.get("kind"), old_names.get("kind"))
-    errors += _changed("spec.group", spec.get("group"), before.get("group"))
-    errors += _changed("spec.names.plural", names.get("plural"), old_names.get("plural"))
+        errors += _immutability_errors("spec.scope", spec.get("scope"), before.get("scope"))
+        errors += _immutability_errors("spec.names.kind", names.get("kind"), old_names.get("kind"))
+    errors += _immutability_errors("spec.group", spec.get("group"), before.get("group"))
+    errors += _immutability_errors(
+        "spec.names.plural", names.get("plural"), old_names.get("plural")
+    )
     return errors
 
 
@@ -70,7 +72,7 @@ def validate_beta_definition(new: Object, old: Object | None) -> list[FieldError
     return errors if old is None else errors + _identity_errors(new, old)
 
 
-def _changed(path: str, new: Any, old: Any) -> list[FieldError]:
+def _immutability_errors(path: str, new: Any, old: Any) -> list[FieldError]:
     return [immutable_field(path, new or "")] if (new or "") != (old or "") else []
 
 
@@ -87,7 +89,10 @@ def _spec_errors(obj: Object, old: Object | None) -> list[FieldError]:
     common = {
         name
         for name in _COMMON
-        if versions and all(_same(version.get(name), versions[0].get(name)) for version in versions)
+        if versions
+        and all(
+            _equal_or_both_empty(version.get(name), versions[0].get(name)) for version in versions
+        )
     }
     errors = _group_errors(spec)
     if not all((version.get("schema") or {}).get("openAPIV3Schema") for version in versions):
@@ -141,7 +146,7 @@ def _loose_errors(spec: Object) -> Iterator[FieldError]:
         yield invalid("spec.conversion.strategy", strategy, detail)
 
 
-def _same(first: Any, other: Any) -> bool:
+def _equal_or_both_empty(first: Any, other: Any) -> bool:
     return (first or None) == (other or None)
 
 
@@ -220,7 +225,7 @@ def _status_errors(obj: Object) -> Iterator[FieldError]:
             yield invalid(f"{path}[{at}]", name, detail)
 
 
-def _approval(new: Object, old: Object | None) -> Iterator[FieldError]:
+def _approval_errors(new: Object, old: Object | None) -> Iterator[FieldError]:
     if not is_protected((new.get("spec") or {}).get("group") or ""):
         return
     state = approval_of(new)
@@ -283,7 +288,10 @@ def validate_conversion(conversion: Object, old: Object | None) -> list[FieldErr
     before = ((old or {}).get("spec") or {}).get("conversion") or {}
     known = (before.get("webhook") or {}).get("conversionReviewVersions") or _REVIEWS
     strict = any(version in _REVIEWS for version in known)
-    return [*errors, *_review_errors(reviews, f"{path}.conversionReviewVersions", strict=strict)]
+    return [
+        *errors,
+        *_review_version_errors(reviews, f"{path}.conversionReviewVersions", strict=strict),
+    ]
 
 
 def _bundle_errors(client: Object, path: str, old: Object | None) -> list[FieldError]:
@@ -299,7 +307,9 @@ def _bundle_errors(client: Object, path: str, old: Object | None) -> list[FieldE
     return [invalid(path, bundle, fault)] if fault else []
 
 
-def _review_errors(versions: Sequence[str], path: str, *, strict: bool) -> Iterator[FieldError]:
+def _review_version_errors(
+    versions: Sequence[str], path: str, *, strict: bool
+) -> Iterator[FieldError]:
     if not versions:
         yield required(path)
         return

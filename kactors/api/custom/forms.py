@@ -178,7 +178,7 @@ def _coerced(name: str, value: Any, path: str, unknown: list[str]) -> Any:
 _SEVERAL: Final = ("set", "map")
 
 
-def _joined(path: str, name: str, *, key: bool = False) -> str:
+def _child_path(path: str, name: str, *, key: bool = False) -> str:
     if key:
         return f"{path}[{name}]"
     return f"{path}.{name}" if path else name
@@ -226,9 +226,9 @@ class _Below:
         elif isinstance(value, dict):
             for name, item in value.items():
                 if name in self._properties:
-                    yield from self._properties[name].errors(item, _joined(path, name))
+                    yield from self._properties[name].errors(item, _child_path(path, name))
                 elif self._others is not None and self._others.concerns:
-                    yield from self._others.errors(item, _joined(path, name, key=True))
+                    yield from self._others.errors(item, _child_path(path, name, key=True))
 
 
 class ListCheck(_Below):
@@ -246,7 +246,7 @@ class ListCheck(_Below):
         if not isinstance(value, list):
             return
         if self.schema["x-kubernetes-list-type"] == "set":
-            yield from _twice(value, path)
+            yield from _duplicate_errors(value, path)
             return
         for at, item in enumerate(value):
             if item is not None and not isinstance(item, dict):
@@ -255,10 +255,10 @@ class ListCheck(_Below):
                 return
         names = self.schema.get("x-kubernetes-list-map-keys") or ()
         keys = [{name: item[name] for name in names if name in (item or {})} for item in value]
-        yield from _twice(keys, path)
+        yield from _duplicate_errors(keys, path)
 
 
-def _twice(items: Sequence[Any], path: str) -> Iterator[FieldError]:
+def _duplicate_errors(items: Sequence[Any], path: str) -> Iterator[FieldError]:
     plain = all(item.__class__ is str for item in items)
     if plain and len(set(items)) == len(items):
         return
@@ -286,10 +286,10 @@ class EmbeddedCheck(_Below):
             return
         for name in ("apiVersion", "kind"):
             if name not in value:
-                yield required(_joined(path, name))
+                yield required(_child_path(path, name))
         for name in ("apiVersion", "kind"):
             if name in value and (fault := _name_fault(name, value[name])):
-                yield invalid(_joined(path, name), value[name], fault)
+                yield invalid(_child_path(path, name), value[name], fault)
         if isinstance(value.get("metadata"), dict):
             meta = value["metadata"]
             obj = {"metadata": {**meta, "name": meta.get("name") or "fakename"}}
@@ -297,7 +297,7 @@ class EmbeddedCheck(_Below):
                 obj,
                 is_path_segment_name,
                 namespaced=bool(meta.get("namespace")),
-                path=_joined(path, "metadata"),
+                path=_child_path(path, "metadata"),
             )
 
 

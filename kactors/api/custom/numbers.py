@@ -57,12 +57,12 @@ def number_checker(schema: Object) -> Callable[[Any, str], Iterator[NumberFault]
         if fault := _range_fault(value, kind, form, "Checked"):
             yield None, fault + path
         if step is not None:
-            yield from _checked(step, "MultipleOf", value, path, _multiple(step))
+            yield from _checked(step, "MultipleOf", value, path, _multiple_of_check(step))
         if least is not None:
-            compare = _bound(least, bool(schema.get("exclusiveMinimum")), upper=False)
+            compare = _bound_check(least, bool(schema.get("exclusiveMinimum")), upper=False)
             yield from _checked(least, "Minimum boundary", value, path, compare)
         if most is not None:
-            compare = _bound(most, bool(schema.get("exclusiveMaximum")), upper=True)
+            compare = _bound_check(most, bool(schema.get("exclusiveMaximum")), upper=True)
             yield from _checked(most, "Maximum boundary", value, path, compare)
 
     def _checked(
@@ -81,7 +81,7 @@ def number_checker(schema: Object) -> Callable[[Any, str], Iterator[NumberFault]
     return check
 
 
-def _bound(limit: float, exclusive: bool, *, upper: bool) -> Callable[[Any, bool], str]:
+def _bound_check(limit: float, exclusive: bool, *, upper: bool) -> Callable[[Any, bool], str]:
     relation = "less than" if upper else "greater than"
     relation += "" if exclusive else " or equal to"
 
@@ -95,7 +95,7 @@ def _bound(limit: float, exclusive: bool, *, upper: bool) -> Callable[[Any, bool
     return compare
 
 
-def _multiple(factor: float) -> Callable[[Any, bool], str]:
+def _multiple_of_check(factor: float) -> Callable[[Any, bool], str]:
     def compare(value: Any, whole: bool) -> str:
         step = math.trunc(factor) if whole else float(factor)
         if step <= 0:

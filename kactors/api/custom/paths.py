@@ -52,12 +52,12 @@ class JsonPath:
     def find(self, obj: Any) -> list[Any]:
         """Return the values at the path; empty if the object lacks it."""
         try:
-            return _walked(self._steps, [obj])
+            return _apply_steps(self._steps, [obj])
         except _Unfit:
             return []
 
 
-def _walked(steps: list[Step], values: list[Any]) -> list[Any]:
+def _apply_steps(steps: list[Step], values: list[Any]) -> list[Any]:
     for step in steps:
         values = step(values)
     return values
@@ -83,56 +83,56 @@ class _Parser:
         text = self._text
         while self._at < len(text):
             if text.startswith("[?(", self._at):
-                steps.append(self._filter())
+                steps.append(self._parse_filter())
                 continue
             if text.startswith("..", self._at):
                 self._at += 2
-                steps.append(_all_below)
+                steps.append(_descendants)
                 if text[self._at : self._at + 1].isalnum():
-                    steps.append(self._field())
+                    steps.append(self._parse_field())
                 continue
             sign = text[self._at]
             if sign in " @$":
                 self._at += 1
             elif sign == "[":
-                steps += self._brackets()
+                steps += self._parse_brackets()
             elif sign in "\"'":
-                steps.append(self._quoted(sign))
+                steps.append(self._parse_quoted(sign))
             elif sign == ".":
                 self._at += 1
-                steps.append(self._field())
+                steps.append(self._parse_field())
             elif sign in "+-" or sign.isdigit():
-                steps.append(_constant(self._number()))
+                steps.append(_constant_step(self._parse_number()))
             elif sign.isalpha() or sign == "_":
-                steps.append(self._constant_word())
+                steps.append(self._parse_boolean())
             else:
                 raise MalformedPath(f"unrecognized character in action: U+{ord(sign):04X} '{sign}'")
         return steps
 
-    def _match(self, pattern: re.Pattern[str]) -> str:
+    def _consume(self, pattern: re.Pattern[str]) -> str:
         match = pattern.match(self._text, self._at)
         assert match is not None
         self._at = match.end()
         return match.group()
 
-    def _field(self) -> Step:
-        name = self._match(_FIELD)
-        return _all_items if name == "*" else _named(name.replace("\\", ""))
+    def _parse_field(self) -> Step:
+        name = self._consume(_FIELD)
+        return _all_items if name == "*" else _field_step(name.replace("\\", ""))
 
-    def _number(self) -> float:
-        text = self._match(_NUMBER)
+    def _parse_number(self) -> float:
+        text = self._consume(_NUMBER)
         try:
             return float(text) if "." in text else int(text)
         except ValueError:
             raise MalformedPath(f"cannot parse number {text}") from None
 
-    def _constant_word(self) -> Step:
-        word = self._match(_WORD)
+    def _parse_boolean(self) -> Step:
+        word = self._consume(_WORD)
         if word not in {"true", "false"}:
             raise MalformedPath(f"unrecognized identifier {word}")
-        return _constant(word == "true")
+        return _constant_step(word == "true")
 
-    def _quoted(self, quote: str) -> Step:
+    def _parse_quoted(self, quote: str) -> Step:
         end = self._at + 1
         while (end := self._text.find(quote, end)) > 0 and self._text[end - 1] == "\\":
             end += 1
@@ -140,9 +140,9 @@ class _Parser:
             raise MalformedPath("unterminated quoted string")
         inside = self._text[self._at + 1 : end]
         self._at = end + 1
-        return _constant(re.sub(r"\\(.)", r"\1", inside))
+        return _constant_step(re.sub(r"\\(.)", r"\1", inside))
 
-    def _brackets(self) -> list[Step]:
+    def _parse_brackets(self) -> list[Step]:
         end = self._text.find("]", self._at)
         if end < 0:
             raise MalformedPath("unterminated array")
@@ -152,7 +152,7 @@ class _Parser:
             inside = ":"
         if "," in inside:
             parts = [_Parser(f"[{part.strip(' ')}]").steps() for part in inside.split(",")]
-            return [_union(parts)]
+            return [_union_step(parts)]
         if re.fullmatch("'[^']*'", inside):
             return _Parser(f".{inside[1:-1]}").steps()
         match = _SLICE.fullmatch(inside)
@@ -160,9 +160,9 @@ class _Parser:
             raise MalformedPath(f"invalid array index {inside}")
         start, stop, step = (None if part in (None, "", ":") else int(part.lstrip(":"))
                              for part in match.groups())  # fmt: skip
-        return [_sliced(start, stop, step, single=match[2] is None)]
+        return [_slice_step(start, stop, step, single=match[2] is None)]
 
-    def _filter(self) -> Step:
+    def _parse_filter(self) -> Step:
         self._at += 3
         begin, quote = self._at, ""
         while self._at < len(self._text):
@@ -180,46 +180,46 @@ class _Parser:
         self._at += 2
         match = _FILTER.fullmatch(inside)
         if match is None:
-            return _existing(_Parser(inside).steps())
+            return _existence_filter(_Parser(inside).steps())
         if match[2] not in _COMPARE:
             raise MalformedPath(f"unrecognized filter operator {match[2]}")
         left, right = _Parser(match[1]).steps(), _Parser(match[3]).steps()
-        return _compared(left, _COMPARE[match[2]], right)
+        return _comparison_filter(left, _COMPARE[match[2]], right)
 
 
-def _constant(value: Any) -> Step:
+def _constant_step(value: Any) -> Step:
     return lambda values: [value] * len(values)
 
 
-def _named(name: str) -> Step:
+def _field_step(name: str) -> Step:
     return lambda values: [
         value[name] for value in values if isinstance(value, dict) and name in value
     ]
 
 
-def _below(value: Any) -> list[Any]:
+def _children_of(value: Any) -> list[Any]:
     if isinstance(value, dict):
         return [value[key] for key in sorted(value)]
     return value if isinstance(value, list) else []
 
 
 def _all_items(values: list[Any]) -> list[Any]:
-    return [item for value in values for item in _below(value)]
+    return [item for value in values for item in _children_of(value)]
 
 
-def _all_below(values: list[Any]) -> list[Any]:
+def _descendants(values: list[Any]) -> list[Any]:
     descendants: list[Any] = []
     for value in values:
-        if inner := _below(value):
-            descendants += [value, *_all_below(inner)]
+        if inner := _children_of(value):
+            descendants += [value, *_descendants(inner)]
     return descendants
 
 
-def _union(parts: list[list[Step]]) -> Step:
-    return lambda values: [match for part in parts for match in _walked(part, values)]
+def _union_step(parts: list[list[Step]]) -> Step:
+    return lambda values: [match for part in parts for match in _apply_steps(part, values)]
 
 
-def _sliced(start: int | None, stop: int | None, step: int | None, *, single: bool) -> Step:
+def _slice_step(start: int | None, stop: int | None, step: int | None, *, single: bool) -> Step:
     def items(values: list[Any]) -> list[Any]:
         selected: list[Any] = []
         for value in values:
@@ -241,24 +241,26 @@ def _sliced(start: int | None, stop: int | None, step: int | None, *, single: bo
     return items
 
 
-def _lists(values: list[Any]) -> list[Any]:
+def _flatten_lists(values: list[Any]) -> list[Any]:
     if any(not isinstance(value, list) for value in values):
         raise _Unfit
     return [item for value in values for item in value]
 
 
-def _existing(steps: list[Step]) -> Step:
+def _existence_filter(steps: list[Step]) -> Step:
     def chosen(values: list[Any]) -> list[Any]:
-        return [item for item in _lists(values) if JsonPath(steps).find(item)]
+        return [item for item in _flatten_lists(values) if JsonPath(steps).find(item)]
 
     return chosen
 
 
-def _compared(left: list[Step], holds: Callable[[Any, Any], bool], right: list[Step]) -> Step:
+def _comparison_filter(
+    left: list[Step], holds: Callable[[Any, Any], bool], right: list[Step]
+) -> Step:
     def chosen(values: list[Any]) -> list[Any]:
         selected = []
-        for item in _lists(values):
-            sides = [_walked(steps, [item]) for steps in (left, right)]
+        for item in _flatten_lists(values):
+            sides = [_apply_steps(steps, [item]) for steps in (left, right)]
             if not all(sides):
                 continue
             if any(len(side) > 1 for side in sides) or type(sides[0][0]) is not type(sides[1][0]):

@@ -113,7 +113,7 @@ def declare(schema: Object, path: str = SELF, *, is_object: bool = False) -> Dec
     return None
 
 
-def _embedded(schema: Object) -> bool:
+def _is_embedded_resource(schema: Object) -> bool:
     return bool(schema.get("x-kubernetes-embedded-resource"))
 
 
@@ -121,7 +121,7 @@ def _declare_list(schema: Object, path: str) -> Declared | None:
     items = schema.get("items")
     if not isinstance(items, dict):
         return None
-    item = declare(items, f"{path}.@idx", is_object=_embedded(items))
+    item = declare(items, f"{path}.@idx", is_object=_is_embedded_resource(items))
     if item is None:
         return None
     most = schema.get("maxItems")
@@ -130,7 +130,7 @@ def _declare_list(schema: Object, path: str) -> Declared | None:
 
 
 def _declare_map(schema: Object, others: Object, path: str) -> Declared | None:
-    item = declare(others, f"{path}.@elem", is_object=_embedded(others))
+    item = declare(others, f"{path}.@elem", is_object=_is_embedded_resource(others))
     if item is None:
         return None
     most = schema.get("maxProperties")
@@ -144,7 +144,7 @@ def _declare_structure(schema: Object, path: str) -> Declared:
     required = schema.get("required") or ()
     for name, inner in (schema.get("properties") or {}).items():
         spelled = escaped(name)
-        field = declare(inner, f"{path}.{spelled}", is_object=_embedded(inner))
+        field = declare(inner, f"{path}.{spelled}", is_object=_is_embedded_resource(inner))
         if field is None:
             continue
         if spelled:

@@ -37,51 +37,51 @@ from kactors.api.times import parse_time
 Convert: TypeAlias = Callable[[Any], Any]
 
 
-def _same(value: Any) -> Any:
+def _identity(value: Any) -> Any:
     return value
 
 
 def converter(schema: Object) -> Convert:
     """Return a function that converts a JSON value to one for rules; None if nothing changes."""
-    return _converter(schema) or _same
+    return _cel_converter(schema) or _identity
 
 
-def _converter(schema: Object) -> Convert | None:
+def _cel_converter(schema: Object) -> Convert | None:
     if schema.get("x-kubernetes-int-or-string"):
         return None
     kind = schema.get("type")
     if kind == "string":
         return _TEXTS.get(schema.get("format") or "")
     if kind == "number":
-        return _number
+        return _to_double
     if kind == "array":
-        return _of_list(schema)
-    return _of_object(schema) if kind == "object" else None
+        return _list_converter(schema)
+    return _object_converter(schema) if kind == "object" else None
 
 
-def _number(value: Any) -> Any:
+def _to_double(value: Any) -> Any:
     return float(value) if value.__class__ is int else value
 
 
-def _bytes(value: Any) -> Any:
+def _to_bytes(value: Any) -> Any:
     try:
         return base64.urlsafe_b64decode(value)
     except (binascii.Error, ValueError, TypeError):
         raise ExpressionError(f"Invalid byte formatted string {value}") from None
 
 
-def _date(value: Any) -> Any:
-    return _time(f"{value}T00:00:00Z")
+def _date_to_timestamp(value: Any) -> Any:
+    return _to_timestamp(f"{value}T00:00:00Z")
 
 
-def _time(value: Any) -> Any:
+def _to_timestamp(value: Any) -> Any:
     try:
         return Timestamp(parse_time(value))
     except (MalformedTime, TypeError) as problem:
         raise ExpressionError(f"Invalid date-time formatted string {value}: {problem}") from None
 
 
-def _duration(value: Any) -> Any:
+def _to_duration(value: Any) -> Any:
     try:
         return Duration(parse_openapi_duration(value))
     except (MalformedDuration, TypeError) as problem:
@@ -89,16 +89,16 @@ def _duration(value: Any) -> Any:
 
 
 _TEXTS: dict[str, Convert] = {
-    "byte": _bytes,
-    "date": _date,
-    "date-time": _time,
-    "duration": _duration,
+    "byte": _to_bytes,
+    "date": _date_to_timestamp,
+    "date-time": _to_timestamp,
+    "duration": _to_duration,
 }
 
 
-def _of_list(schema: Object) -> Convert | None:
+def _list_converter(schema: Object) -> Convert | None:
     items = schema.get("items")
-    inner = _converter(items) if isinstance(items, dict) else None
+    inner = _cel_converter(items) if isinstance(items, dict) else None
     kind = schema.get("x-kubernetes-list-type")
     keys = tuple(escaped(key) or key for key in schema.get("x-kubernetes-list-map-keys") or ())
     if inner is None and kind not in {"set", "map"}:
@@ -117,15 +117,15 @@ def _of_list(schema: Object) -> Convert | None:
     return convert
 
 
-def _of_object(schema: Object) -> Convert | None:
+def _object_converter(schema: Object) -> Convert | None:
     if schema.get("x-kubernetes-embedded-resource"):
         schema = with_type_and_meta(schema)
     others = schema.get("additionalProperties")
     if isinstance(others, dict):
-        return _of_map(_converter(others))
+        return _map_converter(_cel_converter(others))
     fields = {}
     for name, inner in (schema.get("properties") or {}).items():
-        spelled, convert = escaped(name) or name, _converter(inner)
+        spelled, convert = escaped(name) or name, _cel_converter(inner)
         if spelled != name or convert is not None:
             fields[name] = (spelled, convert)
     if not fields:
@@ -143,7 +143,7 @@ def _of_object(schema: Object) -> Convert | None:
     return convert_fields
 
 
-def _of_map(inner: Convert | None) -> Convert | None:
+def _map_converter(inner: Convert | None) -> Convert | None:
     if inner is None:
         return None
 
@@ -294,7 +294,7 @@ class RuleCheck:
             return
         whole, around = around is None, old or around
         if self._own and self._convert is not None:
-            yield from self._judge(value, old, path, account, around)
+            yield from self._evaluate_rules(value, old, path, account, around)
         if isinstance(value, list) and self._items is not None:
             for at, item in enumerate(value):
                 earlier = None if old is None else old.at(at)
@@ -313,7 +313,7 @@ class RuleCheck:
                     earlier = None if old is None else old.of(name)
                     yield from inner._errors(item, earlier, here, account, around)
 
-    def _judge(
+    def _evaluate_rules(
         self,
         value: Any,
         old: OldValue | None,
@@ -338,13 +338,13 @@ class RuleCheck:
                 if account.evaluate(rule.step, variables, path, kind) is True:
                     continue
             except ExpressionError as problem:
-                yield _failure(rule.source, problem, path, kind)
+                yield _evaluation_error(rule.source, problem, path, kind)
                 continue
             if not (rule.uses_old or account.unchanged_counts) and around and around.is_equal:
                 continue  # it was so before
-            yield self._broken(rule, variables, value, path, account)
+            yield self._violation_error(rule, variables, value, path, account)
 
-    def _broken(
+    def _violation_error(
         self, rule: CompiledRule, variables: Mapping[str, Any], value: Any, path: str,
         account: "_Account",
     ) -> FieldError:  # fmt: skip
@@ -353,7 +353,7 @@ class RuleCheck:
         if rule.message is not None:
             message = account.message(rule.message, variables, path, self._schema.get("type") or "")
         detail = (
-            message or (source.get("message") or "").strip() or f"failed rule: {_named(source)}"
+            message or (source.get("message") or "").strip() or f"failed rule: {_rule_text(source)}"
         )
         shown = OMITTED if isinstance(value, dict | list) else value
         error_path = path
@@ -397,19 +397,19 @@ class _Account:
         return "" if "\n" in text or len(text.encode()) > _MESSAGE_BYTES else text
 
 
-def _named(rule: Object) -> str:
+def _rule_text(rule: Object) -> str:
     return str(rule.get("message") or rule.get("rule") or "").strip()
 
 
-def _failure(rule: Object, problem: ExpressionError, path: str, kind: str) -> FieldError:
+def _evaluation_error(rule: Object, problem: ExpressionError, path: str, kind: str) -> FieldError:
     message = str(problem)
     if message.startswith("no such overload"):
         why = "call arguments did not match a supported operator, function or macro signature"
-        return invalid(path, kind, f"'{message}': {why} for rule: {_named(rule)}")
+        return invalid(path, kind, f"'{message}': {why} for rule: {_rule_text(rule)}")
     if isinstance(problem, CostLimitExceeded):
         why = "no further validation rules will be run due to call cost exceeds limit"
-        raise OutOfBudget(invalid(path, kind, f"'{message}': {why} for rule: {_named(rule)}"))
-    return invalid(path, kind, f"{message} evaluating rule: {_named(rule)}")
+        raise OutOfBudget(invalid(path, kind, f"'{message}': {why} for rule: {_rule_text(rule)}"))
+    return invalid(path, kind, f"{message} evaluating rule: {_rule_text(rule)}")
 
 
 def compile_rules(schema: Object, *, is_object: bool = False) -> RuleCheck | None:

@@ -47,7 +47,7 @@ class CustomStructure:
         return f"CustomStructure({self.root!r})"
 
     @cached_property
-    def _form(self) -> Form:
+    def _pruning_form(self) -> Form:
         return Form(self.root if self.root and self._prunes else {_PRESERVE: True})
 
     @cached_property
@@ -88,7 +88,7 @@ class CustomStructure:
             raise BadRequest("metadata is no object") from problem
         unknown: list[str] = []
         rest = {key: item for key, item in obj.items() if key not in OF_EVERY_OBJECT}
-        pruned = self._form.prune(rest, "", unknown)
+        pruned = self._pruning_form.prune(rest, "", unknown)
         head: Object = {"apiVersion": obj.get("apiVersion"), "kind": obj.get("kind")}
         paths = (*(f"metadata.{path}" for path in known.unknown), *sorted(unknown))
         return Conformed({**head, "metadata": known.obj, **pruned}, paths)
@@ -99,14 +99,14 @@ class CustomStructure:
 
     def default(self, obj: Object) -> None:
         """Set the defaults of the schema in an object."""
-        self._form.default(obj)
+        self._pruning_form.default(obj)
 
     def completed(self, obj: Object) -> Object:
         """Return a stored object with the defaults that were added to the schema later."""
-        if self._form.is_complete(obj):
+        if self._pruning_form.is_complete(obj):
             return obj
         defaulted: Object = deep_copy(obj)
-        self._form.default(defaulted)
+        self._pruning_form.default(defaulted)
         return defaulted
 
     def broken_rules(self, obj: Object) -> list[FieldError]:
@@ -152,10 +152,10 @@ class _CustomShape(Shape):
         if self.root and name in OF_EVERY_OBJECT:
             return ATOMIC
         if name in self._properties:
-            return _shape(self._properties[name], lenient=self.lenient)
+            return _shape_of_schema(self._properties[name], lenient=self.lenient)
         others = self.schema.get("additionalProperties")
         if isinstance(others, dict):
-            return _shape(others, lenient=self.lenient)
+            return _shape_of_schema(others, lenient=self.lenient)
         if others is None:
             others = self.lenient or not self._properties
         return UNTYPED if others else None
@@ -168,10 +168,10 @@ class _CustomShape(Shape):
     @property
     def item(self) -> Shape:
         """The shape of a list's items."""
-        return _shape(self.schema["items"], lenient=self.lenient)
+        return _shape_of_schema(self.schema["items"], lenient=self.lenient)
 
 
-def _shape(schema: Object, *, lenient: bool = False) -> Shape:
+def _shape_of_schema(schema: Object, *, lenient: bool = False) -> Shape:
     kind, lenient = schema.get("type"), lenient or schema.get(_PRESERVE) is True
     if kind == "array":
         keys: Iterable[str] = ()

@@ -148,7 +148,7 @@ class _Checker:
         if not isinstance(schema, dict):
             return
         before = len(self.errors)
-        self.errors += self._standard(schema, path, position)
+        self.errors += self._openapi_errors(schema, path, position)
         self._check_fields(schema, path, position, scope)
         inner = attrs.evolve(position, is_root=False)
         for name in ("allOf", "oneOf", "anyOf"):
@@ -165,7 +165,7 @@ class _Checker:
         if len(self.errors) == before and scope is not None and schema.get(RULES):
             self._check_rules(schema, path, position, scope)
 
-    def _standard(self, schema: Object, path: str, context: _Place) -> Iterator[FieldError]:
+    def _openapi_errors(self, schema: Object, path: str, context: _Place) -> Iterator[FieldError]:
         kind = schema.get("type") or ""
         if kind and kind not in _TYPES and not self._allowed.any_type:
             yield not_supported(f"{path}.type", kind, _TYPES)

@@ -84,31 +84,31 @@ def find_unsupported(schema: Object) -> str:
 
 def validate_structural(schema: Object, path: str) -> list[FieldError]:
     """Return what is not structural in a schema, in the order of upstream's messages."""
-    errors = [*_invariants(schema, "root", path), *_completeness(schema, schema, path, path)]
+    errors = [*_invariant_errors(schema, "root", path), *_completeness(schema, schema, path, path)]
     return sorted(errors, key=str)
 
 
-def _invariants(schema: Object, level: str, path: str) -> Iterator[FieldError]:
+def _invariant_errors(schema: Object, level: str, path: str) -> Iterator[FieldError]:
     kind, others = schema.get("type") or "", schema.get("additionalProperties")
     items, properties = schema.get("items"), schema.get("properties") or {}
     if kind == "array" and items is None:
         yield required(f"{path}.items", "must be specified")
     if isinstance(items, dict):
-        yield from _invariants(items, "item", f"{path}.items")
+        yield from _invariant_errors(items, "item", f"{path}.items")
     for name, inner in properties.items():
-        yield from _invariants(inner, "field", f"{path}.properties[{name}]")
+        yield from _invariant_errors(inner, "field", f"{path}.properties[{name}]")
     if others is not None:
         if level == "root":
             yield forbidden(f"{path}.additionalProperties", "must not be used at the root")
         if isinstance(others, dict):
-            yield from _invariants(others, "field", f"{path}.additionalProperties")
+            yield from _invariant_errors(others, "field", f"{path}.additionalProperties")
     if schema.get(_INT_OR_STRING):
         for name in (_PRESERVE, _EMBEDDED):
             if schema.get(name):
                 detail = f"must be false if {_INT_OR_STRING} is true"
                 yield invalid(f"{path}.{name}", True, detail)
     yield from _validations(schema, path, root=True)
-    yield from _type(schema, level, path)
+    yield from _type_errors(schema, level, path)
     yield from _metadata(schema, level, path)
     if schema.get(_EMBEDDED):
         if others is not None:
@@ -119,7 +119,7 @@ def _invariants(schema: Object, level: str, path: str) -> Iterator[FieldError]:
             yield required(f"{path}.properties", detail)
 
 
-def _type(schema: Object, level: str, path: str) -> Iterator[FieldError]:
+def _type_errors(schema: Object, level: str, path: str) -> Iterator[FieldError]:
     kind = schema.get("type") or ""
     if schema.get(_EMBEDDED) and kind != "object":
         detail = f"must be object if {_EMBEDDED} is true"
@@ -169,14 +169,14 @@ def _validations(schema: Object, path: str, *, root: bool) -> Iterator[FieldErro
     any_of, all_of = schema.get("anyOf") or (), schema.get("allOf") or ()
     if not (root and list(any_of) == _TWO_TYPES):
         for at, branch in enumerate(any_of):
-            yield from _nested(branch, f"{path}.anyOf[{at}]")
+            yield from _nested_errors(branch, f"{path}.anyOf[{at}]")
     for at, branch in enumerate(all_of):
         skips = root and at == 0 and list(branch.get("anyOf") or ()) == _TWO_TYPES
-        yield from _nested(branch, f"{path}.allOf[{at}]", skips_types=skips)
+        yield from _nested_errors(branch, f"{path}.allOf[{at}]", skips_types=skips)
     for at, branch in enumerate(schema.get("oneOf") or ()):
-        yield from _nested(branch, f"{path}.oneOf[{at}]")
+        yield from _nested_errors(branch, f"{path}.oneOf[{at}]")
     if schema.get("not") is not None:
-        yield from _nested(schema["not"], f"{path}.not")
+        yield from _nested_errors(schema["not"], f"{path}.not")
     if pattern := schema.get("pattern"):
         try:
             compile_pattern(pattern)
@@ -185,13 +185,13 @@ def _validations(schema: Object, path: str, *, root: bool) -> Iterator[FieldErro
             yield invalid(f"{path}.pattern", pattern, detail)
 
 
-def _nested(schema: Object, path: str, *, skips_types: bool = False) -> Iterator[FieldError]:
+def _nested_errors(schema: Object, path: str, *, skips_types: bool = False) -> Iterator[FieldError]:
     own = {**schema, "anyOf": None} if skips_types else schema
     yield from _validations(own, path, root=False)
     if isinstance(schema.get("items"), dict):
-        yield from _nested(schema["items"], f"{path}.items")
+        yield from _nested_errors(schema["items"], f"{path}.items")
     for name, inner in (schema.get("properties") or {}).items():
-        yield from _nested(inner, f"{path}.properties[{name}]")
+        yield from _nested_errors(inner, f"{path}.properties[{name}]")
     for name, detail in _NOT_NESTED:
         if schema.get(name) not in (None, "", False, []):
             yield forbidden(f"{path}.{name}", detail)
@@ -283,10 +283,10 @@ def shown_versions(versions: Sequence[Object], common: Collection[str]) -> list[
 
 def shown_rule(rule: Object) -> Object:
     """Return a validation rule for error messages."""
-    return _fields(rule, _RULE_FIELDS)
+    return _as_go_fields(rule, _RULE_FIELDS)
 
 
-def _fields(value: Object, known: Mapping[str, Any]) -> Object:
+def _as_go_fields(value: Object, known: Mapping[str, Any]) -> Object:
     shown = {}
     for name, unset in known.items():
         field_value = value.get(_JSON_NAMES.get(name) or name[0].lower() + name[1:])
@@ -294,55 +294,55 @@ def _fields(value: Object, known: Mapping[str, Any]) -> Object:
     return shown
 
 
-def _validation(value: Object) -> Object:
+def _as_go_validation(value: Object) -> Object:
     schema = value.get("openAPIV3Schema")
-    return {"OpenAPIV3Schema": None if schema is None else _schema(schema)}
+    return {"OpenAPIV3Schema": None if schema is None else _as_go_schema(schema)}
 
 
-def _schema(schema: Object) -> Object:
-    shown = _fields(schema, _SCHEMA_FIELDS)
+def _as_go_schema(schema: Object) -> Object:
+    shown = _as_go_fields(schema, _SCHEMA_FIELDS)
     for name in _SCHEMAS:
         if shown[name] is not None:
-            shown[name] = [_schema(child) for child in shown[name]]
+            shown[name] = [_as_go_schema(child) for child in shown[name]]
     for name in _MAPS:
         if shown[name] is not None:
-            shown[name] = {key: _schema(child) for key, child in sorted(shown[name].items())}
+            shown[name] = {key: _as_go_schema(child) for key, child in sorted(shown[name].items())}
     for name in _OR_BOOLEAN:
         if isinstance(shown[name], dict):
-            shown[name] = {"Allows": True, "Schema": _schema(shown[name])}
+            shown[name] = {"Allows": True, "Schema": _as_go_schema(shown[name])}
         elif shown[name] is not None:
             shown[name] = {"Allows": shown[name], "Schema": None}
     if shown["Not"] is not None:
-        shown["Not"] = _schema(shown["Not"])
+        shown["Not"] = _as_go_schema(shown["Not"])
     items = shown["Items"]
     if isinstance(items, dict):
-        shown["Items"] = {"Schema": _schema(items), "JSONSchemas": None}
+        shown["Items"] = {"Schema": _as_go_schema(items), "JSONSchemas": None}
     elif items is not None:
-        shown["Items"] = {"Schema": None, "JSONSchemas": [_schema(item) for item in items]}
+        shown["Items"] = {"Schema": None, "JSONSchemas": [_as_go_schema(item) for item in items]}
     if shown["XValidations"] is not None:
         shown["XValidations"] = [shown_rule(rule) for rule in shown["XValidations"]]
     return shown
 
 
-def _subresources(value: Object) -> Object:
+def _as_go_subresources(value: Object) -> Object:
     scale = value.get("scale")
     return {
         "Status": value.get("status"),
-        "Scale": None if scale is None else _fields(scale, _SCALE_FIELDS),
+        "Scale": None if scale is None else _as_go_fields(scale, _SCALE_FIELDS),
     }
 
 
-def _columns(value: Sequence[Object]) -> list[Object]:
-    return [_fields(column, _COLUMN_FIELDS) for column in value]
+def _as_go_columns(value: Sequence[Object]) -> list[Object]:
+    return [_as_go_fields(column, _COLUMN_FIELDS) for column in value]
 
 
-def _selectable(value: Sequence[Object]) -> list[Object]:
+def _as_go_selectable_fields(value: Sequence[Object]) -> list[Object]:
     return [{"JSONPath": field.get("jsonPath") or ""} for field in value]
 
 
 _PARTS: Final[Any] = (
-    ("Schema", "schema", _validation),
-    ("Subresources", "subresources", _subresources),
-    ("AdditionalPrinterColumns", "additionalPrinterColumns", _columns),
-    ("SelectableFields", "selectableFields", _selectable),
+    ("Schema", "schema", _as_go_validation),
+    ("Subresources", "subresources", _as_go_subresources),
+    ("AdditionalPrinterColumns", "additionalPrinterColumns", _as_go_columns),
+    ("SelectableFields", "selectableFields", _as_go_selectable_fields),
 )

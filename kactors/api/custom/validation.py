@@ -72,7 +72,7 @@ _KINDS: Final = {str: "string", bool: "boolean", float: "number", list: "array",
                  type(None): "null"}  # fmt: skip
 
 
-def _kind_of(value: Any) -> str:
+def _json_type_of(value: Any) -> str:
     kind = _KINDS.get(value.__class__)
     if kind is None:
         kind = "integer" if -(2**63) <= value < 2**63 else "number"
@@ -141,21 +141,23 @@ class Validator:
         result = Result()
         self.check(value, None, result, old)
         errors = list(result.errors.values())
-        return [_below(prefix, error) for error in errors] if prefix else errors
+        return [_with_path_prefix(prefix, error) for error in errors] if prefix else errors
 
     def check(self, value: Any, location: Place, result: Result, old: OldValue | None) -> None:
         """Add the errors of a value to a result, except for those that the old value has."""
         if old is None:
-            self._check(value, location, result, None)
+            self._check_value(value, location, result, None)
             return
         own_result = Result()
-        self._check(value, location, own_result, old)
+        self._check_value(value, location, own_result, old)
         if own_result.errors and old.is_equal:
             result.count += own_result.count
         else:
             result.merge(own_result)
 
-    def _check(self, value: Any, location: Place, result: Result, old: OldValue | None) -> None:
+    def _check_value(
+        self, value: Any, location: Place, result: Result, old: OldValue | None
+    ) -> None:
         if value is None:
             self._check_type(value, location, result)
             self._check_enum(value, location, result)
@@ -165,7 +167,7 @@ class Validator:
         if self._choices is not None:
             self._choices(value, location, result, old)
         result.count += 3
-        kind = _kind_of(value)
+        kind = _json_type_of(value)
         if kind in self._by_kind:
             self._by_kind[kind](value, location, result)
         elif kind == "array":
@@ -175,10 +177,10 @@ class Validator:
         self._check_enum(value, location, result)
 
     def _check_type(self, value: Any, location: Place, result: Result) -> None:
-        kind, types = _kind_of(value), self._types
+        kind, types = _json_type_of(value), self._types
         if kind == "null":
             if types and not self._nullable:
-                self._mistyped(",".join(types), kind, location, result)
+                self._add_type_error(",".join(types), kind, location, result)
             return
         fits = kind in types or (kind == "integer" and "number" in types)
         if not fits and kind == "number" and "integer" in types:
@@ -186,16 +188,16 @@ class Validator:
         if self._format and not fits:
             if kind not in {"string", "array"}:
                 form = {"integer": "int64", "number": "float64"}.get(kind, "")
-                self._mistyped(self._format, form, location, result)
+                self._add_type_error(self._format, form, location, result)
                 return
             if not {"integer", "number"} & set(types):
                 return
         if not fits:
-            self._mistyped(",".join(types), kind, location, result)
+            self._add_type_error(",".join(types), kind, location, result)
             return
         result.count += 1
 
-    def _mistyped(self, wanted: str, actual: str, location: Place, result: Result) -> None:
+    def _add_type_error(self, wanted: str, actual: str, location: Place, result: Result) -> None:
         path = text_of(location)
         detail = f"{path} in body must be of type {wanted}: {quoted(actual)}"
         result.add(detail, type_invalid(path, actual, detail))
@@ -244,7 +246,7 @@ class Validator:
                 inner = self._others
                 if not isinstance(inner, Validator):
                     if inner is False:
-                        self._forbidden(name, location, result)
+                        self._add_forbidden_property(name, location, result)
                     continue
             is_type = location is None and name in {"kind", "apiVersion"}
             earlier = None if old is None or is_type else old.of(name)
@@ -254,7 +256,7 @@ class Validator:
                 path = text_of((location, name))
                 result.add(f"{path} in body is required", required(path))
 
-    def _forbidden(self, name: str, location: Place, result: Result) -> None:
+    def _add_forbidden_property(self, name: str, location: Place, result: Result) -> None:
         path = text_of(location)
         detail = f"{path}.{name} in body is a forbidden property"
         result.add(detail, invalid(path, name, detail))
@@ -265,7 +267,7 @@ def compile_schema(schema: Object) -> Validator:
     return Validator(schema)
 
 
-def _below(prefix: str, error: FieldError) -> FieldError:
+def _with_path_prefix(prefix: str, error: FieldError) -> FieldError:
     if error.field == "<nil>":
         return attrs.evolve(error, field=prefix)
     path = error.field if error.field[:1] in {"", "["} else f".{error.field}"
@@ -336,24 +338,24 @@ def _compile_choices(schema: Object) -> Choices | None:
                 yield branch_result
 
         if any_of:
-            _judge_any(judged(any_of), location, result)
+            _merge_any_of(judged(any_of), location, result)
         if one_of:
-            _judge_one(judged(one_of), location, result)
+            _merge_one_of(judged(one_of), location, result)
         if all_of:
-            _judge_all(list(judged(all_of)), location, result)
+            _merge_all_of(list(judged(all_of)), location, result)
         if refused is not None and not next(judged([refused])).errors:
-            _say(result, location, "must not validate the schema (not)")
+            _add_error(result, location, "must not validate the schema (not)")
         result.count += 1
 
     return check
 
 
-def _say(result: Result, location: Place, message: str) -> None:
+def _add_error(result: Result, location: Place, message: str) -> None:
     detail = f"{quoted(text_of(location))} {message}"
     result.add(detail, invalid("<nil>", "", detail))
 
 
-def _judge_any(branches: Iterator[Result], location: Place, result: Result) -> None:
+def _merge_any_of(branches: Iterator[Result], location: Place, result: Result) -> None:
     best: Result | None = None
     for branch in branches:
         if not branch.errors:
@@ -361,12 +363,12 @@ def _judge_any(branches: Iterator[Result], location: Place, result: Result) -> N
             return
         if best is None or branch.count > best.count:
             best = branch
-    _say(result, location, "must validate at least one schema (anyOf)")
+    _add_error(result, location, "must validate at least one schema (anyOf)")
     if best is not None:
         result.merge(best)
 
 
-def _judge_one(branches: Iterator[Result], location: Place, result: Result) -> None:
+def _merge_one_of(branches: Iterator[Result], location: Place, result: Result) -> None:
     valid: list[Result] = []
     best: Result | None = None
     for branch in branches:
@@ -379,18 +381,18 @@ def _judge_one(branches: Iterator[Result], location: Place, result: Result) -> N
         result.merge(valid[0])
         return
     many = f"Found {len(valid)} valid alternatives" if valid else "Found none valid"
-    _say(result, location, f"must validate one and only one schema (oneOf). {many}")
+    _add_error(result, location, f"must validate one and only one schema (oneOf). {many}")
     if best is not None:
         result.merge(best)
 
 
-def _judge_all(branches: list[Result], location: Place, result: Result) -> None:
+def _merge_all_of(branches: list[Result], location: Place, result: Result) -> None:
     for branch in branches:
         result.merge(branch)
     valid = sum(not branch.errors for branch in branches)
     if valid != len(branches):
         none = "" if valid else ". None validated"
-        _say(result, location, f"must validate all the schemas (allOf){none}")
+        _add_error(result, location, f"must validate all the schemas (allOf){none}")
 
 
 # -- replicas -------------------------------------------------------------------------------------
@@ -414,7 +416,7 @@ def validate_replicas(obj: Object, paths: Sequence[str]) -> Iterator[FieldError]
         for depth, name in enumerate(names):
             if not isinstance(value, dict):
                 accessor = "." + ".".join(names[: depth + 1])
-                yield _inaccessible(path, accessor, value, "map[string]interface{}", at)
+                yield _accessor_error(path, accessor, value, "map[string]interface{}", at)
                 break
             if name not in value:
                 break
@@ -426,14 +428,14 @@ def validate_replicas(obj: Object, paths: Sequence[str]) -> Iterator[FieldError]
 def _replica_faults(path: str, value: Any, at: int) -> Iterator[FieldError]:
     wanted = "string" if at == 2 else "int64"
     if _go_type(value) != wanted:
-        yield _inaccessible(path, path, value, wanted, at)
+        yield _accessor_error(path, path, value, wanted, at)
     elif at < 2 and value < 0:
         yield invalid(path, value, "should be a non-negative integer")
     elif at < 2 and value > _INT32_MAX:
         yield invalid(path, value, f"should be less than or equal to {_INT32_MAX}")
 
 
-def _inaccessible(path: str, accessor: str, value: Any, wanted: str, at: int) -> FieldError:
+def _accessor_error(path: str, accessor: str, value: Any, wanted: str, at: int) -> FieldError:
     detail = f"{accessor} accessor error: {printed(value)} is of the type {_go_type(value)}"
     return invalid(path, "" if at == 2 else 0, f"{detail}, expected {wanted}")
 

@@ -111,14 +111,14 @@ def evaluate(
     """
     run = Run(variables, limit)
     try:
-        return _compiled(expression, tuple(variables))(run)
+        return _compile_expression(expression, tuple(variables))(run)
     finally:
         if spend is not None:
             spend(run.cost)
 
 
 @lru_cache(maxsize=4096)
-def _compiled(expression: str, names: tuple[str, ...]) -> Step:
+def _compile_expression(expression: str, names: tuple[str, ...]) -> Step:
     try:
         return compile_node(check_expression(expression, _of_any_type(names)))
     except CompilationError as problem:

@@ -71,7 +71,7 @@ class Environment:
 
     def add(self, name: str, expression: str) -> str:
         """Define a variable by an expression; return the error, empty if there is none."""
-        fault, result_type = self._examined(expression)
+        fault, result_type = self._problem_and_type(expression)
         self.structures[_VARIABLES].fields[name] = Declared(result_type)
         return fault
 
@@ -90,14 +90,14 @@ class Environment:
         Args:
             wanted: the allowed types; all unless given.
         """
-        fault, result_type = self._examined(expression)
+        fault, result_type = self._problem_and_type(expression)
         shown = "null_type" if result_type.kind == "null" else str(result_type)
         if fault or not wanted or shown in wanted:
             return fault
         kinds = wanted[0] if len(wanted) == 1 else f"one of [{' '.join(wanted)}]"
         return f"must evaluate to {kinds} but got {shown}"
 
-    def _examined(self, expression: str) -> tuple[str, Type]:
+    def _problem_and_type(self, expression: str) -> tuple[str, Type]:
         try:
             return "", check_expression(expression, self.types, self.structures).type
         except ExpressionError as problem:

@@ -96,7 +96,7 @@ def _read(factor: float = 1, *, keeps_size: bool = False) -> Estimator:
     return estimate
 
 
-def _over_list(operands: Sequence[Operand]) -> Estimate:
+def _estimate_list_scan(operands: Sequence[Operand]) -> Estimate:
     of, size = operands[0].type, operands[0].size
     if not of.parameters:
         return Estimate(scaled(size.most, BYTE))
@@ -106,7 +106,7 @@ def _over_list(operands: Sequence[Operand]) -> Estimate:
     return Estimate(min(size.most * item_cost, MOST))
 
 
-def _replace(operands: Sequence[Operand]) -> Estimate:
+def _estimate_replace(operands: Sequence[Operand]) -> Estimate:
     size, old, new = (operand.size for operand in operands[:3])
     most = least = 0
     if old.least == 0:
@@ -130,14 +130,14 @@ def _whole(operand: Operand, default: int) -> int:
     return max(value, 0) if type(value) is int else default
 
 
-def _split(operands: Sequence[Operand]) -> Estimate:
+def _estimate_split(operands: Sequence[Operand]) -> Estimate:
     most = operands[0].size.most
     if len(operands) > 2:
         most = _whole(operands[2], most)
     return Estimate(scaled(operands[0].size.most, 2 * BYTE), Size(0, most))
 
 
-def _join(operands: Sequence[Operand]) -> Estimate:
+def _estimate_join(operands: Sequence[Operand]) -> Estimate:
     count = operands[0].size
     size = count.times(operands[0].item)
     if len(operands) > 1:
@@ -146,17 +146,17 @@ def _join(operands: Sequence[Operand]) -> Estimate:
     return Estimate(scaled(size.most, BYTE), size)
 
 
-def _search(operands: Sequence[Operand]) -> Estimate:
+def _estimate_regex_search(operands: Sequence[Operand]) -> Estimate:
     text = scaled(added(operands[0].size.most, 1), BYTE)
     cost = min(text * scaled(operands[1].size.most, PATTERN), MOST)
     return Estimate(cost, Size(0, operands[0].size.most))
 
 
-def _matches(operands: Sequence[Operand]) -> Estimate:
-    return Estimate(_search(operands).cost)
+def _estimate_matches(operands: Sequence[Operand]) -> Estimate:
+    return Estimate(_estimate_regex_search(operands).cost)
 
 
-def _ip_contains(parsed: str, base: int) -> Estimator:
+def _ip_contains_estimator(parsed: str, base: int) -> Estimator:
     def estimate(operands: Sequence[Operand]) -> Estimate:
         cost = base
         if operands[1].type.name == parsed:
@@ -166,50 +166,52 @@ def _ip_contains(parsed: str, base: int) -> Estimator:
     return estimate
 
 
-def _ip(operands: Sequence[Operand]) -> Estimate:
+def _estimate_ip(operands: Sequence[Operand]) -> Estimate:
     if operands[0].type.name == "net.CIDR":
         return Estimate(1)
     return Estimate(scaled(operands[0].size.most, BYTE))
 
 
-def _validate(operands: Sequence[Operand]) -> Estimate:
+def _estimate_format_validation(operands: Sequence[Operand]) -> Estimate:
     text = scaled(operands[1].size.most, BYTE)
     return Estimate(scaled(text, _FORMAT_PATTERN * PATTERN))
 
 
-def _selector(operands: Sequence[Operand]) -> Estimate:
+def _estimate_selector(operands: Sequence[Operand]) -> Estimate:
     size = operands[1].size.most
     requirements = scaled(scaled(size, 0.5), LIST + STRUCT)
     return Estimate(added(LIST, scaled(size, BYTE), requirements))
 
 
-def _made(factor: float, size: Size) -> Estimate:
+def _estimate_new_list(factor: float, size: Size) -> Estimate:
     return Estimate(added(scaled(size.most, factor), 1, LIST), size)
 
 
-def _slice(operands: Sequence[Operand]) -> Estimate:
+def _estimate_slice(operands: Sequence[Operand]) -> Estimate:
     start, end = _whole(operands[1], 0), _whole(operands[2], operands[0].size.most)
     length = (end - start) % 2**64
-    return _made(1, Size(length, length))
+    return _estimate_new_list(1, Size(length, length))
 
 
-def _flatten(operands: Sequence[Operand]) -> Estimate:
-    return _made(_whole(operands[1], MOST) if len(operands) > 1 else 1, operands[0].size)
+def _estimate_flatten(operands: Sequence[Operand]) -> Estimate:
+    return _estimate_new_list(
+        _whole(operands[1], MOST) if len(operands) > 1 else 1, operands[0].size
+    )
 
 
-def _range(operands: Sequence[Operand]) -> Estimate:
+def _estimate_range(operands: Sequence[Operand]) -> Estimate:
     length = _whole(operands[0], MOST)
-    return _made(1, Size(length, length))
+    return _estimate_new_list(1, Size(length, length))
 
 
-def _sort(operands: Sequence[Operand]) -> Estimate:
+def _estimate_sort(operands: Sequence[Operand]) -> Estimate:
     keys = operands[-1]
     of = keys.type.parameters[0].kind if keys.type.parameters else ""
     factor = 2 + BYTE if of in {"string", "bytes"} else 2
-    return _made(factor, keys.size.times(keys.size))
+    return _estimate_new_list(factor, keys.size.times(keys.size))
 
 
-def _sets(factor: float) -> Estimator:
+def _set_estimator(factor: float) -> Estimator:
     def estimate(operands: Sequence[Operand]) -> Estimate:
         size = operands[0].size.times(operands[1].size)
         return Estimate(added(scaled(size.most, factor), 1))
@@ -217,16 +219,16 @@ def _sets(factor: float) -> Estimator:
     return estimate
 
 
-def _contains(operands: Sequence[Operand]) -> Estimate:
+def _estimate_contains(operands: Sequence[Operand]) -> Estimate:
     text, part = (scaled(operand.size.most, BYTE) for operand in operands)
     return Estimate(min(text * part, MOST))
 
 
-def _affix(operands: Sequence[Operand]) -> Estimate:
+def _estimate_affix(operands: Sequence[Operand]) -> Estimate:
     return Estimate(scaled(operands[1].size.most, BYTE))
 
 
-def _compared(operands: Sequence[Operand]) -> Estimate:
+def _estimate_equality(operands: Sequence[Operand]) -> Estimate:
     first, other = operands
     if first.type == other.type and first.type.kind == "opaque":
         if first.type.name == "kubernetes.NamedFormat":
@@ -236,7 +238,7 @@ def _compared(operands: Sequence[Operand]) -> Estimate:
     return Estimate(scaled(min(first.size.most, other.size.most), BYTE))
 
 
-def _ordered(operands: Sequence[Operand]) -> Estimate:
+def _estimate_ordering(operands: Sequence[Operand]) -> Estimate:
     kinds = {operand.type.kind for operand in operands}
     if not kinds & {"string", "bytes", "dyn"}:
         return Estimate(1)
@@ -244,7 +246,7 @@ def _ordered(operands: Sequence[Operand]) -> Estimate:
     return Estimate(max(1, cost) if "dyn" in kinds else cost)
 
 
-def _plus(operands: Sequence[Operand]) -> Estimate:
+def _estimate_addition(operands: Sequence[Operand]) -> Estimate:
     size = operands[0].size.plus(operands[1].size)
     kinds = {operands[0].type.kind, operands[1].type.kind}
     if kinds & {"list"}:
@@ -256,11 +258,11 @@ def _plus(operands: Sequence[Operand]) -> Estimate:
     return Estimate(1)
 
 
-def _in(operands: Sequence[Operand]) -> Estimate:
+def _estimate_membership(operands: Sequence[Operand]) -> Estimate:
     return Estimate(1 if operands[1].type.kind == "map" else operands[1].size.most)
 
 
-def _converted(operands: Sequence[Operand]) -> Estimate:
+def _estimate_conversion(operands: Sequence[Operand]) -> Estimate:
     size = operands[0].size
     if operands[0].type.kind == "string":
         return Estimate(scaled(size.most, BYTE), Size(size.least, min(size.most * 4, MOST)))
@@ -274,53 +276,55 @@ def _to_string(operands: Sequence[Operand]) -> Estimate:
     return Estimate(1)
 
 
-def _fixed(cost: int) -> Estimator:
+def _constant_estimator(cost: int) -> Estimator:
     return lambda operands: Estimate(cost)  # noqa: ARG005 - common signature
 
 
 #: By function; others cost 1.
 CALLS: Final[Mapping[str, Estimator]] = {
-    "check": _fixed(350_000),
-    "fieldSelector": _selector,
-    "labelSelector": _selector,
-    **dict.fromkeys(("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"), _over_list),
+    "check": _constant_estimator(350_000),
+    "fieldSelector": _estimate_selector,
+    "labelSelector": _estimate_selector,
+    **dict.fromkeys(
+        ("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"), _estimate_list_scan
+    ),
     **dict.fromkeys(
         ("url", "jsonpatch.escapeKey", "lowerAscii", "upperAscii", "substring", "trim"),
         _read(keeps_size=True),
     ),
-    "replace": _replace,
-    "split": _split,
-    "join": _join,
-    "find": _search,
-    "findAll": _search,
-    "matches": _matches,
+    "replace": _estimate_replace,
+    "split": _estimate_split,
+    "join": _estimate_join,
+    "find": _estimate_regex_search,
+    "findAll": _estimate_regex_search,
+    "matches": _estimate_matches,
     **dict.fromkeys(
         ("cidr", "isIP", "isCIDR", "quantity", "isQuantity", "semver", "isSemver", "format"),
         _read(),
     ),
-    "ip": _ip,
+    "ip": _estimate_ip,
     "ip.isCanonical": _read(2),
-    "containsIP": _ip_contains("string", 4),
-    "containsCIDR": _ip_contains("string", 7),
-    "validate": _validate,
-    "slice": _slice,
-    "flatten": _flatten,
-    "lists.range": _range,
-    "reverse": lambda operands: _made(1, operands[0].size),
-    "distinct": lambda operands: _made(2, operands[0].size.times(operands[0].size)),
-    "sort": _sort,
-    "@sortByAssociatedKeys": _sort,
-    "sets.contains": _sets(1),
-    "sets.intersects": _sets(1),
-    "sets.equivalent": _sets(2),
-    "contains": _contains,
-    "startsWith": _affix,
-    "endsWith": _affix,
-    **dict.fromkeys(("_==_", "_!=_"), _compared),
-    **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _ordered),
-    "_+_": _plus,
-    "@in": _in,
-    "bytes": _converted,
+    "containsIP": _ip_contains_estimator("string", 4),
+    "containsCIDR": _ip_contains_estimator("string", 7),
+    "validate": _estimate_format_validation,
+    "slice": _estimate_slice,
+    "flatten": _estimate_flatten,
+    "lists.range": _estimate_range,
+    "reverse": lambda operands: _estimate_new_list(1, operands[0].size),
+    "distinct": lambda operands: _estimate_new_list(2, operands[0].size.times(operands[0].size)),
+    "sort": _estimate_sort,
+    "@sortByAssociatedKeys": _estimate_sort,
+    "sets.contains": _set_estimator(1),
+    "sets.intersects": _set_estimator(1),
+    "sets.equivalent": _set_estimator(2),
+    "contains": _estimate_contains,
+    "startsWith": _estimate_affix,
+    "endsWith": _estimate_affix,
+    **dict.fromkeys(("_==_", "_!=_"), _estimate_equality),
+    **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _estimate_ordering),
+    "_+_": _estimate_addition,
+    "@in": _estimate_membership,
+    "bytes": _estimate_conversion,
     "string": _to_string,
     "strings.quote": lambda operands: Estimate(
         scaled(operands[0].size.most, BYTE),

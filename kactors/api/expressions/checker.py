@@ -118,10 +118,10 @@ class _Checker:
             current.type = substitute(self._known, current.type, final=True)
             waiting.extend(children(current))
 
-    def _report(self, offset: int, message: str) -> None:
+    def _add_issue(self, offset: int, message: str) -> None:
         self.issues.append(Issue(offset, message))
 
-    def _new_parameter(self) -> Type:
+    def _new_type_parameter(self) -> Type:
         self._variable_count += 1
         return parameter(f"_var{self._variable_count - 1}")
 
@@ -132,7 +132,7 @@ class _Checker:
         self._known = bindings
         return True
 
-    def _variable(self, name: str) -> Type | None:
+    def _variable_type(self, name: str) -> Type | None:
         name = name.removeprefix(".")
         for scope in reversed(self._scopes):
             if name in scope:
@@ -145,47 +145,47 @@ class _Checker:
             case Literal():
                 node.type = type_of(node.value)
             case Ident():
-                node.type = self._ident(node)
+                node.type = self._check_identifier(node)
             case Select():
-                node.type = self._select(node)
+                node.type = self._check_selection(node)
             case Call():
-                node.type = self._call(node)
+                node.type = self._check_call(node)
             case CreateList():
-                node.type = list_of(self._items(node))
+                node.type = list_of(self._check_items(node))
             case CreateMap():
-                node.type = self._map(node.entries)
+                node.type = self._check_map(node.entries)
             case CreateStruct():
                 node.type = self._structure(node)
             case Comprehension():
-                node.type = self._loop(node)
+                node.type = self._check_comprehension(node)
         return node.type
 
-    def _ident(self, node: Ident) -> Type:
-        variable_type = self._variable(node.name)
+    def _check_identifier(self, node: Ident) -> Type:
+        variable_type = self._variable_type(node.name)
         if variable_type is None:
-            self._report(node.offset, f"undeclared reference to '{node.name}' (in container '')")
+            self._add_issue(node.offset, f"undeclared reference to '{node.name}' (in container '')")
         return variable_type or ERROR
 
     def _structure(self, node: CreateStruct) -> Type:
         for entry in node.entries:
             self.check(entry.value)
-        if self._variable(node.name.partition(".")[0]) is None:
-            self._report(node.offset, f"undeclared reference to '{node.name}' (in container '')")
+        if self._variable_type(node.name.partition(".")[0]) is None:
+            self._add_issue(node.offset, f"undeclared reference to '{node.name}' (in container '')")
             return ERROR
         return struct(node.name)
 
     # -- fields ---------------------------------------------------------------------------------
 
-    def _select(self, node: Select) -> Type:
+    def _check_selection(self, node: Select) -> Type:
         name = _qualified(node)
-        if known := _QUALIFIED.get(name) or (self._variable(name) if name else None):
+        if known := _QUALIFIED.get(name) or (self._variable_type(name) if name else None):
             return known  # a variable's name may have dots
         self.check(node.operand)
         node.field = self._spelled(node.operand, node.field)
-        field_type = self._field(node.offset, node.operand, node.field, optional=False)
+        field_type = self._check_field(node.offset, node.operand, node.field, optional=False)
         return BOOL if node.test_only else substitute(self._known, field_type)
 
-    def _field(self, offset: int, operand: Node, name: str, *, optional: bool) -> Type:
+    def _check_field(self, offset: int, operand: Node, name: str, *, optional: bool) -> Type:
         target = substitute(self._known, operand.type)
         inner = target.optional
         target, optional = inner or target, optional or inner is not None
@@ -193,13 +193,13 @@ class _Checker:
         if target.kind == "map":
             field_type = target.parameters[1] if target.parameters else DYN
         elif target.kind == "struct":
-            field_type = self._field_of(offset, target.name, name)
+            field_type = self._struct_field_type(offset, target.name, name)
         elif target.kind == "param":
             self._is_assignable(DYN, target)
             field_type = DYN
         else:
             if not target.is_dyn:
-                self._report(offset, f"type '{target}' does not support field selection")
+                self._add_issue(offset, f"type '{target}' does not support field selection")
             field_type = DYN
         return optional_of(field_type) if optional else field_type
 
@@ -214,23 +214,23 @@ class _Checker:
             other if declared and name not in declared.fields and other in declared.fields else name
         )
 
-    def _field_of(self, offset: int, structure: str, name: str) -> Type:
+    def _struct_field_type(self, offset: int, structure: str, name: str) -> Type:
         if structure.partition(".")[0] == _OBJECT:
             return DYN
         if structure == _PATCH and name in _OF_PATCH:
             return _OF_PATCH[name]
         declared = self._structures.get(structure, _NO_FIELDS if structure == _PATCH else None)
         if declared is None:
-            self._report(offset, f"unexpected failed resolution of '{structure}'")
+            self._add_issue(offset, f"unexpected failed resolution of '{structure}'")
         elif name in declared.fields:
             return declared.fields[name].type
         else:
-            self._report(offset, f"undefined field '{name}'")
+            self._add_issue(offset, f"undefined field '{name}'")
         return ERROR
 
     # -- calls ----------------------------------------------------------------------------------
 
-    def _call(self, node: Call) -> Type:
+    def _check_call(self, node: Call) -> Type:
         if node.function == "_?._":
             field = node.args[1]
             assert isinstance(field, Literal)
@@ -238,7 +238,7 @@ class _Checker:
             field.type = STRING
             self.check(node.args[0])
             field.value = self._spelled(node.args[0], field.value)
-            field_type = self._field(node.offset, node.args[0], field.value, optional=True)
+            field_type = self._check_field(node.offset, node.args[0], field.value, optional=True)
             return substitute(self._known, field_type)
         around, self._in_format = self._in_format, self._in_format or node.function == "format"
         for arg in node.args:
@@ -251,25 +251,25 @@ class _Checker:
                 self.check(node.target)
         overloads = functions().get(node.function)
         if overloads is None:
-            self._report(
+            self._add_issue(
                 node.offset, f"undeclared reference to '{node.function}' (in container '')"
             )
             return ERROR
         if node.function in {"_&&_", "_||_"}:
-            return self._logical(node, overloads[0])
-        return self._resolve(node, overloads)
+            return self._check_logical(node, overloads[0])
+        return self._resolve_overload(node, overloads)
 
-    def _logical(self, node: Call, overload: Overload) -> Type:
+    def _check_logical(self, node: Call, overload: Overload) -> Type:
         node.overloads = (overload.name,)
         result_type = BOOL
         for arg in node.args:
             if not self._is_assignable(arg.type, BOOL):
                 actual = substitute(self._known, arg.type)
-                self._report(arg.offset, f"expected type 'bool' but found '{actual}'")
+                self._add_issue(arg.offset, f"expected type 'bool' but found '{actual}'")
                 result_type = ERROR
         return result_type
 
-    def _resolve(self, node: Call, overloads: Sequence[Overload]) -> Type:
+    def _resolve_overload(self, node: Call, overloads: Sequence[Overload]) -> Type:
         operands = [operand.type for operand in node.operands]
         result: Type | None = None
         names = []
@@ -278,7 +278,7 @@ class _Checker:
                 continue
             wanted, returned = overload.operands, overload.result
             if overload.parameters:
-                fresh = {parameter: self._new_parameter() for parameter in overload.parameters}
+                fresh = {parameter: self._new_type_parameter() for parameter in overload.parameters}
                 wanted = tuple(substitute(fresh, operand_type) for operand_type in wanted)
                 returned = substitute(fresh, returned)
             bindings = assign(self._known, operands, wanted)
@@ -292,15 +292,15 @@ class _Checker:
             elif not result.is_dyn and returned != result:
                 result = DYN
         if result is None:
-            self._no_overload(node, operands)
+            self._report_no_overload(node, operands)
             return ERROR
         node.overloads = tuple(names)
         return result
 
-    def _no_overload(self, node: Call, operands: Sequence[Type]) -> None:
+    def _report_no_overload(self, node: Call, operands: Sequence[Type]) -> None:
         shown = [str(substitute(self._known, operand, final=True)) for operand in operands]
         target = f"{shown.pop(0)}." if node.target is not None else ""
-        self._report(
+        self._add_issue(
             node.offset,
             f"found no matching overload for '{node.function}' applied to "
             f"'{target}({', '.join(shown)})'",
@@ -308,44 +308,44 @@ class _Checker:
 
     # -- lists, maps and loops --------------------------------------------------------------------
 
-    def _joined(self, node: Node, before: Type | None, actual: Type) -> Type:
+    def _join_types(self, node: Node, before: Type | None, actual: Type) -> Type:
         if before is None:
             return actual
         if self._is_assignable(before, actual):
             return most_general(before, actual)
         if self._in_format:
             return DYN
-        self._mismatch(node.offset, before, actual)
+        self._report_mismatch(node.offset, before, actual)
         return ERROR
 
-    def _mismatch(self, offset: int, wanted: Type, actual: Type) -> None:
+    def _report_mismatch(self, offset: int, wanted: Type, actual: Type) -> None:
         wanted, actual = (substitute(self._known, kind) for kind in (wanted, actual))
-        self._report(offset, f"expected type '{wanted}' but found '{actual}'")
+        self._add_issue(offset, f"expected type '{wanted}' but found '{actual}'")
 
     def _unwrapped(self, node: Node) -> Type:
         """Return the type of a node without its optional wrapper."""
         node_type = node.type
         if node_type.optional is None and not node_type.is_dyn:
-            self._mismatch(node.offset, optional_of(node_type), node_type)
+            self._report_mismatch(node.offset, optional_of(node_type), node_type)
         return node_type.optional or node_type
 
-    def _items(self, node: CreateList) -> Type:
+    def _check_items(self, node: CreateList) -> Type:
         item_type: Type | None = None
         for at, item in enumerate(node.items):
             self.check(item)
             kind = self._unwrapped(item) if at in node.optional else item.type
-            item_type = self._joined(item, item_type, kind)
-        return item_type or self._new_parameter()
+            item_type = self._join_types(item, item_type, kind)
+        return item_type or self._new_type_parameter()
 
-    def _map(self, entries: Sequence[MapEntry]) -> Type:
+    def _check_map(self, entries: Sequence[MapEntry]) -> Type:
         key: Type | None = None
         value: Type | None = None
         for entry in entries:
-            key = self._joined(entry.key, key, self.check(entry.key))
+            key = self._join_types(entry.key, key, self.check(entry.key))
             self.check(entry.value)
             kind = self._unwrapped(entry.value) if entry.optional else entry.value.type
-            value = self._joined(entry.value, value, kind)
-        return map_of(key or self._new_parameter(), value or self._new_parameter())
+            value = self._join_types(entry.value, value, kind)
+        return map_of(key or self._new_type_parameter(), value or self._new_type_parameter())
 
     def _variables(self, node: Comprehension) -> dict[str, Type]:
         """Return the types of a loop's variables."""
@@ -359,7 +359,7 @@ class _Checker:
         elif over.is_dyn or over.kind == "param":
             self._is_assignable(DYN, over)
         else:
-            self._report(
+            self._add_issue(
                 node.range.offset,
                 f"expression of type '{over}' cannot be range of a comprehension (must be list, "
                 "map, or dynamic)",
@@ -370,7 +370,7 @@ class _Checker:
             variables[node.variable2] = second
         return variables
 
-    def _loop(self, node: Comprehension) -> Type:
+    def _check_comprehension(self, node: Comprehension) -> Type:
         self.check(node.range)
         start = self.check(node.start)
         variables = self._variables(node)
@@ -378,7 +378,7 @@ class _Checker:
         for part, wanted in ((node.condition, BOOL), (node.step, start)):
             part_type = self.check(part)
             if not self._is_assignable(wanted, part_type):
-                self._mismatch(part.offset, wanted, part_type)
+                self._report_mismatch(part.offset, wanted, part_type)
         del self._scopes[-1]
         part_type = self.check(node.result)
         del self._scopes[-1]

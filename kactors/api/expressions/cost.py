@@ -75,13 +75,13 @@ class _Estimator:
         """Return the maximum cost of a node and all its children."""
         match node:
             case Ident():
-                local = self._local(node.name)
+                local = self._find_local(node.name)
                 self._paths[node] = local.path if local else (node.name,)
                 return 1
             case Select():
-                return self._select(node)
+                return self._selection_cost(node)
             case Call():
-                return self._call(node)
+                return self._call_cost(node)
             case CreateList():
                 cost = added(LIST, *map(self.cost, node.items))
                 size = _EMPTY if node.items else Size(0, 0)
@@ -90,19 +90,19 @@ class _Estimator:
                 self._parts[node] = _Parts("list", Size(1, 1), size)
                 return cost
             case CreateMap():
-                return self._map(node)
+                return self._map_cost(node)
             case CreateStruct():
                 return added(STRUCT, *(self.cost(entry.value) for entry in node.entries))
             case Comprehension():
-                return self._bind(node) if node.binds else self._loop(node)
+                return self._binding_cost(node) if node.binds else self._comprehension_cost(node)
         return 0
 
-    def _local(self, name: str) -> _Local | None:
+    def _find_local(self, name: str) -> _Local | None:
         bindings = self._locals.get(name)
         return bindings[-1] if bindings else None
 
-    def _path(self, node: Node) -> Path:
-        if isinstance(node, Ident) and (local := self._local(node.name)):
+    def _field_path_of(self, node: Node) -> Path:
+        if isinstance(node, Ident) and (local := self._find_local(node.name)):
             return local.path
         return self._paths.get(node, ())
 
@@ -115,14 +115,14 @@ class _Estimator:
         """Return the size of a node's value; None if it is unknown."""
         if node in self._sizes:
             return self._sizes[node]
-        if (length := _length(node)) is not None:
+        if (length := _literal_length(node)) is not None:
             return Size(length, length)
-        if (size := self._size_at(self._path(node))) is not None:
+        if (size := self._size_at(self._field_path_of(node))) is not None:
             self._sizes[node] = size
             return size
         if _is_scalar(node.type):
             return Size(1, 1)
-        if isinstance(node, Ident) and (local := self._local(node.name)):
+        if isinstance(node, Ident) and (local := self._find_local(node.name)):
             return local.size
         return None
 
@@ -145,22 +145,22 @@ class _Estimator:
     def _parts_of(self, node: Node) -> _Parts | None:
         if node in self._parts:
             return self._parts[node]
-        if isinstance(node, Ident) and (local := self._local(node.name)):
+        if isinstance(node, Ident) and (local := self._find_local(node.name)):
             return local.parts
         return None
 
     # -- nodes ----------------------------------------------------------------------------------
 
-    def _select(self, node: Select) -> int:
+    def _selection_cost(self, node: Select) -> int:
         cost = self.cost(node.operand)
         if node.test_only:
             return cost
         if node.operand.type.kind in {"map", "struct", "param"}:
             cost = added(cost, 1)
-        self._paths[node] = (*self._path(node.operand), node.field)
+        self._paths[node] = (*self._field_path_of(node.operand), node.field)
         return cost
 
-    def _map(self, node: CreateMap) -> int:
+    def _map_cost(self, node: CreateMap) -> int:
         cost = MAP
         key = value = _EMPTY if node.entries else Size(0, 0)
         for entry in node.entries:
@@ -170,25 +170,25 @@ class _Estimator:
         self._parts[node] = _Parts("map", key, value)
         return cost
 
-    def _call(self, node: Call) -> int:
+    def _call_cost(self, node: Call) -> int:
         if node.function == "dyn":
             (inner,) = node.args
             cost = added(1, self.cost(inner))
-            self._copy(node, inner)
+            self._copy_sizes(node, inner)
             return cost
         costs = [self.cost(operand) for operand in node.operands]
         if node.function == "_?_:_":
-            return self._conditional(node, costs)
+            return self._conditional_cost(node, costs)
         if node.function in {"_&&_", "_||_"}:
             return added(*costs)
-        operands = [self._operand(operand) for operand in node.operands]
+        operands = [self._operand_of(operand) for operand in node.operands]
         estimator = CALLS.get(node.function)
         cost, size = estimator(operands) if estimator else (1, None)
         if node.function == "_[_]":
             parts = self._parts_of(node.args[0])
             size = parts.value if parts else None
             part = "@items" if node.args[0].type.kind == "list" else "@values"
-            self._paths[node] = (*self._path(node.args[0]), part)
+            self._paths[node] = (*self._field_path_of(node.args[0]), part)
         elif node.function == "_+_":
             self._join_parts(node, *node.args)
         size = size or self._size(node)
@@ -196,13 +196,13 @@ class _Estimator:
             self._sizes[node] = size
         return added(cost, *costs)
 
-    def _operand(self, node: Node) -> Operand:
-        path, item = self._path(node), None
+    def _operand_of(self, node: Node) -> Operand:
+        path, item = self._field_path_of(node), None
         if path and node.type.kind == "list":
             item = self._size_at((*path, "@items"))
         return Operand(node, node.type, self._size_of(node), item or UNKNOWN)
 
-    def _conditional(self, node: Call, costs: list[int]) -> int:
+    def _conditional_cost(self, node: Call, costs: list[int]) -> int:
         _, yes, no = node.args
         self._sizes[node] = self._size_of(yes).union(self._size_of(no))
         self._join_parts(node, yes, no)
@@ -214,7 +214,7 @@ class _Estimator:
             key, value = left.key.union(right.key), left.value.union(right.value)
             self._parts[node] = _Parts(left.kind, key, value)
 
-    def _copy(self, node: Node, source: Node) -> None:
+    def _copy_sizes(self, node: Node, source: Node) -> None:
         if (size := self._size(source)) is not None:
             self._sizes[node] = size
         if (parts := self._parts_of(source)) is not None:
@@ -222,24 +222,28 @@ class _Estimator:
 
     # -- loops ----------------------------------------------------------------------------------
 
-    def _push(self, name: str, local: _Local) -> None:
+    def _push_local(self, name: str, local: _Local) -> None:
         self._locals.setdefault(name, []).append(local)
 
-    def _bind(self, node: Comprehension) -> int:
+    def _binding_cost(self, node: Comprehension) -> int:
         cost = added(self.cost(node.range), self.cost(node.start))
-        here = _Local(self._path(node.start), self._size(node.start), self._parts_of(node.start))
-        self._push(node.accumulator, here)
+        here = _Local(
+            self._field_path_of(node.start), self._size(node.start), self._parts_of(node.start)
+        )
+        self._push_local(node.accumulator, here)
         cost = added(cost, self.cost(node.result))
         self._locals[node.accumulator].pop()
-        self._copy(node, node.result)
+        self._copy_sizes(node, node.result)
         return cost
 
-    def _loop(self, node: Comprehension) -> int:
+    def _comprehension_cost(self, node: Comprehension) -> int:
         cost = added(self.cost(node.range), self.cost(node.start))
-        start = _Local(self._path(node.start), self._size(node.start), self._parts_of(node.start))
-        self._push(node.accumulator, start)
-        for name, local in self._variables(node):
-            self._push(name, local)
+        start = _Local(
+            self._field_path_of(node.start), self._size(node.start), self._parts_of(node.start)
+        )
+        self._push_local(node.accumulator, start)
+        for name, local in self._loop_variables(node):
+            self._push_local(name, local)
         turn = added(self.cost(node.condition), self.cost(node.step))
         self._locals[node.variable].pop()
         if node.variable2:
@@ -256,8 +260,8 @@ class _Estimator:
         self._locals[node.accumulator].pop()
         return added(cost, min(count.most * turn, MOST))
 
-    def _variables(self, node: Comprehension) -> list[tuple[str, _Local]]:
-        parts, path = self._parts_of(node.range), self._path(node.range)
+    def _loop_variables(self, node: Comprehension) -> list[tuple[str, _Local]]:
+        parts, path = self._parts_of(node.range), self._field_path_of(node.range)
         is_list = (parts.kind if parts else node.range.type.kind) == "list"
         key = _Local((*path, "@indices" if is_list else "@keys"), parts and parts.key, None)
         value = _Local((*path, "@items" if is_list else "@values"), parts and parts.value, None)
@@ -266,7 +270,7 @@ class _Estimator:
         return [(node.variable, value if is_list else key)]
 
 
-def _length(node: Node) -> int | None:
+def _literal_length(node: Node) -> int | None:
     if isinstance(node, Literal):
         return len(node.value) if isinstance(node.value, str | bytes) else 1
     if isinstance(node, CreateList):

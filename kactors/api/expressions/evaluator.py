@@ -80,34 +80,36 @@ Step: TypeAlias = Callable[[Run], Any]
 def compile_node(node: Node) -> Step:
     """Return a function that evaluates a node."""
     if (constant := constant_of(node, _FUNCTIONS)) is not None:
-        return _constant(constant.value)
+        return _compile_constant(constant.value)
     match node:
         case Ident():
-            return _ident(node.name.removeprefix("."), node.type)
+            return _compile_identifier(node.name.removeprefix("."), node.type)
         case Select(field="requestResource", operand=Ident(name="authorizer")):
-            return _ident("authorizer.requestResource", node.type)  # a variable of its own
+            return _compile_identifier(
+                "authorizer.requestResource", node.type
+            )  # a variable of its own
         case Select():
-            return _test(node) if node.test_only else _select(node)
+            return _compile_presence_test(node) if node.test_only else _compile_selection(node)
         case Call():
-            return _call(node)
+            return _compile_call(node)
         case CreateList():
-            return _list(node)
+            return _compile_list(node)
         case CreateMap():
-            return _map(node)
+            return _compile_map(node)
         case CreateStruct():
             return _structure(node)
         case Comprehension():
-            return _bind(node) if node.binds else _loop(node)
+            return _compile_binding(node) if node.binds else _compile_comprehension(node)
     raise AssertionError(node)
 
 
-def _constant(value: Any) -> Step:
+def _compile_constant(value: Any) -> Step:
     if isinstance(value, list | dict) and not value:  # to which a loop may add
         return lambda run: value.copy()  # noqa: ARG005 - common signature
     return lambda run: value  # noqa: ARG005 - common signature
 
 
-def _ident(name: str, kind: Type) -> Step:
+def _compile_identifier(name: str, kind: Type) -> Step:
     if name == RESULT:
         return _accumulated
     known = kind.parameters[0] if kind.kind == "type" and kind.parameters else None
@@ -136,7 +138,7 @@ def _accumulated(run: Run) -> Any:
 # -- fields -------------------------------------------------------------------------------------
 
 
-def _select(node: Select) -> Step:
+def _compile_selection(node: Select) -> Step:
     if node.type.kind == "type" and not node.test_only and node.operand.type.is_dyn:
         known = node.type.parameters[0]  # such as google.protobuf.Duration
         return lambda run: Type(known.kind, known.name)  # noqa: ARG005 - common signature
@@ -161,7 +163,7 @@ def _select(node: Select) -> Step:
     return select
 
 
-def _test(node: Select) -> Step:
+def _compile_presence_test(node: Select) -> Step:
     operand, name = compile_node(node.operand), node.field
     nothing = None if node.operand.type.kind == "struct" else _ABSENT
 
@@ -181,7 +183,7 @@ def _test(node: Select) -> Step:
 # -- calls --------------------------------------------------------------------------------------
 
 
-def _call(node: Call) -> Step:
+def _compile_call(node: Call) -> Step:
     if _grows(node):
         return _growth(node)
     if node.function == "@in" and (values := _plain_values(node.args[1])) is not None:
@@ -290,7 +292,7 @@ def _and_or(absorbing: bool) -> Callable[[Step, Step], Step]:
     return logical
 
 
-def _conditional(condition: Step, yes: Step, no: Step) -> Step:
+def _compile_conditional(condition: Step, yes: Step, no: Step) -> Step:
     def decide(run: Run) -> Any:
         chosen = condition(run)
         if chosen is True:
@@ -315,7 +317,7 @@ def _not_strictly_false(inner: Step) -> Step:
     return holds
 
 
-def _or_else(*, unwraps: bool) -> Callable[[Step, Step], Step]:
+def _or_else_compiler(*, unwraps: bool) -> Callable[[Step, Step], Step]:
     def otherwise(left: Step, right: Step) -> Step:
         def choose(run: Run) -> Any:
             value = left(run)
@@ -333,17 +335,17 @@ def _or_else(*, unwraps: bool) -> Callable[[Step, Step], Step]:
 _SPECIAL: Final[Mapping[str, Callable[..., Step]]] = {
     "_&&_": _and_or(absorbing=False),
     "_||_": _and_or(absorbing=True),
-    "_?_:_": _conditional,
+    "_?_:_": _compile_conditional,
     "@not_strictly_false": _not_strictly_false,
-    "or": _or_else(unwraps=False),
-    "orValue": _or_else(unwraps=True),
+    "or": _or_else_compiler(unwraps=False),
+    "orValue": _or_else_compiler(unwraps=True),
 }
 
 
 # -- lists, maps and loops ------------------------------------------------------------------------
 
 
-def _list(node: CreateList) -> Step:
+def _compile_list(node: CreateList) -> Step:
     items = [(compile_node(item), at in node.optional) for at, item in enumerate(node.items)]
 
     def create(run: Run) -> list[Any]:
@@ -360,7 +362,7 @@ def _list(node: CreateList) -> Step:
     return create
 
 
-def _map(node: CreateMap) -> Step:
+def _compile_map(node: CreateMap) -> Step:
     entries = [
         (compile_node(entry.key), compile_node(entry.value), entry.optional)
         for entry in node.entries
@@ -399,7 +401,7 @@ def _structure(node: CreateStruct) -> Step:
     return create
 
 
-def _bind(node: Comprehension) -> Step:
+def _compile_binding(node: Comprehension) -> Step:
     start, result, name = compile_node(node.start), compile_node(node.result), node.accumulator
 
     def bind(run: Run) -> Any:
@@ -414,7 +416,7 @@ def _bind(node: Comprehension) -> Step:
     return bind
 
 
-def _loop(node: Comprehension) -> Step:
+def _compile_comprehension(node: Comprehension) -> Step:
     over, start = compile_node(node.range), compile_node(node.start)
     condition, step = compile_node(node.condition), compile_node(node.step)
     result, name = compile_node(node.result), node.accumulator

@@ -17,13 +17,13 @@ from kactors.api.expressions.values import NONE, Duration, Optional, equal, no_o
 _RANGE_MAX: Final = 1_000_000
 
 
-def _less(left: Any, right: Any) -> bool:
+def _is_less(left: Any, right: Any) -> bool:
     is_less: bool = OPERATORS["_<_"](left, right)
     return is_less
 
 
 def _is_sorted(items: list[Any]) -> bool:
-    return not any(_less(right, left) for left, right in pairwise(items))
+    return not any(_is_less(right, left) for left, right in pairwise(items))
 
 
 def _sum(items: list[Any]) -> Any:
@@ -35,13 +35,13 @@ def _sum(items: list[Any]) -> Any:
     return total
 
 
-def _extreme(name: str) -> Callable[[list[Any]], Any]:
+def _min_or_max_function(name: str) -> Callable[[list[Any]], Any]:
     def extreme(items: list[Any]) -> Any:
         if not items:
             raise ExpressionError(f"{name} called on empty list")
         best = items[0]
         for item in items[1:]:
-            if _less(item, best) if name == "min" else _less(best, item):
+            if _is_less(item, best) if name == "min" else _is_less(best, item):
                 best = item
         return best
 
@@ -78,7 +78,7 @@ def _sort(items: list[Any], keys: list[Any] | None = None) -> list[Any]:
     if any(type(key) is not type(keys[0]) for key in keys):
         raise ExpressionError("list elements must have the same type")
     order: Any = cmp_to_key(
-        lambda first, other: _less(other[0], first[0]) - _less(first[0], other[0])
+        lambda first, other: _is_less(other[0], first[0]) - _is_less(first[0], other[0])
     )
     return [item for _, item in sorted(zip(keys, items, strict=True), key=order)]
 
@@ -107,7 +107,7 @@ def _contains_all(items: Sequence[Any], others: Sequence[Any]) -> bool:
     return all(any(equal(item, other) for item in items) for other in others)
 
 
-def _insert(target: dict[Any, Any], *rest: Any) -> dict[Any, Any]:
+def _insert_entries(target: dict[Any, Any], *rest: Any) -> dict[Any, Any]:
     merged = dict(target)
     for key, value in [rest] if len(rest) == 2 else rest[0].items():
         if key in merged:
@@ -116,7 +116,7 @@ def _insert(target: dict[Any, Any], *rest: Any) -> dict[Any, Any]:
     return merged
 
 
-def _value(optional: Any) -> Any:
+def _optional_value(optional: Any) -> Any:
     if not isinstance(optional, Optional):
         raise no_overload()
     if not optional.present:
@@ -135,15 +135,15 @@ def _of_non_zero(value: Any) -> Optional:
     return NONE if zero else Optional(value)
 
 
-def _unwrapped(items: list[Any]) -> list[Any]:
-    return [_value(item) for item in items if _has_value(item)]
+def _present_values(items: list[Any]) -> list[Any]:
+    return [_optional_value(item) for item in items if _has_value(item)]
 
 
 LIST_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "isSorted": _is_sorted,
     "sum": _sum,
-    "min": _extreme("min"),
-    "max": _extreme("max"),
+    "min": _min_or_max_function("min"),
+    "max": _min_or_max_function("max"),
     "slice": _slice,
     "flatten": _flatten,
     "sort": _sort,
@@ -157,13 +157,13 @@ LIST_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
         _contains_all(left, right) and _contains_all(right, left)
     ),
     "sets.intersects": lambda left, right: any(_contains_all(right, [item]) for item in left),
-    "cel.@mapInsert": _insert,
+    "cel.@mapInsert": _insert_entries,
     "optional.of": Optional,
     "optional.none": lambda: NONE,
     "optional.ofNonZeroValue": _of_non_zero,
-    "optional.unwrap": _unwrapped,
-    "unwrapOpt": _unwrapped,
-    "value": _value,
+    "optional.unwrap": _present_values,
+    "unwrapOpt": _present_values,
+    "value": _optional_value,
     "hasValue": _has_value,
 }
 
@@ -238,7 +238,7 @@ def _join(items: list[Any], separator: str = "") -> str:
     return separator.join(items)
 
 
-def _format(text: str, values: list[Any]) -> str:
+def _format_string(text: str, values: list[Any]) -> str:
     rest = iter(values)
     used = 0
 
@@ -264,12 +264,14 @@ def _format(text: str, values: list[Any]) -> str:
     return formatted
 
 
-def _shown(value: Any, precision: int = 0) -> str:
+def _format_as_string(value: Any, precision: int = 0) -> str:
     del precision
     if isinstance(value, list):
-        return f"[{', '.join(map(_shown, value))}]"
+        return f"[{', '.join(map(_format_as_string, value))}]"
     if isinstance(value, dict):
-        entries = sorted((_shown(key), _shown(item)) for key, item in value.items())
+        entries = sorted(
+            (_format_as_string(key), _format_as_string(item)) for key, item in value.items()
+        )
         return f"{{{', '.join(f'{key}: {item}' for key, item in entries)}}}"
     if value is None:
         return "null"
@@ -283,7 +285,7 @@ def _is_whole(value: Any) -> bool:
     return isinstance(value, int) and not isinstance(value, bool)
 
 
-def _misfit(clause: str, wanted: str, value: Any) -> ExpressionError:
+def _clause_type_error(clause: str, wanted: str, value: Any) -> ExpressionError:
     type_name = type_of(value).name
     return ExpressionError(
         f"error during formatting: {clause} clause can only be used on {wanted}, "
@@ -291,25 +293,25 @@ def _misfit(clause: str, wanted: str, value: Any) -> ExpressionError:
     )
 
 
-def _decimal(value: Any, precision: int) -> str:
+def _format_decimal(value: Any, precision: int) -> str:
     del precision
     if isinstance(value, float) and not math.isfinite(value):
-        return _shown(value)
+        return _format_as_string(value)
     if not _is_whole(value):
-        raise _misfit("decimal", "integers", value)
+        raise _clause_type_error("decimal", "integers", value)
     return str(int(value))
 
 
 _RAISED: Final = str.maketrans("-0123456789", "⁻⁰¹²³⁴⁵⁶⁷⁸⁹")
 
 
-def _float(kind: str) -> Callable[[Any, int], str]:
+def _float_formatter(kind: str) -> Callable[[Any, int], str]:
     def write(value: Any, precision: int) -> str:
         if isinstance(value, str) and value in {"NaN", "Infinity", "-Infinity"}:
             return value
         if isinstance(value, bool) or not isinstance(value, int | float):
             clause = "fixed-point" if kind == "f" else "scientific"
-            raise _misfit(clause, "doubles", value)
+            raise _clause_type_error(clause, "doubles", value)
         written = f"{float(value):.{precision}{kind}}"
         if kind == "f" or "e" not in written:
             return written
@@ -319,7 +321,7 @@ def _float(kind: str) -> Callable[[Any, int], str]:
     return write
 
 
-def _based(kind: str) -> Callable[[Any, int], str]:
+def _radix_formatter(kind: str) -> Callable[[Any, int], str]:
     def write(value: Any, precision: int) -> str:
         del precision
         if kind == "b" and isinstance(value, bool):
@@ -329,21 +331,21 @@ def _based(kind: str) -> Callable[[Any, int], str]:
             return digits.upper() if kind == "X" else digits
         if not _is_whole(value):
             names = {"b": "binary", "o": "octal"}
-            raise _misfit(names.get(kind, "hex"), "integers", value)
+            raise _clause_type_error(names.get(kind, "hex"), "integers", value)
         return format(int(value), kind)
 
     return write
 
 
 _WRITERS: Final[Mapping[str, Callable[[Any, int], str]]] = {
-    "s": _shown,
-    "d": _decimal,
-    "f": _float("f"),
-    "e": _float("e"),
-    "b": _based("b"),
-    "o": _based("o"),
-    "x": _based("x"),
-    "X": _based("X"),
+    "s": _format_as_string,
+    "d": _format_decimal,
+    "f": _float_formatter("f"),
+    "e": _float_formatter("e"),
+    "b": _radix_formatter("b"),
+    "o": _radix_formatter("o"),
+    "x": _radix_formatter("x"),
+    "X": _radix_formatter("X"),
 }
 
 
@@ -361,7 +363,7 @@ TEXT_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "replace": _replace,
     "split": _split,
     "join": _join,
-    "format": _format,
+    "format": _format_string,
     "reverse": _reverse,
     "trim": lambda text: text.strip(),
     "lowerAscii": lambda text: text.translate(_LOWER),

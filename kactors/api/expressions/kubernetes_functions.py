@@ -34,7 +34,7 @@ _SEMVER: Final = re.compile(
 _PART: Final = re.compile(r"0|[1-9]\d*|\d*[A-Za-z-][0-9A-Za-z-]*", re.ASCII)
 
 
-def _holds(check: Callable[..., object]) -> Callable[..., bool]:
+def _as_predicate(check: Callable[..., object]) -> Callable[..., bool]:
     def holds(*args: Any) -> bool:
         try:
             check(*args)
@@ -48,14 +48,14 @@ def _holds(check: Callable[..., object]) -> Callable[..., bool]:
 # -- quantities ---------------------------------------------------------------------------------
 
 
-def _quantity(text: str) -> Quantity:
+def _to_quantity(text: str) -> Quantity:
     try:
         return parse_quantity(text)
     except MalformedQuantity as problem:
         raise ExpressionError(str(problem)) from problem
 
 
-def _amount(value: Any) -> int:
+def _nanos_of(value: Any) -> int:
     if isinstance(value, Quantity):
         return value.nanos
     if isinstance(value, int) and not isinstance(value, bool):
@@ -66,7 +66,7 @@ def _amount(value: Any) -> int:
 def _compare(left: Any, right: Any) -> int:
     if isinstance(left, Semver) and isinstance(right, Semver):
         return (left > right) - (left < right)
-    first, other = _amount(left), _amount(right)
+    first, other = _nanos_of(left), _nanos_of(right)
     return (first > other) - (first < other)
 
 
@@ -80,18 +80,18 @@ def _as_integer(value: Quantity) -> int:
     return value.nanos // 10**9
 
 
-def _plus(left: Quantity, right: Any) -> Quantity:
-    return left + (right if isinstance(right, Quantity) else Quantity(_amount(right)))
+def _add_quantities(left: Quantity, right: Any) -> Quantity:
+    return left + (right if isinstance(right, Quantity) else Quantity(_nanos_of(right)))
 
 
-def _minus(left: Quantity, right: Any) -> Quantity:
-    return left - (right if isinstance(right, Quantity) else Quantity(_amount(right)))
+def _subtract_quantities(left: Quantity, right: Any) -> Quantity:
+    return left - (right if isinstance(right, Quantity) else Quantity(_nanos_of(right)))
 
 
 # -- addresses ----------------------------------------------------------------------------------
 
 
-def _ip(value: Any) -> Any:
+def _to_ip(value: Any) -> Any:
     if isinstance(value, ipaddress.IPv4Interface | ipaddress.IPv6Interface):
         return value.ip
     try:
@@ -106,7 +106,7 @@ def _ip(value: Any) -> Any:
     return address
 
 
-def _cidr(text: str) -> Any:
+def _to_cidr(text: str) -> Any:
     start = "network address parse error during conversion from string"
     address, slash, bits = text.partition("/")
     if not slash or not re.fullmatch(r"0|[1-9]\d*", bits, re.ASCII) or "%" in address:
@@ -122,12 +122,12 @@ def _cidr(text: str) -> Any:
 
 
 def _contains_ip(cidr: Any, address: Any) -> bool:
-    address = _ip(address) if isinstance(address, str) else address
+    address = _to_ip(address) if isinstance(address, str) else address
     return bool(address.version == cidr.version and address in cidr.network)
 
 
 def _contains_cidr(cidr: Any, other: Any) -> bool:
-    other = _cidr(other) if isinstance(other, str) else other
+    other = _to_cidr(other) if isinstance(other, str) else other
     return bool(other.version == cidr.version and other.network.subnet_of(cidr.network))
 
 
@@ -145,14 +145,16 @@ def _is_global_unicast(address: Any) -> bool:
 # -- URLs, versions, patterns, formats ------------------------------------------------------------
 
 
-def _before_hash(text: str) -> str:
+def _without_fragment(text: str) -> str:
     return text.partition("#")[0]
 
 
-def _url(text: str) -> Url:
+def _to_url(text: str) -> Url:
     try:
         url = parse_request_uri(text)
-        return attrs.evolve(url, path=_before_hash(url.path), query=_before_hash(url.query))
+        return attrs.evolve(
+            url, path=_without_fragment(url.path), query=_without_fragment(url.query)
+        )
     except MalformedUrl as problem:
         why = f"URL parse error during conversion from string: {problem}"
         raise ExpressionError(why) from problem
@@ -161,7 +163,7 @@ def _url(text: str) -> Url:
 def read_version(text: str, normalize: bool = False) -> Semver:
     """Return the semantic version in a text. Raises: ExpressionError."""
     if normalize:
-        text = _normalized(text)
+        text = _normalize_semver(text)
     match = _SEMVER.fullmatch(text)
     parts = [] if match is None or not match[4] else match[4].split(".")
     if (
@@ -175,7 +177,7 @@ def read_version(text: str, normalize: bool = False) -> Semver:
     return Semver((int(match[1]), int(match[2]), int(match[3])), before or ((2, 0, ""),))
 
 
-def _normalized(text: str) -> str:
+def _normalize_semver(text: str) -> str:
     parts = text.removeprefix("v").split(".", 2)
     for at, part in enumerate(parts):
         if len(part) > 1:
@@ -202,7 +204,7 @@ def _find_all(text: str, pattern: str, count: int = -1) -> list[str]:
     return matches if count < 0 else matches[:count]
 
 
-def _of_format(name: str, message: str) -> Callable[[str], list[str]]:
+def _format_validator(name: str, message: str) -> Callable[[str], list[str]]:
     return lambda text: [] if FORMATS[name](text) else [message]
 
 
@@ -224,21 +226,21 @@ _NAMED: Final = {
     "dns1035LabelPrefix": Format("DNS1035LabelPrefix", prefix_of(is_dns1035_label), 30),
     "labelValue": Format("LabelValue", is_label_value, 40),
     "uri": Format("URI", _uri_faults, 1000),
-    "uuid": Format("uuid", _of_format("uuid", "does not match the UUID format"), 77),
-    "byte": Format("byte", _of_format("byte", "invalid base64"), 84),
-    "date": Format("date", _of_format("date", "invalid date"), 77),
-    "datetime": Format("datetime", _of_format("datetime", "invalid datetime"), 77),
+    "uuid": Format("uuid", _format_validator("uuid", "does not match the UUID format"), 77),
+    "byte": Format("byte", _format_validator("byte", "invalid base64"), 84),
+    "date": Format("date", _format_validator("date", "invalid date"), 77),
+    "datetime": Format("datetime", _format_validator("datetime", "invalid datetime"), 77),
 }
 
 
-def _validate(kind: Any, text: str) -> Optional:
+def _validate_format(kind: Any, text: str) -> Optional:
     if not isinstance(kind, Format):
         raise no_overload()
     faults = list(kind.faults(text))
     return Optional(faults) if faults else NONE
 
 
-def _constant(value: Any) -> Callable[[], Any]:
+def _constant_function(value: Any) -> Callable[[], Any]:
     return lambda: value
 
 
@@ -251,8 +253,8 @@ _OF_AUTHORIZER: Final = ("allowed", "check", "error", "errored", "fieldSelector"
                          "labelSelector", "name", "namespace", "path", "reason", "resource",
                          "serviceAccount", "subresource")  # fmt: skip
 KUBERNETES_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
-    "quantity": _quantity,
-    "isQuantity": _holds(_quantity),
+    "quantity": _to_quantity,
+    "isQuantity": _as_predicate(_to_quantity),
     "sign": lambda value: _compare(value, 0),
     "isInteger": _is_integer,
     "asInteger": _as_integer,
@@ -260,11 +262,11 @@ KUBERNETES_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "compareTo": _compare,
     "isGreaterThan": lambda left, right: _compare(left, right) > 0,
     "isLessThan": lambda left, right: _compare(left, right) < 0,
-    "add": _plus,
-    "sub": _minus,
-    "ip": _ip,
-    "isIP": _holds(_ip),
-    "ip.isCanonical": lambda text: str(_ip(text)) == text,
+    "add": _add_quantities,
+    "sub": _subtract_quantities,
+    "ip": _to_ip,
+    "isIP": _as_predicate(_to_ip),
+    "ip.isCanonical": lambda text: str(_to_ip(text)) == text,
     "family": lambda address: address.version,
     "isUnspecified": lambda address: address.is_unspecified,
     "isLoopback": lambda address: address.is_loopback,
@@ -275,14 +277,14 @@ KUBERNETES_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     ),
     "isLinkLocalUnicast": lambda address: address.is_link_local,
     "isGlobalUnicast": _is_global_unicast,
-    "cidr": _cidr,
-    "isCIDR": _holds(_cidr),
+    "cidr": _to_cidr,
+    "isCIDR": _as_predicate(_to_cidr),
     "containsIP": _contains_ip,
     "containsCIDR": _contains_cidr,
     "masked": lambda cidr: ipaddress.ip_interface(str(cidr.network)),
     "prefixLength": lambda cidr: cidr.network.prefixlen,
-    "url": _url,
-    "isURL": _holds(_url),
+    "url": _to_url,
+    "isURL": _as_predicate(_to_url),
     "getScheme": lambda url: url.scheme,
     "getHost": lambda url: url.host,
     "getHostname": lambda url: url.hostname,
@@ -290,15 +292,15 @@ KUBERNETES_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "getEscapedPath": lambda url: url.path,
     "getQuery": lambda url: parse_qs(url.query, keep_blank_values=True),
     "semver": read_version,
-    "isSemver": _holds(read_version),
+    "isSemver": _as_predicate(read_version),
     "major": lambda version: version.numbers[0],
     "minor": lambda version: version.numbers[1],
     "patch": lambda version: version.numbers[2],
     "find": _find,
     "findAll": _find_all,
-    "validate": _validate,
+    "validate": _validate_format,
     "format.named": lambda name: Optional(_NAMED[name]) if name in _NAMED else NONE,
     "jsonpatch.escapeKey": lambda text: text.replace("~", "~0").replace("/", "~1"),
-    **{f"format.{name}": _constant(kind) for name, kind in _NAMED.items()},
+    **{f"format.{name}": _constant_function(kind) for name, kind in _NAMED.items()},
     **{name: _method(name) for name in _OF_AUTHORIZER},
 }

@@ -75,7 +75,7 @@ def _names(args: list[Node], count: int, why: str) -> tuple[str, str] | Issue:
     return names[0], names[1] if count == 2 else ""
 
 
-def _quantifier(kind: str, count: int) -> Macro:
+def _quantifier_macro(kind: str, count: int) -> Macro:
     def expand(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
         assert target is not None
         names = _names(args, count, "argument must be a simple name")
@@ -125,7 +125,7 @@ def _transform(into: str, count: int) -> Macro:
     return expand
 
 
-def _has(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
+def _expand_has(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
     del target
     selection = args[0]
     if not isinstance(selection, Select) or selection.test_only:
@@ -133,7 +133,7 @@ def _has(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
     return Select(selection.operand, selection.field, True, offset=offset)
 
 
-def _bind(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
+def _expand_bind(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
     del target
     name, value, result = args
     if not isinstance(name, Ident):
@@ -157,7 +157,7 @@ def _sort_by(offset: int, target: Node | None, args: list[Node]) -> Node | Issue
     return _bound(make, name, target, ordered)
 
 
-def _of_optional(*, flat: bool) -> Macro:
+def _optional_map_macro(*, flat: bool) -> Macro:
     function = "optFlatMap" if flat else "optMap"
 
     def expand(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
@@ -179,16 +179,16 @@ def _of_optional(*, flat: bool) -> Macro:
 
 #: By name (of methods with a dot in front of it) and number of arguments.
 MACROS: Final[Mapping[tuple[str, int], Macro]] = {
-    ("has", 1): _has,
-    ("cel.bind", 3): _bind,
-    (".all", 2): _quantifier("all", 1),
-    (".exists", 2): _quantifier("exists", 1),
-    (".exists_one", 2): _quantifier("one", 1),
-    (".existsOne", 2): _quantifier("one", 1),
-    (".all", 3): _quantifier("all", 2),
-    (".exists", 3): _quantifier("exists", 2),
-    (".exists_one", 3): _quantifier("one", 2),
-    (".existsOne", 3): _quantifier("one", 2),
+    ("has", 1): _expand_has,
+    ("cel.bind", 3): _expand_bind,
+    (".all", 2): _quantifier_macro("all", 1),
+    (".exists", 2): _quantifier_macro("exists", 1),
+    (".exists_one", 2): _quantifier_macro("one", 1),
+    (".existsOne", 2): _quantifier_macro("one", 1),
+    (".all", 3): _quantifier_macro("all", 2),
+    (".exists", 3): _quantifier_macro("exists", 2),
+    (".exists_one", 3): _quantifier_macro("one", 2),
+    (".existsOne", 3): _quantifier_macro("one", 2),
     (".map", 2): _transform("list", 1),
     (".map", 3): _transform("list", 1),
     (".filter", 2): _transform("filter", 1),
@@ -199,6 +199,6 @@ MACROS: Final[Mapping[tuple[str, int], Macro]] = {
     (".transformMap", 4): _transform("map", 2),
     (".transformMapEntry", 3): _transform("entry", 2),
     (".transformMapEntry", 4): _transform("entry", 2),
-    (".optMap", 2): _of_optional(flat=False),
-    (".optFlatMap", 2): _of_optional(flat=True),
+    (".optMap", 2): _optional_map_macro(flat=False),
+    (".optFlatMap", 2): _optional_map_macro(flat=True),
 }

@@ -46,13 +46,13 @@ def _number(value: int, like: Any) -> int:
     return value
 
 
-def _duration(nanos: int) -> Duration:
+def _checked_duration(nanos: int) -> Duration:
     if not _INT_MIN <= nanos <= _INT_MAX:
         raise ExpressionError("duration overflow")
     return Duration(nanos)
 
 
-def _timestamp(nanos: int) -> Timestamp:
+def _checked_timestamp(nanos: int) -> Timestamp:
     if not _TIME_MIN <= nanos < _TIME_MAX:
         raise ExpressionError("timestamp overflow")
     return Timestamp(nanos)
@@ -62,27 +62,27 @@ def _is_number(value: Any) -> bool:
     return isinstance(value, int | float) and not isinstance(value, bool)
 
 
-def _same_numbers(left: Any, right: Any) -> None:
+def _require_same_number_type(left: Any, right: Any) -> None:
     if type(left) is not type(right) or not _is_number(left):
         raise no_overload()
 
 
 def _add(left: Any, right: Any) -> Any:
     if isinstance(left, list) and isinstance(right, list):
-        return _joined(left, right)
+        return _concatenate_lists(left, right)
     if isinstance(left, Duration | Timestamp) and isinstance(right, Duration | Timestamp):
         if isinstance(left, Duration) and isinstance(right, Duration):
-            return _duration(left.nanos + right.nanos)
+            return _checked_duration(left.nanos + right.nanos)
         if isinstance(left, Duration) or isinstance(right, Duration):
-            return _timestamp(left.nanos + right.nanos)
+            return _checked_timestamp(left.nanos + right.nanos)
         raise no_overload()
     if type(left) is type(right) and isinstance(left, str | bytes):
         return left + right
-    _same_numbers(left, right)
+    _require_same_number_type(left, right)
     return left + right if isinstance(left, float) else _number(left + right, left)
 
 
-def _joined(left: list[Any], right: list[Any]) -> list[Any]:
+def _concatenate_lists(left: list[Any], right: list[Any]) -> list[Any]:
     if isinstance(left, SetList):
         known = set(left)
         return SetList([*left, *(item for item in right if item not in known)])
@@ -96,22 +96,22 @@ def _joined(left: list[Any], right: list[Any]) -> list[Any]:
 def _subtract(left: Any, right: Any) -> Any:
     if isinstance(right, Duration):
         if isinstance(left, Timestamp):
-            return _timestamp(left.nanos - right.nanos)
+            return _checked_timestamp(left.nanos - right.nanos)
         if isinstance(left, Duration):
-            return _duration(left.nanos - right.nanos)
+            return _checked_duration(left.nanos - right.nanos)
     if isinstance(left, Timestamp) and isinstance(right, Timestamp):
-        return _duration(left.nanos - right.nanos)
-    _same_numbers(left, right)
+        return _checked_duration(left.nanos - right.nanos)
+    _require_same_number_type(left, right)
     return left - right if isinstance(left, float) else _number(left - right, left)
 
 
 def _multiply(left: Any, right: Any) -> Any:
-    _same_numbers(left, right)
+    _require_same_number_type(left, right)
     return left * right if isinstance(left, float) else _number(left * right, left)
 
 
 def _divide(left: Any, right: Any) -> Any:
-    _same_numbers(left, right)
+    _require_same_number_type(left, right)
     if isinstance(left, float):
         if right:
             return left / right
@@ -124,7 +124,7 @@ def _divide(left: Any, right: Any) -> Any:
 
 
 def _modulo(left: Any, right: Any) -> Any:
-    _same_numbers(left, right)
+    _require_same_number_type(left, right)
     if isinstance(left, float):
         raise no_overload()
     if not right:
@@ -135,7 +135,7 @@ def _modulo(left: Any, right: Any) -> Any:
 
 def _negate(value: Any) -> Any:
     if isinstance(value, Duration):
-        return _duration(-value.nanos)
+        return _checked_duration(-value.nanos)
     if not _is_number(value) or isinstance(value, UInt):
         raise no_overload()
     return -value if isinstance(value, float) else _number(-value, value)
@@ -147,7 +147,7 @@ def _not(value: Any) -> bool:
     return not value
 
 
-def _comparison(compare: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
+def _comparison_operator(compare: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
     def compared(left: Any, right: Any) -> bool:
         numbers = _is_number(left) and _is_number(right)
         if not numbers and (type(left) is not type(right) or not isinstance(left, _ORDERED)):
@@ -170,13 +170,13 @@ def index(value: Any, key: Any) -> Any:
     if isinstance(value, dict):
         if not isinstance(key, dict | list) and key in value:
             return value[key]
-        raise ExpressionError(f"no such key: {_shown(key)}")
+        raise ExpressionError(f"no such key: {_as_text(key)}")
     if not isinstance(value, list):
         raise no_overload()
     if isinstance(key, float) and key.is_integer():
         key = int(key)
     if not isinstance(key, int) or isinstance(key, bool):
-        raise ExpressionError(f"unsupported index value {_shown(key)} in list")
+        raise ExpressionError(f"unsupported index value {_as_text(key)} in list")
     if not 0 <= key < len(value):
         raise ExpressionError(f"index out of bounds: {key}")
     return value[key]
@@ -194,7 +194,7 @@ def _optional_index(value: Any, key: Any) -> Optional:
     raise no_overload()
 
 
-def _contained(item: Any, values: Any) -> bool:
+def _is_member(item: Any, values: Any) -> bool:
     if isinstance(values, dict):
         return not isinstance(item, dict | list) and item in values
     if not isinstance(values, list):
@@ -202,7 +202,7 @@ def _contained(item: Any, values: Any) -> bool:
     return any(equal(item, value) for value in values)
 
 
-def _shown(value: Any) -> str:
+def _as_text(value: Any) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
@@ -214,7 +214,7 @@ _NUMBER: Final = re.compile(
 )
 
 
-def _conversion_fault(value: Any, wanted: str) -> ExpressionError:
+def _conversion_error(value: Any, wanted: str) -> ExpressionError:
     return ExpressionError(f"type conversion error from '{type_of(value).name}' to '{wanted}'")
 
 
@@ -223,7 +223,7 @@ def _to_int(value: Any) -> int:
         raise no_overload()
     if isinstance(value, str):
         if not _WHOLE.fullmatch(value) or not _INT_MIN <= int(value) <= _INT_MAX:
-            raise _conversion_fault(value, "int")
+            raise _conversion_error(value, "int")
         return int(value)
     if isinstance(value, Duration):
         return value.nanos
@@ -243,7 +243,7 @@ def _to_uint(value: Any) -> UInt:
         raise no_overload()
     if isinstance(value, str):
         if not (value.isascii() and value.isdigit()) or int(value) >= 1 << 64:
-            raise _conversion_fault(value, "uint")
+            raise _conversion_error(value, "uint")
         return UInt(int(value))
     number = int(value) if isinstance(value, float | int) else _to_int(value)
     return UInt(_number(number, UInt()))
@@ -253,7 +253,7 @@ def _to_double(value: Any) -> float:
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         raise no_overload()
     if isinstance(value, str) and not _NUMBER.fullmatch(value):
-        raise _conversion_fault(value, "double")
+        raise _conversion_error(value, "double")
     return float(value)
 
 
@@ -266,8 +266,8 @@ def _to_string(value: Any) -> str:
     if isinstance(value, float):
         return number_text(value)
     if isinstance(value, dict | list | Optional | type(None)):
-        raise _conversion_fault(value, "string")
-    return _shown(value)
+        raise _conversion_error(value, "string")
+    return _as_text(value)
 
 
 def _to_bool(value: Any) -> bool:
@@ -277,7 +277,7 @@ def _to_bool(value: Any) -> bool:
     if isinstance(value, bool):
         return value
     if value not in known:
-        raise _conversion_fault(value, "bool")
+        raise _conversion_error(value, "bool")
     return known[value]
 
 
@@ -286,20 +286,20 @@ def _to_duration(value: Any) -> Duration:
         try:
             return Duration(parse_duration(value))
         except MalformedDuration:
-            raise _conversion_fault(value, "google.protobuf.Duration") from None
-    return value if isinstance(value, Duration) else _duration(_to_int(value))
+            raise _conversion_error(value, "google.protobuf.Duration") from None
+    return value if isinstance(value, Duration) else _checked_duration(_to_int(value))
 
 
 def _to_timestamp(value: Any) -> Timestamp:
     if isinstance(value, str):
         try:
-            return _timestamp(parse_time(value))
+            return _checked_timestamp(parse_time(value))
         except MalformedTime:
-            raise _conversion_fault(value, "google.protobuf.Timestamp") from None
-    return value if isinstance(value, Timestamp) else _timestamp(_to_int(value) * 10**9)
+            raise _conversion_error(value, "google.protobuf.Timestamp") from None
+    return value if isinstance(value, Timestamp) else _checked_timestamp(_to_int(value) * 10**9)
 
 
-def _match(text: Any, pattern: Any) -> bool:
+def _matches_pattern(text: Any, pattern: Any) -> bool:
     try:
         return matches(pattern, text)
     except MalformedPattern as problem:
@@ -309,7 +309,7 @@ def _match(text: Any, pattern: Any) -> bool:
 # -- times --------------------------------------------------------------------------------------
 
 
-def _zone(name: str) -> tzinfo:
+def _time_zone(name: str) -> tzinfo:
     hours, colon, minutes = name.partition(":")
     try:
         if not colon:
@@ -329,7 +329,7 @@ def _part(read: Callable[[datetime], int], unit_nanos: int = 0) -> Callable[...,
             return -whole if value.nanos < 0 else whole
         if not isinstance(value, Timestamp):
             raise no_overload()
-        return read(value.moment.astimezone(_zone(zone)))
+        return read(value.moment.astimezone(_time_zone(zone)))
 
     return part
 
@@ -354,14 +354,14 @@ OPERATORS: Final[Mapping[str, Callable[..., Any]]] = {
     "!_": _not,
     "_==_": equal,
     "_!=_": lambda left, right: not equal(left, right),
-    "_<_": _comparison(operator.lt),
-    "_<=_": _comparison(operator.le),
-    "_>_": _comparison(operator.gt),
-    "_>=_": _comparison(operator.ge),
+    "_<_": _comparison_operator(operator.lt),
+    "_<=_": _comparison_operator(operator.le),
+    "_>_": _comparison_operator(operator.gt),
+    "_>=_": _comparison_operator(operator.ge),
     "_[_]": index,
     "_[?_]": _optional_index,
     "_?._": _optional_index,
-    "@in": _contained,
+    "@in": _is_member,
     "size": _size,
     "type": _type,
     "dyn": lambda value: value,
@@ -376,7 +376,7 @@ OPERATORS: Final[Mapping[str, Callable[..., Any]]] = {
     "contains": lambda text, part: part in text,
     "startsWith": lambda text, part: text.startswith(part),
     "endsWith": lambda text, part: text.endswith(part),
-    "matches": _match,
+    "matches": _matches_pattern,
     "getFullYear": _part(lambda moment: moment.year),
     "getMonth": _part(lambda moment: moment.month - 1),
     "getDayOfYear": _part(lambda moment: moment.timetuple().tm_yday - 1),

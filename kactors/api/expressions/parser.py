@@ -84,20 +84,20 @@ def tokens_of(source: str) -> list[Token]:
     while offset < len(source):
         match = _RAW.match(source, offset) or _TOKEN.match(source, offset)
         if match is None:
-            raise _fault(source, offset, f"token recognition error at: '{source[offset]}'")
+            raise _syntax_error(source, offset, f"token recognition error at: '{source[offset]}'")
         kind, text = match.lastgroup or "text", match.group()
         if kind != "blank":
-            tokens.append(_token(source, kind, text, offset))
+            tokens.append(_make_token(source, kind, text, offset))
         offset = match.end()
     tokens.append(Token("end", "<EOF>", len(source)))
     return tokens
 
 
-def _fault(source: str, offset: int, why: str) -> CompilationError:
+def _syntax_error(source: str, offset: int, why: str) -> CompilationError:
     return CompilationError(source, [Issue(offset, f"Syntax error: {why}")])
 
 
-def _token(source: str, kind: str, text: str, offset: int) -> Token:
+def _make_token(source: str, kind: str, text: str, offset: int) -> Token:
     if kind == "word":
         if text in _CONSTANTS:
             return Token("value", text, offset, _CONSTANTS[text])
@@ -107,7 +107,7 @@ def _token(source: str, kind: str, text: str, offset: int) -> Token:
     if kind == "float":
         return Token("value", text, offset, float(text))
     if kind == "text":
-        return Token("value", text, offset, _unquoted(source, text, offset))
+        return Token("value", text, offset, _unquote(source, text, offset))
     digits = text.rstrip("uU")
     number = int(digits, 16 if digits[:2] == "0x" else 10)
     if digits != text:
@@ -119,7 +119,7 @@ def _token(source: str, kind: str, text: str, offset: int) -> Token:
     return Token("value", text, offset, number)
 
 
-def _unquoted(source: str, text: str, offset: int) -> str | bytes:
+def _unquote(source: str, text: str, offset: int) -> str | bytes:
     start = min(at for at in (text.find("'"), text.find('"')) if at >= 0)
     prefix = text[:start].lower()
     quote = 3 if text[start : start + 3] in {"'''", '"""'} and len(text) >= start + 6 else 1
@@ -147,7 +147,7 @@ def _letter(source: str, offset: int) -> Any:
             return _LETTERS.get(plain, plain)
         code = int(octal, 8) if octal else int(next(filter(None, numbers), "0"), 16)
         if not (octal or any(numbers)) or code > 0x10FFFF or 0xD800 <= code < 0xE000:
-            raise _fault(source, offset, f"token recognition error at: '{match.group()}'")
+            raise _syntax_error(source, offset, f"token recognition error at: '{match.group()}'")
         return chr(code)
 
     return letter
@@ -192,7 +192,7 @@ class _Parser:
     # -- words ----------------------------------------------------------------------------------
 
     @property
-    def _next(self) -> Token:
+    def _next_token(self) -> Token:
         return self._tokens[self._at]
 
     def _take(self) -> Token:
@@ -200,168 +200,171 @@ class _Parser:
         self._at += 1
         return token
 
-    def _is(self, *texts: str) -> bool:
+    def _next_is(self, *texts: str) -> bool:
         token = self._tokens[self._at]
         return token.kind == "sign" and token.text in texts
 
     def _accept(self, text: str) -> bool:
-        if self._is(text):
+        if self._next_is(text):
             self._at += 1
             return True
         return False
 
     def _expect(self, text: str) -> Token:
-        if not self._is(text):
-            raise self._unexpected(f"'{text}'")
+        if not self._next_is(text):
+            raise self._unexpected_token_error(f"'{text}'")
         return self._take()
 
     def _name(self) -> str:
-        if self._next.kind != "word":
-            raise self._unexpected("IDENTIFIER")
+        if self._next_token.kind != "word":
+            raise self._unexpected_token_error("IDENTIFIER")
         return self._take().text
 
-    def _unexpected(self, wanted: str) -> CompilationError:
-        token = self._next
-        return self._fault(
+    def _unexpected_token_error(self, wanted: str) -> CompilationError:
+        token = self._next_token
+        return self._error_at(
             token, f"Syntax error: mismatched input '{token.text}' expecting {wanted}"
         )
 
-    def _fault(self, position: Token | int, why: str) -> CompilationError:
+    def _error_at(self, position: Token | int, why: str) -> CompilationError:
         offset = position if isinstance(position, int) else position.offset
         return CompilationError(self._source, [Issue(offset, why)])
 
     # -- operators ------------------------------------------------------------------------------
 
     def whole(self) -> Node:
-        node = self._expression()
-        if self._next.kind != "end":
-            raise self._unexpected("<EOF>")
+        """Parse the whole source as one expression."""
+        node = self._parse_expression()
+        if self._next_token.kind != "end":
+            raise self._unexpected_token_error("<EOF>")
         return node
 
-    def _expression(self) -> Node:
+    def _parse_expression(self) -> Node:
         self._depth += 1
         if self._depth > _DEPTH_MAX:
-            raise self._fault(0, f"expression recursion limit exceeded: {_DEPTH_MAX}")
+            raise self._error_at(0, f"expression recursion limit exceeded: {_DEPTH_MAX}")
         node = self._logical("||")
-        if self._is("?"):
+        if self._next_is("?"):
             sign = self._take()
             yes = self._logical("||")
             self._expect(":")
-            node = Call("_?_:_", [node, yes, self._expression()], offset=sign.offset)
+            node = Call("_?_:_", [node, yes, self._parse_expression()], offset=sign.offset)
         self._depth -= 1
         return node
 
     def _logical(self, sign: str) -> Node:
         """Parse terms joined by ``||`` or ``&&`` to a balanced tree."""
-        below = self._relation if sign == "&&" else lambda: self._logical("&&")
+        below = self._parse_relation if sign == "&&" else lambda: self._logical("&&")
         terms, places = [below()], []
-        while self._is(sign):
+        while self._next_is(sign):
             places.append(self._take().offset)
             terms.append(below())
-        return _balanced(f"_{sign}_", terms, places)
+        return _balanced_tree(f"_{sign}_", terms, places)
 
-    def _relation(self) -> Node:
-        node = self._sum()
-        while self._is(*_RELATIONS):
+    def _parse_relation(self) -> Node:
+        node = self._parse_sum()
+        while self._next_is(*_RELATIONS):
             sign = self._take()
             name = "@in" if sign.text == "in" else f"_{sign.text}_"
-            node = Call(name, [node, self._sum()], offset=sign.offset)
+            node = Call(name, [node, self._parse_sum()], offset=sign.offset)
         return node
 
-    def _sum(self) -> Node:
-        node = self._product()
-        while self._is("+", "-"):
+    def _parse_sum(self) -> Node:
+        node = self._parse_product()
+        while self._next_is("+", "-"):
             sign = self._take()
-            node = Call(f"_{sign.text}_", [node, self._product()], offset=sign.offset)
+            node = Call(f"_{sign.text}_", [node, self._parse_product()], offset=sign.offset)
         return node
 
-    def _product(self) -> Node:
-        node = self._unary()
-        while self._is("*", "/", "%"):
+    def _parse_product(self) -> Node:
+        node = self._parse_unary()
+        while self._next_is("*", "/", "%"):
             sign = self._take()
-            node = Call(f"_{sign.text}_", [node, self._unary()], offset=sign.offset)
+            node = Call(f"_{sign.text}_", [node, self._parse_unary()], offset=sign.offset)
         return node
 
-    def _unary(self) -> Node:
-        if not self._is("!", "-"):
-            return self._member(self._primary())
+    def _parse_unary(self) -> Node:
+        if not self._next_is("!", "-"):
+            return self._parse_member(self._parse_primary())
         sign, count = self._take(), 1
-        while self._is(sign.text):
+        while self._next_is(sign.text):
             self._take()
             count += 1
-        token = self._next
+        token = self._next_token
         if sign.text == "-" and token.kind == "value" and type(token.value) in {int, float}:
             self._take()
             negative = Literal(-token.value, offset=sign.offset)
-            node, count = self._member(negative), count - 1
+            node, count = self._parse_member(negative), count - 1
         else:
-            node = self._member(self._primary())
+            node = self._parse_member(self._parse_primary())
         name = f"{sign.text}_"
         return Call(name, [node], offset=sign.offset) if count % 2 else node
 
     # -- values ---------------------------------------------------------------------------------
 
-    def _member(self, node: Node) -> Node:
-        while self._is(".", "["):
+    def _parse_member(self, node: Node) -> Node:
+        while self._next_is(".", "["):
             sign = self._take()
             optional = self._accept("?")
             if sign.text == "[":
-                index = self._expression()
+                index = self._parse_expression()
                 self._expect("]")
                 name = "_[?_]" if optional else "_[_]"
                 node = Call(name, [node, index], offset=sign.offset)
                 continue
-            offset = self._next.offset
-            if self._next.kind != "word":
-                raise self._fault(offset, "Syntax error: no viable alternative at input '.'")
+            offset = self._next_token.offset
+            if self._next_token.kind != "word":
+                raise self._error_at(offset, "Syntax error: no viable alternative at input '.'")
             name = self._take().text
             if optional:
                 field = Literal(name, offset=offset)
                 node = Call("_?._", [node, field], offset=sign.offset)
-            elif self._is("("):
-                node = self._call(name, node)
+            elif self._next_is("("):
+                node = self._parse_call(name, node)
             else:
                 node = Select(node, name, offset=sign.offset)
         return node
 
-    def _call(self, name: str, target: Node | None) -> Node:
+    def _parse_call(self, name: str, target: Node | None) -> Node:
         sign = self._expect("(")
-        args = [] if self._is(")") else [self._expression()]
+        args = [] if self._next_is(")") else [self._parse_expression()]
         while args and self._accept(","):
-            args.append(self._expression())
+            args.append(self._parse_expression())
         self._expect(")")
         bound = isinstance(target, Ident) and self._binds and f"{target.name}.{name}"
         if bound and (macro := MACROS.get((bound, len(args)))):
-            return self._expanded(macro, sign, None, args)
+            return self._expand_macro(macro, sign, None, args)
         key = (f".{name}" if target is not None else name, len(args))
         if macro := MACROS.get(key):
-            return self._expanded(macro, sign, target, args)
+            return self._expand_macro(macro, sign, target, args)
         return Call(name, args, target, offset=sign.offset)
 
-    def _expanded(self, macro: Macro, sign: Token, target: Node | None, args: list[Node]) -> Node:
+    def _expand_macro(
+        self, macro: Macro, sign: Token, target: Node | None, args: list[Node]
+    ) -> Node:
         expansion = macro(sign.offset, target, args)
         if isinstance(expansion, Issue):
             raise CompilationError(self._source, [expansion])
         return expansion
 
-    def _primary(self) -> Node:
-        token = self._next
+    def _parse_primary(self) -> Node:
+        token = self._next_token
         if token.kind == "value":
             self._take()
             if type(token.value) is int and token.value > INT_MAX:
-                raise self._fault(token, "invalid int literal")
+                raise self._error_at(token, "invalid int literal")
             return Literal(token.value, offset=token.offset)
         if self._accept("("):
-            node = self._expression()
+            node = self._parse_expression()
             self._expect(")")
             return node
-        if self._is("["):
-            return self._list()
-        if self._is("{"):
-            return self._map()
+        if self._next_is("["):
+            return self._parse_list()
+        if self._next_is("{"):
+            return self._parse_map()
         leading = "." if self._accept(".") else ""
-        if self._next.kind != "word":
-            raise self._unexpected("IDENTIFIER" if leading else _OPERAND)
+        if self._next_token.kind != "word":
+            raise self._unexpected_token_error("IDENTIFIER" if leading else _OPERAND)
         return self._named(leading)
 
     def _named(self, leading: str) -> Node:
@@ -378,9 +381,9 @@ class _Parser:
             return self._structure(name)
         token = self._take()
         if token.text in RESERVED:
-            raise self._fault(token, f"reserved identifier: {token.text}")
-        if self._is("("):
-            return self._call(token.text, None)
+            raise self._error_at(token, f"reserved identifier: {token.text}")
+        if self._next_is("("):
+            return self._parse_call(token.text, None)
         return Ident(leading + token.text, offset=token.offset)
 
     def _items(self, closing: str) -> Iterator[None]:
@@ -390,7 +393,7 @@ class _Parser:
             CompilationError: the closing sign is missing.
         """
         comma, has_items = self._accept(","), False
-        while not self._is(closing) and (self._begins_value() if has_items else not comma):
+        while not self._next_is(closing) and (self._begins_value() if has_items else not comma):
             yield
             has_items, comma = True, self._accept(",")
             if not comma:
@@ -398,18 +401,18 @@ class _Parser:
         if self._accept(closing):
             return
         if not comma:
-            raise self._unexpected(f"{{'{closing}', ','}}")
+            raise self._unexpected_token_error(f"{{'{closing}', ','}}")
         if self._ends_value():
-            why = f"Syntax error: missing '{closing}' at '{self._next.text}'"
-            raise self._fault(self._next, why)
-        raise self._unexpected(f"'{closing}'")
+            why = f"Syntax error: missing '{closing}' at '{self._next_token.text}'"
+            raise self._error_at(self._next_token, why)
+        raise self._unexpected_token_error(f"'{closing}'")
 
     def _begins_value(self) -> bool:
-        return self._next.kind in {"value", "word"} or self._is(*"[{(.-!?")
+        return self._next_token.kind in {"value", "word"} or self._next_is(*"[{(.-!?")
 
     def _ends_value(self) -> bool:
         """Return whether the next token can follow a complete value."""
-        if self._is("+", "*", "/", "%", "&&", "||", *_RELATIONS):
+        if self._next_is("+", "*", "/", "%", "&&", "||", *_RELATIONS):
             return True
         opened: list[str] = []
         for token in self._tokens[: self._at]:
@@ -417,26 +420,26 @@ class _Parser:
                 opened.append(_CLOSING[token.text])
             elif token.kind == "sign" and token.text in _CLOSING.values():
                 opened.pop()
-        return self._is(opened[-2]) if len(opened) > 1 else self._next.kind == "end"
+        return self._next_is(opened[-2]) if len(opened) > 1 else self._next_token.kind == "end"
 
-    def _list(self) -> Node:
+    def _parse_list(self) -> Node:
         sign = self._take()
         items: list[Node] = []
         optional = set()
         for _ in self._items("]"):
             if self._accept("?"):
                 optional.add(len(items))
-            items.append(self._expression())
+            items.append(self._parse_expression())
         return CreateList(items, frozenset(optional), offset=sign.offset)
 
-    def _map(self) -> Node:
+    def _parse_map(self) -> Node:
         sign = self._take()
         entries: list[MapEntry] = []
         for _ in self._items("}"):
             optional = self._accept("?")
-            key = self._expression()
+            key = self._parse_expression()
             colon = self._expect(":")
-            entries.append(MapEntry(colon.offset, key, self._expression(), optional))
+            entries.append(MapEntry(colon.offset, key, self._parse_expression(), optional))
         return CreateMap(entries, offset=sign.offset)
 
     def _structure(self, name: str) -> Node:
@@ -446,14 +449,14 @@ class _Parser:
             optional = self._accept("?")
             field = self._name()
             colon = self._expect(":")
-            entries.append(MapEntry(colon.offset, field, self._expression(), optional))
+            entries.append(MapEntry(colon.offset, field, self._parse_expression(), optional))
         return CreateStruct(name, entries, offset=sign.offset)
 
 
-def _balanced(function: str, terms: Sequence[Node], places: Sequence[int]) -> Node:
+def _balanced_tree(function: str, terms: Sequence[Node], places: Sequence[int]) -> Node:
     if not places:
         return terms[0]
     middle = len(places) // 2
-    left = _balanced(function, terms[: middle + 1], places[:middle])
-    right = _balanced(function, terms[middle + 1 :], places[middle + 1 :])
+    left = _balanced_tree(function, terms[: middle + 1], places[:middle])
+    right = _balanced_tree(function, terms[middle + 1 :], places[middle + 1 :])
     return Call(function, [left, right], offset=places[middle])

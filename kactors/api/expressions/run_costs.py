@@ -15,58 +15,58 @@ RunCost: TypeAlias = Callable[[Sequence[Any], Any], int]
 """Returns the cost of a call with these operands and this result."""
 
 
-def _read(factor: float = 1, operand: int = 0) -> RunCost:
+def _scan_cost(factor: float = 1, operand: int = 0) -> RunCost:
     return lambda values, result: math.ceil(size_of(values[operand]) * factor * BYTE)  # noqa: ARG005 - common signature
 
 
-def _traversal(value: Any) -> int:
+def _traversal_cost(value: Any) -> int:
     if isinstance(value, str | bytes):
         return int(len(value) * BYTE)
     if isinstance(value, list):
-        return sum(map(_traversal, value))
+        return sum(map(_traversal_cost, value))
     if isinstance(value, dict):
-        return sum(_traversal(key) + _traversal(item) for key, item in value.items())
+        return sum(_traversal_cost(key) + _traversal_cost(item) for key, item in value.items())
     return 1
 
 
-def _search(values: Sequence[Any], result: Any) -> int:
+def _regex_search_cost(values: Sequence[Any], result: Any) -> int:
     del result
     text = math.ceil((1 + size_of(values[0])) * BYTE)
     return text * math.ceil(size_of(values[1]) * PATTERN)
 
 
-def _validate(values: Sequence[Any], result: Any) -> int:
+def _format_validation_cost(values: Sequence[Any], result: Any) -> int:
     del result
     kind = values[0]
     size = kind.regexp_size if isinstance(kind, Format) else 1
     return math.ceil((1 + size_of(values[1])) * BYTE) * math.ceil(size * PATTERN)
 
 
-def _contains(values: Sequence[Any], result: Any) -> int:
+def _contains_cost(values: Sequence[Any], result: Any) -> int:
     del result
     text, part = (math.ceil(size_of(value) * BYTE) for value in values)
     return text * part
 
 
-def _compared(values: Sequence[Any], result: Any) -> int:
+def _equality_cost(values: Sequence[Any], result: Any) -> int:
     del result
     return math.ceil(min(map(size_of, values)) * BYTE)
 
 
-def _ordered(values: Sequence[Any], result: Any) -> int:
-    return _compared(values, result) if isinstance(values[0], str | bytes) else 1
+def _ordering_cost(values: Sequence[Any], result: Any) -> int:
+    return _equality_cost(values, result) if isinstance(values[0], str | bytes) else 1
 
 
-def _plus(values: Sequence[Any], result: Any) -> int:
+def _addition_cost(values: Sequence[Any], result: Any) -> int:
     return math.ceil(size_of(result) * BYTE) if isinstance(values[0], str | bytes) else 1
 
 
-def _in(values: Sequence[Any], result: Any) -> int:
+def _membership_cost(values: Sequence[Any], result: Any) -> int:
     del result
     return size_of(values[1]) if isinstance(values[1], list) else 1
 
 
-def _contained(extra: int) -> RunCost:
+def _cidr_contains_cost(extra: int) -> RunCost:
     def cost(values: Sequence[Any], result: Any) -> int:
         del result
         size = size_of(values[0])
@@ -81,36 +81,36 @@ def _converted(values: Sequence[Any], result: Any) -> int:
     return math.ceil(size_of(values[0]) * BYTE) if type(values[0]) is not type(result) else 1
 
 
-def _selector(values: Sequence[Any], result: Any) -> int:
+def _selector_cost(values: Sequence[Any], result: Any) -> int:
     del result
     size = size_of(values[1])
     return LIST + math.ceil(size * BYTE) + math.ceil(size / 2) * (LIST + STRUCT)
 
 
-def _made(values: Sequence[Any], result: Any) -> int:
+def _new_list_cost(values: Sequence[Any], result: Any) -> int:
     del values
     return size_of(result) + 1 + LIST
 
 
-def _self_compared(values: Sequence[Any], result: Any) -> int:
+def _quadratic_cost(values: Sequence[Any], result: Any) -> int:
     del result
     items = values[-1]
     factor = 2 + BYTE if items and isinstance(items[0], str | bytes) else 2
     return int(len(items) ** 2 * factor) + 1 + LIST
 
 
-def _sets(factor: int) -> RunCost:
+def _set_cost(factor: int) -> RunCost:
     return lambda values, result: 1 + len(values[0]) * len(values[1]) * factor  # noqa: ARG005 - common signature
 
 
 #: By function; others cost 1.
 RUN_COSTS: Final[Mapping[str, RunCost]] = {
     "check": lambda values, result: 350_000,  # noqa: ARG005 - common signature
-    "fieldSelector": _selector,
-    "labelSelector": _selector,
+    "fieldSelector": _selector_cost,
+    "labelSelector": _selector_cost,
     **dict.fromkeys(
         ("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"),
-        lambda values, result: _traversal(values[0]),  # noqa: ARG005 - common signature
+        lambda values, result: _traversal_cost(values[0]),  # noqa: ARG005 - common signature
     ),
     **dict.fromkeys(
         (
@@ -132,29 +132,29 @@ RUN_COSTS: Final[Mapping[str, RunCost]] = {
             "strings.quote",
             "format",
         ),
-        _read(),
+        _scan_cost(),
     ),
-    **dict.fromkeys(("replace", "split", "ip.isCanonical"), _read(2)),
+    **dict.fromkeys(("replace", "split", "ip.isCanonical"), _scan_cost(2)),
     "ip": lambda values, result: (  # noqa: ARG005 - common signature
         math.ceil(len(values[0]) * BYTE) if isinstance(values[0], str) else 1
     ),
     "join": lambda values, result: math.ceil(size_of(result) * 2 * BYTE),  # noqa: ARG005 - common signature
-    **dict.fromkeys(("find", "findAll", "matches"), _search),
-    "validate": _validate,
-    "contains": _contains,
-    "containsIP": _contained(0),
-    "containsCIDR": _contained(1),
-    **dict.fromkeys(("_==_", "_!=_"), _compared),
-    **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _ordered),
-    "_+_": _plus,
-    "@in": _in,
+    **dict.fromkeys(("find", "findAll", "matches"), _regex_search_cost),
+    "validate": _format_validation_cost,
+    "contains": _contains_cost,
+    "containsIP": _cidr_contains_cost(0),
+    "containsCIDR": _cidr_contains_cost(1),
+    **dict.fromkeys(("_==_", "_!=_"), _equality_cost),
+    **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), _ordering_cost),
+    "_+_": _addition_cost,
+    "@in": _membership_cost,
     "bytes": _converted,
-    "slice": _made,
-    "flatten": _made,
-    "lists.range": _made,
-    "reverse": _made,
-    **dict.fromkeys(("distinct", "sort", "@sortByAssociatedKeys"), _self_compared),
-    "sets.contains": _sets(1),
-    "sets.intersects": _sets(1),
-    "sets.equivalent": _sets(2),
+    "slice": _new_list_cost,
+    "flatten": _new_list_cost,
+    "lists.range": _new_list_cost,
+    "reverse": _new_list_cost,
+    **dict.fromkeys(("distinct", "sort", "@sortByAssociatedKeys"), _quadratic_cost),
+    "sets.contains": _set_cost(1),
+    "sets.intersects": _set_cost(1),
+    "sets.equivalent": _set_cost(2),
 }

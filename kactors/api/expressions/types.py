@@ -174,7 +174,9 @@ def functions() -> Mapping[str, Sequence[Overload]]:
         types = tuple(map(read_type, operands))
         result_type = read_type(result)
         parameters = dict.fromkeys(
-            parameter for declared in (*types, result_type) for parameter in _parameters(declared)
+            parameter
+            for declared in (*types, result_type)
+            for parameter in _type_parameters_in(declared)
         )
         overloads.setdefault(function, []).append(
             Overload(name, kind == "m", types, result_type, tuple(parameters))
@@ -182,10 +184,10 @@ def functions() -> Mapping[str, Sequence[Overload]]:
     return overloads
 
 
-def _parameters(kind: Type) -> list[Type]:
+def _type_parameters_in(kind: Type) -> list[Type]:
     if kind.kind == "param":
         return [kind]
-    return [parameter for inner in kind.parameters for parameter in _parameters(inner)]
+    return [parameter for inner in kind.parameters for parameter in _type_parameters_in(inner)]
 
 
 Bindings: TypeAlias = dict[Type, Type]
@@ -209,11 +211,13 @@ def assign(known: Bindings, ones: Sequence[Type], others: Sequence[Type]) -> Bin
         return None
     bindings = dict(known)
     return (
-        bindings if all(_fits(bindings, *pair) for pair in zip(ones, others, strict=True)) else None
+        bindings
+        if all(_unify(bindings, *pair) for pair in zip(ones, others, strict=True))
+        else None
     )
 
 
-def _fits(known: Bindings, first: Type, other: Type) -> bool:
+def _unify(known: Bindings, first: Type, other: Type) -> bool:
     if other.kind == "param":
         valid, has_meaning = _stands_for(known, first, other)
         if valid or has_meaning:
@@ -235,7 +239,8 @@ def _fits(known: Bindings, first: Type, other: Type) -> bool:
             first.name == other.name
             and len(first.parameters) == len(other.parameters)
             and all(
-                _fits(known, *pair) for pair in zip(first.parameters, other.parameters, strict=True)
+                _unify(known, *pair)
+                for pair in zip(first.parameters, other.parameters, strict=True)
             )
         )
     return first.name == other.name
@@ -248,7 +253,7 @@ def _stands_for(known: Bindings, actual: Type, parameter: Type) -> tuple[bool, b
     if (meaning := known.get(parameter)) is not None:
         if actual == meaning:
             return True, True
-        if not _fits(known, actual, meaning):
+        if not _unify(known, actual, meaning):
             return False, True
         wider = most_general(actual, meaning)
         if _is_free_of(known, parameter, wider):

@@ -164,7 +164,7 @@ def to_older(obj: Object) -> Object:
     for name, value in annotated.items():
         if value:
             annotations[_PREFIX + name] = json.dumps(value, separators=(",", ":"))
-    return _with(obj, "autoscaling/v1", annotations, spec, status)
+    return _converted_autoscaler(obj, "autoscaling/v1", annotations, spec, status)
 
 
 def to_newer(obj: Object) -> Object:
@@ -195,7 +195,7 @@ def to_newer(obj: Object) -> Object:
     if annotated["conditions"]:
         status["conditions"] = annotated["conditions"]
     status["currentMetrics"] = current or None
-    return _with(obj, "autoscaling/v2", annotations, spec, status)
+    return _converted_autoscaler(obj, "autoscaling/v2", annotations, spec, status)
 
 
 def behavior_to_annotation(behavior: Object) -> dict[str, str]:
@@ -249,7 +249,7 @@ def _external(value: Any) -> Any:
     return [_external(item) for item in value] if isinstance(value, list) else value
 
 
-def _with(
+def _converted_autoscaler(
     obj: Object, api_version: str, annotations: Object, spec: Object, status: Object
 ) -> Object:
     meta = {key: value for key, value in obj["metadata"].items() if key != "annotations"}

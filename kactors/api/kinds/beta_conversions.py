@@ -33,7 +33,7 @@ from kactors.api.validation.webhooks import validate_webhooks_update
 Change: TypeAlias = Callable[[Object], None]
 
 
-def _rename(obj: Object, old: str, new: str) -> None:
+def _rename_key(obj: Object, old: str, new: str) -> None:
     if old in obj:
         obj[new] = obj.pop(old)
 
@@ -64,7 +64,7 @@ def _swap_empty_selector(budget: Object, *, empty_becomes: Object, becomes_empty
 
 def ingress_to_stable(ingress: Object) -> None:
     """Convert the backends of an Ingress, and set the type of its paths."""
-    _rename(ingress.get("spec") or {}, "backend", "defaultBackend")
+    _rename_key(ingress.get("spec") or {}, "backend", "defaultBackend")
     for path in _paths_of(ingress):
         fill(path, pathType="ImplementationSpecific")
     for backend in _backends_of(ingress):
@@ -81,7 +81,7 @@ def ingress_from_stable(ingress: Object) -> None:
             port = service.get("port") or {}
             backend["serviceName"] = service.get("name", "")
             backend["servicePort"] = port.get("name") or port.get("number", 0)
-    _rename(ingress.get("spec") or {}, "defaultBackend", "backend")
+    _rename_key(ingress.get("spec") or {}, "defaultBackend", "backend")
 
 
 def _paths_of(ingress: Object) -> Iterator[Object]:
@@ -148,24 +148,24 @@ def _convert_metrics(autoscaler: Object, convert: Callable[[Object, str], Object
 
 def access_review_to_stable(review: Object) -> None:
     """Rename the groups of a SubjectAccessReview, which the beta misspelt."""
-    _rename(review.get("spec") or {}, "group", "groups")
+    _rename_key(review.get("spec") or {}, "group", "groups")
 
 
 def access_review_from_stable(review: Object) -> None:
     """Rename the groups of a SubjectAccessReview."""
-    _rename(review.get("spec") or {}, "groups", "group")
+    _rename_key(review.get("spec") or {}, "groups", "group")
 
 
 def priority_level_to_stable(level: Object) -> None:
     """Rename the shares of a PriorityLevelConfiguration."""
     limited = field(level, "spec", "limited") or {}
-    _rename(limited, "assuredConcurrencyShares", "nominalConcurrencyShares")
+    _rename_key(limited, "assuredConcurrencyShares", "nominalConcurrencyShares")
 
 
 def priority_level_from_stable(level: Object) -> None:
     """Rename the shares of a PriorityLevelConfiguration."""
     limited = field(level, "spec", "limited") or {}
-    _rename(limited, "nominalConcurrencyShares", "assuredConcurrencyShares")
+    _rename_key(limited, "nominalConcurrencyShares", "assuredConcurrencyShares")
 
 
 def signing_request_to_stable(request: Object) -> None:
@@ -214,7 +214,7 @@ def definition_to_stable(definition: Object) -> None:
             for version in spec.get("versions") or ():
                 version[version_name] = deep_copy(common)
     for column in _columns_of(spec):
-        _rename(column, "JSONPath", "jsonPath")
+        _rename_key(column, "JSONPath", "jsonPath")
     conversion = spec.get("conversion") or {}
     client = conversion.pop("webhookClientConfig", None)
     reviews = conversion.pop("conversionReviewVersions", None)
@@ -230,7 +230,7 @@ def definition_from_stable(definition: Object) -> None:
     spec["version"] = versions[0]["name"]
     spec.setdefault("preserveUnknownFields", False)
     for column in _columns_of(spec):
-        _rename(column, "jsonPath", "JSONPath")
+        _rename_key(column, "jsonPath", "JSONPath")
     for spec_name, version_name in _OF_ALL_VERSIONS.items():
         common = versions[0].get(version_name)
         if common is not None and all(version.get(version_name) == common for version in versions):
@@ -239,7 +239,7 @@ def definition_from_stable(definition: Object) -> None:
                 del version[version_name]
     conversion = spec.get("conversion") or {}
     conversion.update(conversion.pop("webhook", None) or {})
-    _rename(conversion, "clientConfig", "webhookClientConfig")
+    _rename_key(conversion, "clientConfig", "webhookClientConfig")
 
 
 def _columns_of(spec: Object) -> Iterator[Object]:

@@ -16,7 +16,7 @@ from kactors.api.validation.auth import (
 )
 
 
-def _any_name(name: str) -> tuple[str, ...]:
+def _accept_any_name(name: str) -> tuple[str, ...]:
     del name
     return ()
 
@@ -28,7 +28,7 @@ class CertificateSigningRequestStrategy(Strategy):
         validate_signing_request,
         validate_signing_request_update,
         validate_signing_status,
-        name=_any_name,
+        name=_accept_any_name,
         any_prefix=True,
         rechecked=("metadata", "change"),
         status_rechecked=("metadata", "change"),

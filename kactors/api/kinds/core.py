@@ -223,7 +223,7 @@ class NewEventStrategy(EventStrategy):
     rules = Rules(validate_new_event, validate_new_event_update)
 
 
-def _source(event: Object) -> str:
+def _event_source(event: Object) -> str:
     return str(field(event, "source", "component") or event.get("reportingComponent") or "")
 
 
@@ -234,13 +234,13 @@ EVENT = served(
         **{f"involvedObject.{name}": text_at("involvedObject", name) for name in _REFERENCE},
         "reason": text_at("reason"),
         "reportingComponent": text_at("reportingComponent"),
-        "source": _source,
+        "source": _event_source,
         "type": text_at("type"),
     },
 )  # fmt: skip
 
 
-def _renamed(event: Object, names: dict[str, str], api_version: str) -> Object:
+def _rename_event_fields(event: Object, names: dict[str, str], api_version: str) -> Object:
     renamed = {names.get(name, name): value for name, value in event.items() if value != ""}
     return {**renamed, "apiVersion": api_version}
 
@@ -249,8 +249,8 @@ EVENT_V1 = served(
     "events.k8s.io/v1 events", EventStrategy(), short_names=("ev",),
     conversion=Conversion(
         attrs.evolve(EVENT, strategy=NewEventStrategy()),
-        lambda event: _renamed(event, _OLDER_NAMES, "v1"),
-        lambda event: _renamed(event, _NEWER_NAMES, "events.k8s.io/v1"),
+        lambda event: _rename_event_fields(event, _OLDER_NAMES, "v1"),
+        lambda event: _rename_event_fields(event, _NEWER_NAMES, "events.k8s.io/v1"),
         labels={
             **{f"regarding.{name}": f"involvedObject.{name}" for name in _REFERENCE},
             "reportingController": "reportingComponent",

@@ -42,7 +42,7 @@ def served(
     api_version, _, plural = path.partition(" ")
     group, _, version = api_version.rpartition("/")
     parts = (
-        _subresource(name, described, (group, version, facts["kind"]))
+        _build_subresource(name, described, (group, version, facts["kind"]))
         for name, described in facts.get("subresources", {}).items()
     )
     return Resource(
@@ -61,7 +61,7 @@ def served(
     )
 
 
-def _subresource(name: str, described: list[str], own: tuple[str, str, str]) -> Subresource:
+def _build_subresource(name: str, described: list[str], own: tuple[str, str, str]) -> Subresource:
     group, version, kind, *verbs = described
     if (group, version, kind) == own:
         return Subresource(name, verbs=tuple(verbs))

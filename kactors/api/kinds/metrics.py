@@ -37,7 +37,7 @@ _USAGE: Final[Object] = {
 _TIMES: Final[Object] = {"timestamp": {"type": "string", "format": "date-time"}, "window": _TEXT}
 
 
-def _resource(kind: str, plural: str, strategy: Strategy, **properties: Object) -> Resource:
+def _metrics_resource(kind: str, plural: str, strategy: Strategy, **properties: Object) -> Resource:
     schema = {"type": "object", "properties": {**_TIMES, **properties}}
     return Resource(
         kind,
@@ -52,7 +52,7 @@ def _resource(kind: str, plural: str, strategy: Strategy, **properties: Object) 
 
 
 _CONTAINER: Final[Object] = {"type": "object", "properties": {"name": _TEXT, "usage": _USAGE}}
-NODE_METRICS = _resource("NodeMetrics", "nodes", NodeMetricsStrategy(), usage=_USAGE)
-POD_METRICS = _resource(
+NODE_METRICS = _metrics_resource("NodeMetrics", "nodes", NodeMetricsStrategy(), usage=_USAGE)
+POD_METRICS = _metrics_resource(
     "PodMetrics", "pods", PodMetricsStrategy(), containers={"type": "array", "items": _CONTAINER}
 )

@@ -66,8 +66,8 @@ def _version(
     group, _, version = api_version.partition("/")
     conversion = Conversion(
         stable if rules is None else attrs.evolve(stable, strategy=rules),
-        _converter(stable.api_version, to_stable),
-        _converter(api_version, from_stable),
+        _version_converter(stable.api_version, to_stable),
+        _version_converter(api_version, from_stable),
     )
     schema = f"{group.partition('.')[0]}.{version}.{stable.kind}"
     resource = attrs.evolve(
@@ -76,7 +76,7 @@ def _version(
     return RemovedVersion(resource, *releases, stable.api_version)
 
 
-def _converter(api_version: str, change: beta.Change | None) -> Callable[[Object], Object]:
+def _version_converter(api_version: str, change: beta.Change | None) -> Callable[[Object], Object]:
     def convert(obj: Object) -> Object:
         if change is not None:
             obj = deep_copy(obj)

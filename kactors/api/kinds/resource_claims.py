@@ -92,23 +92,23 @@ class DeviceClassStrategy(Strategy):
 _OF_LISTS = ("bools", "ints", "strings", "versions")
 
 
-def _devices(resource_slice: Object | None) -> list[Object]:
+def _devices_of(resource_slice: Object | None) -> list[Object]:
     return ((resource_slice or {}).get("spec") or {}).get("devices") or []
 
 
 def _drop_disabled_fields(new: Object, old: Object | None) -> None:
     before = [
         attribute
-        for device in _devices(old)
+        for device in _devices_of(old)
         for attribute in (device.get("attributes") or {}).values()
     ]
     if not any(name in old_item for old_item in before for name in _OF_LISTS):
-        for device in _devices(new):
+        for device in _devices_of(new):
             for attribute in (device.get("attributes") or {}).values():
                 for name in _OF_LISTS:
                     attribute.pop(name, None)
-    if not any("nodeAllocatableResourceMappings" in device for device in _devices(old)):
-        for device in _devices(new):
+    if not any("nodeAllocatableResourceMappings" in device for device in _devices_of(old)):
+        for device in _devices_of(new):
             device.pop("nodeAllocatableResourceMappings", None)
 
 

@@ -72,10 +72,10 @@ def apply_patch(
         raise BadRequest(str(error)) from error
     except PatchFailed as error:
         raise unprocessable(str(error)) from error
-    return _object(patched)
+    return _require_object(patched)
 
 
-def _object(patched: Any) -> Object:
+def _require_object(patched: Any) -> Object:
     if not isinstance(patched, dict):
         why = f"json: cannot unmarshal {json_type(patched)} into Go value of type {HEAD_TYPE}"
         fault = f"couldn't get version/kind; json parse error: {why}"

@@ -99,28 +99,28 @@ class _Document:
         here = self.root if parts else None
         for part in parts[1:]:
             try:
-                here = _get(here, _decoded(part))
+                here = _get_member(here, _unescape_pointer(part))
             except _Fault:
                 here = None
             if not isinstance(here, dict | list):
                 break
         if not isinstance(here, dict | list):
             raise PatchFailed(f"{missing}: {_MISSING}")
-        return here, _decoded(last)
+        return here, _unescape_pointer(last)
 
     def _add(self, path: str, value: Any) -> None:
         holder, name = self._holder(
             path, f'add operation does not apply: doc is missing path: "{path}"'
         )
         with _told(f"error in add for path: '{path}'"):
-            _put(holder, name, value)
+            _put_member(holder, name, value)
 
     def _remove(self, path: str) -> None:
         holder, name = self._holder(
             path, f'remove operation does not apply: doc is missing path: "{path}"'
         )
         with _told(f"error in remove for path: '{path}'"):
-            _delete(holder, name)
+            _delete_member(holder, name)
 
     def _replace(self, path: str, value: Any) -> None:
         if not path:
@@ -131,7 +131,7 @@ class _Document:
         missing = "replace operation does not apply: doc is missing"
         holder, name = self._holder(path, f"{missing} path: {path}")
         try:
-            _get(holder, name)
+            _get_member(holder, name)
         except _Fault:
             raise PatchFailed(f"{missing} key: {path}: {_MISSING}") from None
         holder[name if isinstance(holder, dict) else _index(name, len(holder))] = value
@@ -143,7 +143,7 @@ class _Document:
                 path, f"test operation does not apply: is missing path: {path}"
             )
             with _told(f"error in test for path: '{path}'"):
-                actual = _get(holder, name)
+                actual = _get_member(holder, name)
         if not same(actual, value):
             raise OtherValue(f"testing value {path} failed: test failed")
 
@@ -153,14 +153,14 @@ class _Document:
             source, f"move operation does not apply: doc is missing from path: {source}"
         )
         with _told(f"error in move for path: '{name}'"):
-            value = _get(holder, name)
-            _delete(holder, name)
+            value = _get_member(holder, name)
+            _delete_member(holder, name)
         path = _path(operation, "move")
         holder, name = self._holder(
             path, f"move operation does not apply: doc is missing destination path: {path}"
         )
         with _told(f"error in move for path: '{path}'"):
-            _put(holder, name, value)
+            _put_member(holder, name, value)
 
     def _copy(self, operation: Any) -> None:
         source = _path(operation, "copy", "from")
@@ -168,7 +168,7 @@ class _Document:
             source, f"copy operation does not apply: doc is missing from path: {source}"
         )
         with _told(f"error in copy for from: '{source}'"):
-            value = _get(holder, name)
+            value = _get_member(holder, name)
         path = _path(operation, "copy")
         holder, name = self._holder(
             path, f"copy operation does not apply: doc is missing destination path: {path}"
@@ -180,7 +180,7 @@ class _Document:
                 f"{self._copied}, exceeding the limit {_COPIED_MAX}"
             )
         with _told("error while adding value during copy"):
-            _put(holder, name, deep_copy(value))
+            _put_member(holder, name, deep_copy(value))
 
 
 class OtherValue(PatchFailed):
@@ -213,7 +213,7 @@ def _path(operation: Any, kind: str, name: str = "path") -> str:
     )
 
 
-def _decoded(part: str) -> str:
+def _unescape_pointer(part: str) -> str:
     return part.replace("~1", "/").replace("~0", "~")
 
 
@@ -234,11 +234,11 @@ def _index(name: str, length: int) -> int:
     return at % length
 
 
-def _get(holder: Any, name: str) -> Any:
+def _get_member(holder: Any, name: str) -> Any:
     return holder.get(name) if isinstance(holder, dict) else holder[_index(name, len(holder))]
 
 
-def _put(holder: Any, name: str, value: Any) -> None:
+def _put_member(holder: Any, name: str, value: Any) -> None:
     if isinstance(holder, dict):
         holder[name] = value
     elif name == "-":
@@ -251,7 +251,7 @@ def _put(holder: Any, name: str, value: Any) -> None:
         holder.insert(_index(name, len(holder) + 1), value)
 
 
-def _delete(holder: Any, name: str) -> None:
+def _delete_member(holder: Any, name: str) -> None:
     if isinstance(holder, list):
         del holder[_index(name, len(holder))]
     elif name in holder:

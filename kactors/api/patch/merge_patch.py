@@ -17,16 +17,16 @@ def apply_merge_patch(obj: Object, patch: Any) -> Object:
     """
     if not isinstance(patch, dict):
         raise MalformedPatch("Invalid JSON Patch")
-    return _merged(obj, patch)
+    return _merge_values(obj, patch)
 
 
-def _merged(target: Any, patch: Object) -> Object:
+def _merge_values(target: Any, patch: Object) -> Object:
     merged = dict(target) if isinstance(target, dict) else {}
     for key, value in patch.items():
         if value is None:
             merged.pop(key, None)
         elif isinstance(value, dict):
-            merged[key] = _merged(merged.get(key), value)
+            merged[key] = _merge_values(merged.get(key), value)
         else:
             merged[key] = deep_copy(value)
     return merged

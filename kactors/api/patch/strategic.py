@@ -73,7 +73,7 @@ def _merge_map(original: Object, patch: Object, definition: Definition | None) -
             if value is None:
                 original.pop(name, None)
             elif isinstance(present, list) and isinstance(value, list):
-                original[name] = _without(present, value)
+                original[name] = _without_items(present, value)
         elif value is None:
             original.pop(key, None)
         else:
@@ -81,7 +81,7 @@ def _merge_map(original: Object, patch: Object, definition: Definition | None) -
     return original
 
 
-def _without(items: list[Any], unwanted: list[Any]) -> list[Any]:
+def _without_items(items: list[Any], unwanted: list[Any]) -> list[Any]:
     tokens = set(map(token, unwanted))
     return [item for item in items if token(item) not in tokens]
 
@@ -123,7 +123,7 @@ def _set_orders(original: Object, patch: Object, definition: Definition | None) 
         if before is not None:
             before = _list(before)
             if isinstance(unwanted, list):
-                before = _without(before, unwanted)
+                before = _without_items(before, unwanted)
         if change is None and before is None:
             continue
         if change is None:
@@ -301,10 +301,10 @@ def ordered(
         merge_key: the field that identifies an item; empty for plain values.
     """
     patch_rank, before_rank = _ranks(by_patch, merge_key), _ranks(before, merge_key)
-    named = [item for item in merged if _key(item, merge_key) in patch_rank]
-    others = [item for item in merged if _key(item, merge_key) not in patch_rank]
-    named.sort(key=lambda item: patch_rank[_key(item, merge_key)])
-    others.sort(key=lambda item: before_rank.get(_key(item, merge_key), len(before)))
+    named = [item for item in merged if _identity_of(item, merge_key) in patch_rank]
+    others = [item for item in merged if _identity_of(item, merge_key) not in patch_rank]
+    named.sort(key=lambda item: patch_rank[_identity_of(item, merge_key)])
+    others.sort(key=lambda item: before_rank.get(_identity_of(item, merge_key), len(before)))
     return _interleaved(others, named, before_rank, merge_key)
 
 
@@ -312,7 +312,7 @@ def _ranks(items: Sequence[Any], merge_key: str) -> Ranks:
     """Return the first position of each item, by its key."""
     ranks: Ranks = {}
     for position, item in enumerate(items):
-        ranks.setdefault(_key(item, merge_key), position)
+        ranks.setdefault(_identity_of(item, merge_key), position)
     return ranks
 
 
@@ -323,8 +323,8 @@ def _interleaved(
     merged: list[Any] = []
     left, right = 0, 0
     while left < len(others) and right < len(named):
-        left_rank = before_rank.get(_key(others[left], merge_key))
-        other = before_rank.get(_key(named[right], merge_key))
+        left_rank = before_rank.get(_identity_of(others[left], merge_key))
+        other = before_rank.get(_identity_of(named[right], merge_key))
         if left_rank is not None and other is not None and left_rank < other:
             merged.append(others[left])
             left += 1
@@ -334,5 +334,5 @@ def _interleaved(
     return [*merged, *others[left:], *named[right:]]
 
 
-def _key(item: Any, merge_key: str) -> Hashable:
+def _identity_of(item: Any, merge_key: str) -> Hashable:
     return token(item.get(merge_key) if merge_key and isinstance(item, dict) else item)

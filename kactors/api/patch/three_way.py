@@ -98,15 +98,17 @@ def _in_conflict(ours: Object, theirs: Object, definition: Definition | None) ->
     for name in ours.keys() & theirs.keys():
         if name.startswith("$"):
             continue
-        field, own, other = _field(definition, name), ours[name], theirs[name]
+        field, own, other = _field_of(definition, name), ours[name], theirs[name]
         inner: list[str] = []
         if isinstance(own, dict) and isinstance(other, dict):
             inner = [] if field.replace else _in_conflict(own, other, field.definition)
         elif field.merge and isinstance(own, list) and isinstance(other, list):
             if field.merge_key:
-                changed = {_key(their_item, field.merge_key): their_item for their_item in other}
+                changed = {
+                    _identity_of(their_item, field.merge_key): their_item for their_item in other
+                }
                 for item in own:
-                    if (key := _key(item, field.merge_key)) in changed:
+                    if (key := _identity_of(item, field.merge_key)) in changed:
                         inner += _in_conflict(item, changed[key], field.definition)
         elif not same(own, other):
             inner = [""]
@@ -118,11 +120,13 @@ def _with_orders_of(modified: Object, patch: Object, definition: Definition | No
     """Return a patch with a ``$setElementOrder`` directive for each changed list."""
     ordered_patch = dict(patch)
     for name, value in patch.items():
-        field = _field(definition, name.removeprefix(SET_ORDER))
+        field = _field_of(definition, name.removeprefix(SET_ORDER))
         modified_list = modified.get(name.removeprefix(SET_ORDER))
         if name.startswith(SET_ORDER) and isinstance(modified_list, list):
-            known = {_key(item, field.merge_key) for item in modified_list}
-            ordered_patch[name] = [item for item in value if _key(item, field.merge_key) in known]
+            known = {_identity_of(item, field.merge_key) for item in modified_list}
+            ordered_patch[name] = [
+                item for item in value if _identity_of(item, field.merge_key) in known
+            ]
         elif isinstance(value, dict) and isinstance(modified_list, dict):
             ordered_patch[name] = _with_orders_of(modified_list, value, field.definition)
         elif (
@@ -131,19 +135,21 @@ def _with_orders_of(modified: Object, patch: Object, definition: Definition | No
             and field.merge
             and field.merge_key
         ):
-            items = {_key(item, field.merge_key): item for item in modified_list}
+            items = {_identity_of(item, field.merge_key): item for item in modified_list}
             ordered_patch[name] = [
-                _with_orders_of(items.get(_key(item, field.merge_key), {}), item, field.definition)
+                _with_orders_of(
+                    items.get(_identity_of(item, field.merge_key), {}), item, field.definition
+                )
                 for item in value
             ]
     return ordered_patch
 
 
-def _field(definition: Definition | None, name: str) -> Field:
+def _field_of(definition: Definition | None, name: str) -> Field:
     return (None if definition is None else definition.fields.get(name)) or Field("*")
 
 
-def _key(item: Any, merge_key: str) -> Hashable:
+def _identity_of(item: Any, merge_key: str) -> Hashable:
     return token(item.get(merge_key) if merge_key else item)
 
 

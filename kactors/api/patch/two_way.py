@@ -53,8 +53,8 @@ def _map_diff(old: Object, new: Object, definition: Definition | None, deletes: 
 
 def _list_diff(name: str, old: list[Any], new: list[Any], field: Field, deletes: bool) -> Object:
     if not field.merge_key:
-        return _plain_diff(name, old, new, deletes)
-    if not _told_apart(old, field.merge_key) or not _told_apart(new, field.merge_key):
+        return _scalar_list_diff(name, old, new, deletes)
+    if not _have_unique_keys(old, field.merge_key) or not _have_unique_keys(new, field.merge_key):
         return {name: [*deep_copy(new), {DIRECTIVE: "replace"}]}
     key = field.merge_key
     before = {item[key]: item for item in old}
@@ -76,7 +76,7 @@ def _list_diff(name: str, old: list[Any], new: list[Any], field: Field, deletes:
     return {**old_item, name: change} if change else old_item
 
 
-def _plain_diff(name: str, old: list[Any], new: list[Any], deletes: bool) -> Object:
+def _scalar_list_diff(name: str, old: list[Any], new: list[Any], deletes: bool) -> Object:
     known, wanted = set(map(token, old)), set(map(token, new))
     added = [item for item in new if token(item) not in known]
     removed = list({token(item): item for item in old if token(item) not in wanted}.values())
@@ -88,7 +88,7 @@ def _plain_diff(name: str, old: list[Any], new: list[Any], deletes: bool) -> Obj
     return patch
 
 
-def _told_apart(items: list[Any], key: str) -> bool:
+def _have_unique_keys(items: list[Any], key: str) -> bool:
     if not all(isinstance(item, dict) and isinstance(item.get(key), str | int) for item in items):
         return False
     return len({(type(item[key]), item[key]) for item in items}) == len(items)

@@ -152,7 +152,7 @@ def labels_text(labels: Any) -> str:
     return joined(f"{key}={value}" for key, value in sorted((labels or {}).items()))
 
 
-def _of_containers(name: str) -> Callable[..., Cell]:
+def _container_field_cell(name: str) -> Callable[..., Cell]:
     def of_template(*path: str) -> Cell:
         def cell(obj: Object, now_ns: int) -> str:
             del now_ns
@@ -164,17 +164,17 @@ def _of_containers(name: str) -> Callable[..., Cell]:
     return of_template
 
 
-containers = _of_containers("name")
+containers = _container_field_cell("name")
 """Return the cell of the containers' names, given the path of the pod template."""
-images = _of_containers("image")
+images = _container_field_cell("image")
 """Return the cell of the containers' images, given the path of the pod template."""
 
 
-def _created(obj: Object, now_ns: int) -> str:
+def _created_cell(obj: Object, now_ns: int) -> str:
     del now_ns
     return str(metadata_of(obj).get("creationTimestamp") or "")
 
 
 NAME = Column("Name", lambda obj, _: name_of(obj), format="name")
 AGE = Column("Age", age)
-CREATED_AT = Column("Created At", _created, type="date")
+CREATED_AT = Column("Created At", _created_cell, type="date")

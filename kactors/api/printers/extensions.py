@@ -24,17 +24,17 @@ from kactors.api.printers.columns import (
 _UNSET: Final = "<unset>"
 
 
-def _count(*path: str) -> Cell:
+def _length_cell(*path: str) -> Cell:
     return lambda obj, _: len(field(obj, *path, default=()))
 
 
-def _param_kind(policy: Object, now_ns: int) -> str:
+def _param_kind_cell(policy: Object, now_ns: int) -> str:
     del now_ns
     kind = field(policy, "spec", "paramKind")
     return _UNSET if kind is None else f"{kind.get('apiVersion', '')}/{kind.get('kind', '')}"
 
 
-def _param_ref(binding: Object, now_ns: int) -> str:
+def _param_ref_cell(binding: Object, now_ns: int) -> str:
     del now_ns
     reference = field(binding, "spec", "paramRef")
     if reference is None:
@@ -46,7 +46,7 @@ def _param_ref(binding: Object, now_ns: int) -> str:
 
 def _as_go(selector: Object) -> str:
     """Return a label selector as Go prints its structure."""
-    labels = "".join(f"{key}: {value}," for key, value in sorted(_labels_of(selector).items()))
+    labels = "".join(f"{key}: {value}," for key, value in sorted(_match_labels(selector).items()))
     expressions = "".join(
         f"LabelSelectorRequirement{{Key:{expression['key']},Operator:{expression['operator']},"
         f"Values:[{' '.join(expression.get('values') or ())}],}},"
@@ -58,12 +58,12 @@ def _as_go(selector: Object) -> str:
     )
 
 
-def _labels_of(selector: Object) -> dict[str, str]:
+def _match_labels(selector: Object) -> dict[str, str]:
     labels: dict[str, str] = selector.get("matchLabels") or {}
     return labels
 
 
-def _duration(request: Object, now_ns: int) -> str:
+def _requested_duration_cell(request: Object, now_ns: int) -> str:
     del now_ns
     seconds = field(request, "spec", "expirationSeconds")
     return NONE if seconds is None else human_duration(seconds * 10**9)
@@ -83,7 +83,7 @@ def _state(request: Object, now_ns: int) -> str:
     return state
 
 
-def _missing_level(schema: Object, now_ns: int) -> str:
+def _missing_level_cell(schema: Object, now_ns: int) -> str:
     del now_ns
     dangling = get_condition(schema, "Dangling")
     return "?" if dangling is None else str(dangling.get("status", "?"))
@@ -94,19 +94,19 @@ def _of_level(name: str) -> Cell:
     return at("spec", "limited", "limitResponse", "queuing", name)
 
 
-def _shares(level: Object, now_ns: int) -> Value:
+def _shares_cell(level: Object, now_ns: int) -> Value:
     del now_ns
     shares: Value = field(level, "spec", "limited", "nominalConcurrencyShares", default=NONE)
     return shares
 
 
-def _service(obj: Object, now_ns: int) -> str:
+def _service_cell(obj: Object, now_ns: int) -> str:
     del now_ns
     service = field(obj, "spec", "service")
     return "Local" if service is None else f"{service.get('namespace')}/{service.get('name')}"
 
 
-def _available(obj: Object, now_ns: int) -> str:
+def _available_cell(obj: Object, now_ns: int) -> str:
     del now_ns
     condition = get_condition(obj, "Available")
     if condition is None:
@@ -116,21 +116,21 @@ def _available(obj: Object, now_ns: int) -> str:
     return f"{status} ({reason})" if reason and status != "True" else status
 
 
-WEBHOOK_CONFIGURATION: Table = (NAME, number("Webhooks", _count("webhooks")), AGE)
+WEBHOOK_CONFIGURATION: Table = (NAME, number("Webhooks", _length_cell("webhooks")), AGE)
 
 
 VALIDATING_ADMISSION_POLICY: Table = (
     NAME,
-    number("Validations", _count("spec", "validations")),
-    Column("ParamKind", _param_kind),
+    number("Validations", _length_cell("spec", "validations")),
+    Column("ParamKind", _param_kind_cell),
     AGE,
 )
 
 
 MUTATING_ADMISSION_POLICY: Table = (
     NAME,
-    number("Mutations", _count("spec", "mutations")),
-    Column("ParamKind", _param_kind),
+    number("Mutations", _length_cell("spec", "mutations")),
+    Column("ParamKind", _param_kind_cell),
     AGE,
 )
 
@@ -138,7 +138,7 @@ MUTATING_ADMISSION_POLICY: Table = (
 POLICY_BINDING: Table = (
     NAME,
     Column("PolicyName", at("spec", "policyName", default="")),
-    Column("ParamRef", _param_ref),
+    Column("ParamRef", _param_ref_cell),
     AGE,
 )
 
@@ -148,7 +148,7 @@ CERTIFICATE_SIGNING_REQUEST: Table = (
     AGE,
     Column("SignerName", at("spec", "signerName")),
     Column("Requestor", at("spec", "username", default="")),
-    Column("RequestedDuration", _duration),
+    Column("RequestedDuration", _requested_duration_cell),
     Column("Condition", _state),
 )
 
@@ -159,14 +159,14 @@ FLOW_SCHEMA: Table = (
     Column("MatchingPrecedence", at("spec", "matchingPrecedence", default=0)),
     Column("DistinguisherMethod", at("spec", "distinguisherMethod", "type")),
     AGE,
-    Column("MissingPL", _missing_level),
+    Column("MissingPL", _missing_level_cell),
 )
 
 
 PRIORITY_LEVEL: Table = (
     NAME,
     Column("Type", at("spec", "type", default="")),
-    Column("NominalConcurrencyShares", _shares),
+    Column("NominalConcurrencyShares", _shares_cell),
     Column("Queues", _of_level("queues")),
     Column("HandSize", _of_level("handSize")),
     Column("QueueLengthLimit", _of_level("queueLengthLimit")),
@@ -174,13 +174,18 @@ PRIORITY_LEVEL: Table = (
 )
 
 
-API_SERVICE: Table = (NAME, Column("Service", _service), Column("Available", _available), AGE)
+API_SERVICE: Table = (
+    NAME,
+    Column("Service", _service_cell),
+    Column("Available", _available_cell),
+    AGE,
+)
 
 
 RUNTIME_CLASS: Table = (NAME, Column("Handler", at("handler", default="")), AGE)
 
 
-def _subjects(kind: str) -> Cell:
+def _subjects_cell(kind: str) -> Cell:
     def cell(obj: Object, now_ns: int) -> str:
         del now_ns
         subjects = (subject for subject in obj.get("subjects") or () if subject["kind"] == kind)
@@ -193,7 +198,7 @@ def _subjects(kind: str) -> Cell:
     return cell
 
 
-def _role(obj: Object, now_ns: int) -> str:
+def _role_cell(obj: Object, now_ns: int) -> str:
     del now_ns
     role: Object = field(obj, "roleRef", default={})
     return f"{role.get('kind', '')}/{role.get('name', '')}"
@@ -201,11 +206,11 @@ def _role(obj: Object, now_ns: int) -> str:
 
 BINDING: Table = (
     NAME,
-    Column("Role", _role),
+    Column("Role", _role_cell),
     AGE,
-    wide("Users", _subjects("User")),
-    wide("Groups", _subjects("Group")),
-    wide("ServiceAccounts", _subjects("ServiceAccount")),
+    wide("Users", _subjects_cell("User")),
+    wide("Groups", _subjects_cell("Group")),
+    wide("ServiceAccounts", _subjects_cell("ServiceAccount")),
 )
 
 
@@ -239,7 +244,7 @@ def _metric(metric: Object, current: Object) -> str:
     return f"{source.get('name', '')}: {text}" if name.lower().endswith("resource") else text
 
 
-def _targets(autoscaler: Object, now_ns: int) -> str:
+def _targets_cell(autoscaler: Object, now_ns: int) -> str:
     del now_ns
     metrics = field(autoscaler, "spec", "metrics", default=())
     measured = field(autoscaler, "status", "currentMetrics", default=())
@@ -251,13 +256,13 @@ def _targets(autoscaler: Object, now_ns: int) -> str:
     return ", ".join(shown) + more if shown else "<none>"
 
 
-def _reference(autoscaler: Object, now_ns: int) -> str:
+def _scale_target_cell(autoscaler: Object, now_ns: int) -> str:
     del now_ns
     target: Object = field(autoscaler, "spec", "scaleTargetRef", default={})
     return f"{target.get('kind', '')}/{target.get('name', '')}"
 
 
-def _least(autoscaler: Object, now_ns: int) -> str:
+def _min_replicas_cell(autoscaler: Object, now_ns: int) -> str:
     del now_ns
     return str(field(autoscaler, "spec", "minReplicas", default="<unset>"))
 
@@ -277,9 +282,9 @@ def _used(*, limits: bool) -> Cell:
 
 HORIZONTAL_POD_AUTOSCALER: Table = (
     NAME,
-    Column("Reference", _reference),
-    Column("Targets", _targets),
-    Column("MinPods", _least),
+    Column("Reference", _scale_target_cell),
+    Column("Targets", _targets_cell),
+    Column("MinPods", _min_replicas_cell),
     Column("MaxPods", at("spec", "maxReplicas", default=0)),
     Column("Replicas", at("status", "currentReplicas", default=0)),
     AGE,

@@ -26,7 +26,7 @@ from kactors.transport.endpoint import join_endpoint
 _SHOWN_MAX: Final = 3
 
 
-def _external(service: Object, now_ns: int) -> str:
+def _external_ip_cell(service: Object, now_ns: int) -> str:
     del now_ns
     spec: Object = service.get("spec") or {}
     external = spec.get("externalIPs") or []
@@ -46,12 +46,12 @@ def _balancers(obj: Object) -> list[str]:
     return sorted({point.get("ip") or point.get("hostname") or "" for point in points} - {""})
 
 
-def _ports(service: Object, now_ns: int) -> str:
+def _ports_cell(service: Object, now_ns: int) -> str:
     del now_ns
-    return joined(_port(port) for port in field(service, "spec", "ports", default=()))
+    return joined(_port_text(port) for port in field(service, "spec", "ports", default=()))
 
 
-def _port(port: Object) -> str:
+def _port_text(port: Object) -> str:
     node_port = f":{port['nodePort']}" if port.get("nodePort") else ""
     return f"{port['port']}{node_port}/{port.get('protocol', 'TCP')}"
 
@@ -62,7 +62,7 @@ def _some(values: Iterable[object], count: int) -> str:
     return shown if count <= _SHOWN_MAX else f"{shown} + {count - _SHOWN_MAX} more..."
 
 
-def _endpoints(obj: Object, now_ns: int) -> str:
+def _endpoints_cell(obj: Object, now_ns: int) -> str:
     del now_ns
     endpoints = []
     for subset in obj.get("subsets") or ():
@@ -74,7 +74,7 @@ def _endpoints(obj: Object, now_ns: int) -> str:
     return _some(endpoints, len(endpoints))
 
 
-def _slice_ports(obj: Object, now_ns: int) -> str:
+def _slice_ports_cell(obj: Object, now_ns: int) -> str:
     del now_ns
     ports = obj.get("ports") or ()
     if not ports:
@@ -83,7 +83,7 @@ def _slice_ports(obj: Object, now_ns: int) -> str:
     return _some(shown, len(shown)) if any(shown) else "<unset>"
 
 
-def _slice_endpoints(obj: Object, now_ns: int) -> str:
+def _slice_endpoints_cell(obj: Object, now_ns: int) -> str:
     del now_ns
     values = [
         address
@@ -93,7 +93,7 @@ def _slice_endpoints(obj: Object, now_ns: int) -> str:
     return _some(values, len(values)) if values else "<unset>"
 
 
-def _hosts(ingress: Object, now_ns: int) -> str:
+def _hosts_cell(ingress: Object, now_ns: int) -> str:
     del now_ns
     hosts: list[str] = []
     rules = field(ingress, "spec", "rules", default=())
@@ -104,17 +104,17 @@ def _hosts(ingress: Object, now_ns: int) -> str:
     return ",".join(hosts) or "*"
 
 
-def _addresses(ingress: Object, now_ns: int) -> str:
+def _addresses_cell(ingress: Object, now_ns: int) -> str:
     del now_ns
     return ",".join(_balancers(ingress))
 
 
-def _ingress_ports(ingress: Object, now_ns: int) -> str:
+def _ingress_ports_cell(ingress: Object, now_ns: int) -> str:
     del now_ns
     return "80, 443" if field(ingress, "spec", "tls") else "80"
 
 
-def _parameters(ingress_class: Object, now_ns: int) -> str:
+def _parameters_cell(ingress_class: Object, now_ns: int) -> str:
     del now_ns
     parameters = field(ingress_class, "spec", "parameters")
     if parameters is None:
@@ -123,7 +123,7 @@ def _parameters(ingress_class: Object, now_ns: int) -> str:
     return f"{parameters['kind']}{group}/{parameters['name']}"
 
 
-def _parent(address: Object, now_ns: int) -> str:
+def _parent_cell(address: Object, now_ns: int) -> str:
     del now_ns
     parent: Object = field(address, "spec", "parentRef", default={})
     names = (parent.get("resource"), parent.get("group"))
@@ -131,7 +131,7 @@ def _parent(address: Object, now_ns: int) -> str:
     return "/".join(part for part in parts if part)
 
 
-def _cidrs(obj: Object, now_ns: int) -> str:
+def _cidrs_cell(obj: Object, now_ns: int) -> str:
     del now_ns
     return ",".join(field(obj, "spec", "cidrs", default=()))
 
@@ -139,41 +139,41 @@ def _cidrs(obj: Object, now_ns: int) -> str:
 INGRESS: Table = (
     NAME,
     Column("Class", at("spec", "ingressClassName")),
-    Column("Hosts", _hosts),
-    Column("Address", _addresses),
-    Column("Ports", _ingress_ports),
+    Column("Hosts", _hosts_cell),
+    Column("Address", _addresses_cell),
+    Column("Ports", _ingress_ports_cell),
     AGE,
 )
 
 INGRESS_CLASS: Table = (
     marked_name("ingressclass.kubernetes.io/is-default-class"),
     Column("Controller", at("spec", "controller", default="")),
-    Column("Parameters", _parameters),
+    Column("Parameters", _parameters_cell),
     AGE,
 )
 
 NETWORK_POLICY: Table = (NAME, Column("Pod-Selector", selector("spec", "podSelector")), AGE)
 
-SERVICE_CIDR: Table = (NAME, Column("CIDRs", _cidrs), AGE)
+SERVICE_CIDR: Table = (NAME, Column("CIDRs", _cidrs_cell), AGE)
 
-IP_ADDRESS: Table = (NAME, Column("ParentRef", _parent))
+IP_ADDRESS: Table = (NAME, Column("ParentRef", _parent_cell))
 
 SERVICE: Table = (
     NAME,
     Column("Type", at("spec", "type")),
     Column("Cluster-IP", at("spec", "clusterIP")),
-    Column("External-IP", _external),
-    Column("Port(s)", _ports),
+    Column("External-IP", _external_ip_cell),
+    Column("Port(s)", _ports_cell),
     AGE,
     wide("Selector", lambda obj, _: labels_text(field(obj, "spec", "selector"))),
 )
 
-ENDPOINTS: Table = (NAME, Column("Endpoints", _endpoints), AGE)
+ENDPOINTS: Table = (NAME, Column("Endpoints", _endpoints_cell), AGE)
 
 ENDPOINT_SLICE: Table = (
     NAME,
     Column("AddressType", at("addressType")),
-    Column("Ports", _slice_ports),
-    Column("Endpoints", _slice_endpoints),
+    Column("Ports", _slice_ports_cell),
+    Column("Endpoints", _slice_endpoints_cell),
     AGE,
 )

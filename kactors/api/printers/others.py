@@ -32,7 +32,7 @@ _MODES: Final = {
 }  # fmt: skip
 
 
-def _node_state(node: Object, now_ns: int) -> str:
+def _node_status_cell(node: Object, now_ns: int) -> str:
     del now_ns
     ready = get_condition(node, "Ready")
     words = ["Unknown"]
@@ -43,7 +43,7 @@ def _node_state(node: Object, now_ns: int) -> str:
     return ",".join(words)
 
 
-def _roles(node: Object, now_ns: int) -> str:
+def _roles_cell(node: Object, now_ns: int) -> str:
     del now_ns
     labels = labels_of(node)
     roles = {label.removeprefix(_ROLE) for label in labels if label.startswith(_ROLE)}
@@ -51,7 +51,7 @@ def _roles(node: Object, now_ns: int) -> str:
     return joined(sorted(roles - {""}))
 
 
-def _address(kind: str) -> Cell:
+def _address_cell(kind: str) -> Cell:
     def cell(node: Object, now_ns: int) -> str:
         del now_ns
         addresses = field(node, "status", "addresses", default=())
@@ -62,45 +62,45 @@ def _address(kind: str) -> Cell:
     return cell
 
 
-def _info(name: str) -> Cell:
+def _node_info_cell(name: str) -> Cell:
     return at("status", "nodeInfo", name, default="<unknown>")
 
 
-def _data(obj: Object, now_ns: int) -> int:
+def _data_count_cell(obj: Object, now_ns: int) -> int:
     del now_ns
     return len(obj.get("data") or ()) + len(obj.get("binaryData") or ())
 
 
-def _last_seen(event: Object, now_ns: int) -> str:
+def _last_seen_cell(event: Object, now_ns: int) -> str:
     if series := event.get("series"):
         return since(series.get("lastObservedTime"), now_ns)
     latest = event.get("lastTimestamp") or event.get("deprecatedLastTimestamp")
-    return since(latest, now_ns) if latest else _first_seen(event, now_ns)
+    return since(latest, now_ns) if latest else _first_seen_cell(event, now_ns)
 
 
-def _first_seen(event: Object, now_ns: int) -> str:
+def _first_seen_cell(event: Object, now_ns: int) -> str:
     first = event.get("firstTimestamp") or event.get("deprecatedFirstTimestamp")
     return since(first or event.get("eventTime"), now_ns)
 
 
-def _involved(event: Object) -> Object:
+def _involved_object(event: Object) -> Object:
     reference: Object = event.get("involvedObject") or event.get("regarding") or {}
     return reference
 
 
-def _about(event: Object, now_ns: int) -> str:
+def _object_cell(event: Object, now_ns: int) -> str:
     del now_ns
-    about = _involved(event)
+    about = _involved_object(event)
     kind = str(about.get("kind") or "").lower()
     return f"{kind}/{about['name']}" if about.get("name") else kind
 
 
-def _subobject(event: Object, now_ns: int) -> str:
+def _subobject_cell(event: Object, now_ns: int) -> str:
     del now_ns
-    return str(_involved(event).get("fieldPath") or "")
+    return str(_involved_object(event).get("fieldPath") or "")
 
 
-def _event_source(event: Object, now_ns: int) -> str:
+def _event_source_cell(event: Object, now_ns: int) -> str:
     del now_ns
     source: Object = event.get("source") or event.get("deprecatedSource") or {}
     component = (
@@ -112,19 +112,19 @@ def _event_source(event: Object, now_ns: int) -> str:
     return f"{component or ''}, {host}" if host else str(component or "")
 
 
-def _message(event: Object, now_ns: int) -> str:
+def _message_cell(event: Object, now_ns: int) -> str:
     del now_ns
     return str(event.get("message") or event.get("note") or "").strip()
 
 
-def _count(event: Object, now_ns: int) -> int:
+def _event_count_cell(event: Object, now_ns: int) -> int:
     del now_ns
     if (series := event.get("series")) is not None:
         return int(series.get("count") or 0)
     return int(event.get("count") or event.get("deprecatedCount") or 1)
 
 
-def _access_modes(*path: str) -> Cell:
+def _access_modes_cell(*path: str) -> Cell:
     def cell(obj: Object, now_ns: int) -> str:
         del now_ns
         modes = field(obj, *path, default=())
@@ -133,7 +133,7 @@ def _access_modes(*path: str) -> Cell:
     return cell
 
 
-def _claim(volume: Object, now_ns: int) -> str:
+def _claim_cell(volume: Object, now_ns: int) -> str:
     del now_ns
     claim = field(volume, "spec", "claimRef")
     return "" if claim is None else f"{claim.get('namespace', '')}/{claim.get('name', '')}"
@@ -163,7 +163,7 @@ def _if_bound(of_claim: Cell) -> Cell:
     return lambda obj, now_ns: of_claim(obj, now_ns) if field(obj, "spec", "volumeName") else ""
 
 
-def _kernel(node: Object, now_ns: int) -> str:
+def _kernel_cell(node: Object, now_ns: int) -> str:
     del now_ns
     info: Object = field(node, "status", "nodeInfo", default={})
     version, architecture = info.get("kernelVersion") or "<unknown>", info.get("architecture")
@@ -172,15 +172,15 @@ def _kernel(node: Object, now_ns: int) -> str:
 
 NODE: Table = (
     NAME,
-    Column("Status", _node_state),
-    Column("Roles", _roles),
+    Column("Status", _node_status_cell),
+    Column("Roles", _roles_cell),
     AGE,
     Column("Version", at("status", "nodeInfo", "kubeletVersion", default="")),
-    wide("Internal-IP", _address("InternalIP")),
-    wide("External-IP", _address("ExternalIP")),
-    wide("OS-Image", _info("osImage")),
-    wide("Kernel-Version", _kernel),
-    wide("Container-Runtime", _info("containerRuntimeVersion")),
+    wide("Internal-IP", _address_cell("InternalIP")),
+    wide("External-IP", _address_cell("ExternalIP")),
+    wide("OS-Image", _node_info_cell("osImage")),
+    wide("Kernel-Version", _kernel_cell),
+    wide("Container-Runtime", _node_info_cell("containerRuntimeVersion")),
 )
 
 
@@ -188,15 +188,15 @@ NAMESPACE: Table = (NAME, Column("Status", at("status", "phase", default="")), A
 
 
 EVENT: Table = (
-    Column("Last Seen", _last_seen),
+    Column("Last Seen", _last_seen_cell),
     Column("Type", at("type", default="")),
     Column("Reason", at("reason", default="")),
-    Column("Object", _about),
-    wide("Subobject", _subobject),
-    wide("Source", _event_source),
-    Column("Message", _message),
-    wide("First Seen", _first_seen),
-    wide("Count", _count),
+    Column("Object", _object_cell),
+    wide("Subobject", _subobject_cell),
+    wide("Source", _event_source_cell),
+    Column("Message", _message_cell),
+    wide("First Seen", _first_seen_cell),
+    wide("Count", _event_count_cell),
     attrs.evolve(NAME, wide=True),
 )
 
@@ -209,12 +209,12 @@ def _healthy(component: Object) -> Object:
     return get_condition({"status": component}, "Healthy") or {}
 
 
-def _health(component: Object, _now_ns: int) -> str:
+def _health_cell(component: Object, _now_ns: int) -> str:
     condition = _healthy(component)
     return {"True": "Healthy", "False": "Unhealthy"}.get(condition.get("status", ""), "Unknown")
 
 
-def _of_health(name: str) -> Cell:
+def _health_field_cell(name: str) -> Cell:
     def cell(component: Object, _now_ns: int) -> str:
         return str(_healthy(component).get(name) or "")
 
@@ -223,25 +223,30 @@ def _of_health(name: str) -> Cell:
 
 COMPONENT_STATUS: Table = (
     NAME,
-    Column("Status", _health),
-    Column("Message", _of_health("message")),
-    Column("Error", _of_health("error")),
+    Column("Status", _health_cell),
+    Column("Message", _health_field_cell("message")),
+    Column("Error", _health_field_cell("error")),
 )
 
 
-CONFIG_MAP: Table = (NAME, Column("Data", _data), AGE)
+CONFIG_MAP: Table = (NAME, Column("Data", _data_count_cell), AGE)
 
 
-SECRET: Table = (NAME, Column("Type", at("type", default="")), Column("Data", _data), AGE)
+SECRET: Table = (
+    NAME,
+    Column("Type", at("type", default="")),
+    Column("Data", _data_count_cell),
+    AGE,
+)
 
 
 PERSISTENT_VOLUME: Table = (
     NAME,
     Column("Capacity", at("spec", "capacity", "storage", default="0")),
-    Column("Access Modes", _access_modes("spec", "accessModes")),
+    Column("Access Modes", _access_modes_cell("spec", "accessModes")),
     Column("Reclaim Policy", at("spec", "persistentVolumeReclaimPolicy", default="")),
     Column("Status", _phase),
-    Column("Claim", _claim),
+    Column("Claim", _claim_cell),
     Column("StorageClass", _class),
     Column("VolumeAttributesClass", at("spec", "volumeAttributesClassName", default="<unset>")),
     Column("Reason", at("status", "reason", default="")),
@@ -255,7 +260,7 @@ PERSISTENT_VOLUME_CLAIM: Table = (
     Column("Status", _phase),
     Column("Volume", at("spec", "volumeName", default="")),
     Column("Capacity", _if_bound(at("status", "capacity", "storage", default="0"))),
-    Column("Access Modes", _if_bound(_access_modes("status", "accessModes"))),
+    Column("Access Modes", _if_bound(_access_modes_cell("status", "accessModes"))),
     Column("StorageClass", _class),
     Column("VolumeAttributesClass", at("spec", "volumeAttributesClassName", default="<unset>")),
     AGE,
@@ -294,22 +299,22 @@ PRIORITY_CLASS: Table = (
 )
 
 
-def _flag(name: str, *path: str) -> Column:
+def _boolean_column(name: str, *path: str) -> Column:
     return Column(name, at(*path, default=False), type="boolean")
 
 
-def _audiences(driver: Object, now_ns: int) -> str:
+def _audiences_cell(driver: Object, now_ns: int) -> str:
     del now_ns
     requests = field(driver, "spec", "tokenRequests", default=())
     return ",".join(request.get("audience", "") for request in requests) or "<unset>"
 
 
-def _modes(driver: Object, now_ns: int) -> str:
+def _lifecycle_modes_cell(driver: Object, now_ns: int) -> str:
     del now_ns
     return ",".join(field(driver, "spec", "volumeLifecycleModes", default=())) or "<none>"
 
 
-def _claim_state(claim: Object, now_ns: int) -> str:
+def _claim_state_cell(claim: Object, now_ns: int) -> str:
     del now_ns
     states = []
     if is_being_deleted(claim):
@@ -325,12 +330,12 @@ def _claim_state(claim: Object, now_ns: int) -> str:
 
 CSI_DRIVER: Table = (
     NAME,
-    _flag("AttachRequired", "spec", "attachRequired"),
-    _flag("PodInfoOnMount", "spec", "podInfoOnMount"),
-    _flag("StorageCapacity", "spec", "storageCapacity"),
-    Column("TokenRequests", _audiences),
-    _flag("RequiresRepublish", "spec", "requiresRepublish"),
-    Column("Modes", _modes),
+    _boolean_column("AttachRequired", "spec", "attachRequired"),
+    _boolean_column("PodInfoOnMount", "spec", "podInfoOnMount"),
+    _boolean_column("StorageCapacity", "spec", "storageCapacity"),
+    Column("TokenRequests", _audiences_cell),
+    _boolean_column("RequiresRepublish", "spec", "requiresRepublish"),
+    Column("Modes", _lifecycle_modes_cell),
     AGE,
 )
 
@@ -354,7 +359,7 @@ VOLUME_ATTACHMENT: Table = (
     Column("Attacher", at("spec", "attacher", default=""), format="name"),
     Column("PV", at("spec", "source", "persistentVolumeName", default="")),
     Column("Node", at("spec", "nodeName", default="")),
-    _flag("Attached", "status", "attached"),
+    _boolean_column("Attached", "status", "attached"),
     AGE,
 )
 
@@ -362,7 +367,7 @@ VOLUME_ATTACHMENT: Table = (
 VOLUME_ATTRIBUTES_CLASS: Table = (NAME, Column("DriverName", at("driverName", default="")), AGE)
 
 
-RESOURCE_CLAIM: Table = (NAME, Column("State", _claim_state), AGE)
+RESOURCE_CLAIM: Table = (NAME, Column("State", _claim_state_cell), AGE)
 
 
 RESOURCE_SLICE: Table = (

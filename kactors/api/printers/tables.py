@@ -106,10 +106,10 @@ def row(obj: Object, columns: Iterable[Column], now_ns: int) -> list[str]:
         columns: the columns to fill.
         now_ns: the present time, in nanoseconds since 1970.
     """
-    return [_text(column.cell(obj, now_ns)) for column in columns]
+    return [_cell_text(column.cell(obj, now_ns)) for column in columns]
 
 
-def _text(value: Value) -> str:
+def _cell_text(value: Value) -> str:
     if value is None:
         return NONE
     return str(value).lower() if isinstance(value, bool) else str(value)

@@ -55,7 +55,7 @@ def selector(*path: str) -> Cell:
     return cell
 
 
-def _ratio(part: tuple[str, ...], whole: tuple[str, ...]) -> Cell:
+def _ratio_cell(part: tuple[str, ...], whole: tuple[str, ...]) -> Cell:
     def cell(obj: Object, now_ns: int) -> str:
         del now_ns
         return f"{field(obj, *part, default=0)}/{field(obj, *whole, default=0)}"
@@ -63,7 +63,7 @@ def _ratio(part: tuple[str, ...], whole: tuple[str, ...]) -> Cell:
     return cell
 
 
-def _job_state(job: Object, now_ns: int) -> str:
+def _job_status_cell(job: Object, now_ns: int) -> str:
     del now_ns
     for condition in ("Complete", "Failed"):
         if is_true(job, condition):
@@ -73,7 +73,7 @@ def _job_state(job: Object, now_ns: int) -> str:
     return next((condition for condition in _JOB_CONDITIONS if is_true(job, condition)), "Running")
 
 
-def _completions(job: Object, now_ns: int) -> str:
+def _completions_cell(job: Object, now_ns: int) -> str:
     del now_ns
     succeeded = field(job, "status", "succeeded", default=0)
     wanted = field(job, "spec", "completions")
@@ -83,7 +83,7 @@ def _completions(job: Object, now_ns: int) -> str:
     return f"{succeeded}/1 of {parallel}" if parallel > 1 else f"{succeeded}/1"
 
 
-def _duration(job: Object, now_ns: int) -> str:
+def _duration_cell(job: Object, now_ns: int) -> str:
     started = field(job, "status", "startTime")
     if started is None:
         return ""
@@ -92,17 +92,17 @@ def _duration(job: Object, now_ns: int) -> str:
     return human_duration(end - parse_time(started))
 
 
-def _last_schedule(job: Object, now_ns: int) -> str:
+def _last_schedule_cell(job: Object, now_ns: int) -> str:
     last = field(job, "status", "lastScheduleTime")
     return "<none>" if last is None else since(last, now_ns)
 
 
-def _suspended(job: Object, now_ns: int) -> str:
+def _suspend_cell(job: Object, now_ns: int) -> str:
     del now_ns
     return str(field(job, "spec", "suspend", default="<unset>"))
 
 
-def _controller(obj: Object, now_ns: int) -> str:
+def _controller_cell(obj: Object, now_ns: int) -> str:
     del now_ns
     owner = owner_of_controller(obj)
     if owner is None:
@@ -126,7 +126,7 @@ _REPLICAS: Table = (
 
 DEPLOYMENT: Table = (
     NAME,
-    Column("Ready", _ratio(("status", "readyReplicas"), ("spec", "replicas"))),
+    Column("Ready", _ratio_cell(("status", "readyReplicas"), ("spec", "replicas"))),
     Column("Up-to-date", at("status", "updatedReplicas", default=0)),
     Column("Available", at("status", "availableReplicas", default=0)),
     AGE,
@@ -161,7 +161,7 @@ REPLICA_SET: Table = (
 
 STATEFUL_SET: Table = (
     NAME,
-    Column("Ready", _ratio(("status", "readyReplicas"), ("spec", "replicas"))),
+    Column("Ready", _ratio_cell(("status", "readyReplicas"), ("spec", "replicas"))),
     AGE,
     *_CONTAINERS,
 )
@@ -185,7 +185,7 @@ DAEMON_SET: Table = (
 
 CONTROLLER_REVISION: Table = (
     NAME,
-    Column("Controller", _controller),
+    Column("Controller", _controller_cell),
     Column("Revision", at("revision", default=0)),
     AGE,
 )
@@ -193,9 +193,9 @@ CONTROLLER_REVISION: Table = (
 
 JOB: Table = (
     NAME,
-    Column("Status", _job_state),
-    Column("Completions", _completions),
-    Column("Duration", _duration),
+    Column("Status", _job_status_cell),
+    Column("Completions", _completions_cell),
+    Column("Duration", _duration_cell),
     AGE,
     *_WIDE,
 )
@@ -205,9 +205,9 @@ CRON_JOB: Table = (
     NAME,
     Column("Schedule", at("spec", "schedule")),
     Column("Timezone", at("spec", "timeZone")),
-    Column("Suspend", _suspended, type="boolean"),
+    Column("Suspend", _suspend_cell, type="boolean"),
     number("Active", lambda obj, _: len(field(obj, "status", "active", default=()))),
-    Column("Last Schedule", _last_schedule),
+    Column("Last Schedule", _last_schedule_cell),
     AGE,
     wide("Containers", containers(*_JOB_TEMPLATE)),
     wide("Images", images(*_JOB_TEMPLATE)),
@@ -262,7 +262,7 @@ class _Summary:
         self.restarted = max(self.restarted, finished)
 
 
-def _summary(pod: Object) -> _Summary:
+def _summarize_pod(pod: Object) -> _Summary:
     status: Object = pod.get("status") or {}
     spec: Object = pod.get("spec") or {}
     sidecars = [
@@ -303,7 +303,7 @@ def _look_at_init_containers(summary: _Summary, pod: Object, sidecars: Sequence[
             summary.ready += bool(status.get("ready"))
             continue
         if terminated is not None:
-            summary.reason = f"Init:{_end_of(terminated)}"
+            summary.reason = f"Init:{_termination_reason(terminated)}"
         elif waiting.get("reason") and waiting["reason"] != "PodInitializing":
             summary.reason = f"Init:{waiting['reason']}"
         else:
@@ -322,7 +322,7 @@ def _look_at_containers(summary: _Summary, pod: Object) -> None:
         if reason := field(state, "waiting", "reason", default=""):
             summary.reason = reason
         elif (terminated := state.get("terminated")) is not None:
-            summary.reason = _end_of(terminated)
+            summary.reason = _termination_reason(terminated)
             failure = summary.reason if terminated.get("exitCode") else failure
         elif status.get("ready") and state.get("running") is not None:
             runs = True
@@ -334,7 +334,7 @@ def _look_at_containers(summary: _Summary, pod: Object) -> None:
             summary.reason = failure or ("NotReady" if runs else summary.reason)
 
 
-def _end_of(terminated: Object) -> str:
+def _termination_reason(terminated: Object) -> str:
     if reason := terminated.get("reason"):
         return str(reason)
     if signal := terminated.get("signal"):
@@ -342,25 +342,25 @@ def _end_of(terminated: Object) -> str:
     return f"ExitCode:{terminated.get('exitCode', 0)}"
 
 
-def _ready(pod: Object, now_ns: int) -> str:
+def _ready_cell(pod: Object, now_ns: int) -> str:
     del now_ns
-    summary = _summary(pod)
+    summary = _summarize_pod(pod)
     return f"{summary.ready}/{summary.total}"
 
 
-def _state(pod: Object, now_ns: int) -> str:
+def _pod_status_cell(pod: Object, now_ns: int) -> str:
     del now_ns
-    return _summary(pod).reason
+    return _summarize_pod(pod).reason
 
 
-def _restarts(pod: Object, now_ns: int) -> str:
-    summary = _summary(pod)
+def _restarts_cell(pod: Object, now_ns: int) -> str:
+    summary = _summarize_pod(pod)
     if not summary.restarts or not summary.restarted:
         return str(summary.restarts)
     return f"{summary.restarts} ({since(summary.restarted, now_ns)} ago)"
 
 
-def _gates(pod: Object, now_ns: int) -> str:
+def _readiness_gates_cell(pod: Object, now_ns: int) -> str:
     del now_ns
     gates = field(pod, "spec", "readinessGates", default=())
     if not gates:
@@ -368,7 +368,7 @@ def _gates(pod: Object, now_ns: int) -> str:
     return f"{sum(is_true(pod, gate['conditionType']) for gate in gates)}/{len(gates)}"
 
 
-def _ip(pod: Object, now_ns: int) -> str:
+def _ip_cell(pod: Object, now_ns: int) -> str:
     del now_ns
     addresses = field(pod, "status", "podIPs", default=())
     address = addresses[0].get("ip") if addresses else field(pod, "status", "podIP")
@@ -377,12 +377,12 @@ def _ip(pod: Object, now_ns: int) -> str:
 
 POD: Table = (
     NAME,
-    Column("Ready", _ready),
-    Column("Status", _state),
-    Column("Restarts", _restarts),
+    Column("Ready", _ready_cell),
+    Column("Status", _pod_status_cell),
+    Column("Restarts", _restarts_cell),
     AGE,
-    wide("IP", _ip),
+    wide("IP", _ip_cell),
     wide("Node", at("spec", "nodeName")),
     wide("Nominated Node", at("status", "nominatedNodeName")),
-    wide("Readiness Gates", _gates),
+    wide("Readiness Gates", _readiness_gates_cell),
 )

@@ -109,7 +109,7 @@ def conform(name: str, obj: Object) -> Conformed:
     try:
         conformed = _checker(f"@{name}")(obj, None, unknown)
     except _Mistyped as error:
-        raise _refusal(error, name) from None
+        raise _unmarshal_error(error, name) from None
     return Conformed(conformed, tuple(unknown))
 
 
@@ -120,7 +120,7 @@ Place = tuple["Place | None", str | int | tuple[str]]
 Checker = Callable[[Any, "Place | None", list[str]], Any]
 
 
-def _path(location: "Place | None", *, indices: bool = True) -> str:
+def _path_text(location: "Place | None", *, indices: bool = True) -> str:
     parts: list[str] = []
     while location is not None:
         location, name = location
@@ -167,19 +167,19 @@ def json_type(value: Any) -> str:
     return "string" if isinstance(value, str) else "array" if isinstance(value, list) else "object"
 
 
-def _string(value: Any, location: Place | None, _: list[str]) -> Any:
+def _check_str(value: Any, location: Place | None, _: list[str]) -> Any:
     if value.__class__ is not str:
         raise _Mistyped(json_type(value), "string", location)
     return value
 
 
-def _boolean(value: Any, location: Place | None, _: list[str]) -> Any:
+def _check_bool(value: Any, location: Place | None, _: list[str]) -> Any:
     if value.__class__ is not bool:
         raise _Mistyped(json_type(value), "bool", location)
     return value
 
 
-def _integer(bits: int) -> Checker:
+def _int_checker(bits: int) -> Checker:
     low, high = -(2 ** (bits - 1)), 2 ** (bits - 1) - 1
 
     def check(value: Any, location: Place | None, _: list[str]) -> Any:
@@ -192,13 +192,13 @@ def _integer(bits: int) -> Checker:
     return check
 
 
-def _number(value: Any, location: Place | None, _: list[str]) -> Any:
+def _check_float(value: Any, location: Place | None, _: list[str]) -> Any:
     if value.__class__ is not int and value.__class__ is not float:
         raise _Mistyped(json_type(value), "float64", location)
     return value
 
 
-def _base64(value: Any, location: Place | None, _: list[str]) -> Any:
+def _check_bytes(value: Any, location: Place | None, _: list[str]) -> Any:
     if value.__class__ is not str:
         raise _Mistyped(json_type(value), "[]uint8", location)
     try:
@@ -215,7 +215,7 @@ def _first_illegal(text: str) -> int:
     return end if end < len(text.rstrip("=")) else len(text) - len(text) % 4
 
 
-def _quantity(value: Any, location: Place | None, _: list[str]) -> Any:
+def _check_quantity(value: Any, location: Place | None, _: list[str]) -> Any:
     if value.__class__ not in {str, int, float}:
         raise _Mistyped(json_type(value), "resource.Quantity", location)
     try:
@@ -224,7 +224,7 @@ def _quantity(value: Any, location: Place | None, _: list[str]) -> Any:
         raise BadRequest(str(error).rpartition("; ")[2]) from None
 
 
-def _time(write: Callable[[int], str], wanted: str) -> Checker:
+def _time_checker(write: Callable[[int], str], wanted: str) -> Checker:
     micro = wanted == "v1.MicroTime"
 
     def check(value: Any, location: Place | None, _: list[str]) -> Any:
@@ -244,14 +244,15 @@ def _int_or_string(value: Any, location: Place | None, _: list[str]) -> Any:
     return value
 
 
-def _anything(value: Any, _place: Place | None, _: list[str]) -> Any:
+def _unchecked(value: Any, _place: Place | None, _: list[str]) -> Any:
     return deep_copy(value)
 
 
 _SCALARS: dict[str, Checker] = {
-    "s": _string, "i": _integer(32), "l": _integer(64), "f": _number, "b": _boolean, "y": _base64,
-    "q": _quantity, "t": _time(format_time, "v1.Time"),
-    "u": _time(format_micro_time, "v1.MicroTime"), "x": _int_or_string, "*": _anything,
+    "s": _check_str, "i": _int_checker(32), "l": _int_checker(64), "f": _check_float,
+    "b": _check_bool, "y": _check_bytes,
+    "q": _check_quantity, "t": _time_checker(format_time, "v1.Time"),
+    "u": _time_checker(format_micro_time, "v1.MicroTime"), "x": _int_or_string, "*": _unchecked,
 }  # fmt: skip
 _ZEROES: dict[str, Any] = {"s": "", "i": 0, "l": 0, "f": 0, "b": False, "q": "0", "y": ""}
 
@@ -324,17 +325,17 @@ def _struct_checker(name: str) -> Checker:
                 continue
             if item is None:
                 if key not in structure.fields:
-                    unknown.append(_path((location, key)))
+                    unknown.append(_path_text((location, key)))
                 continue
             known = fields.get(key) or of_field(key)
             if known is None:
-                unknown.append(_path((location, key)))
+                unknown.append(_path_text((location, key)))
                 continue
             checker, may_be_empty = known
             try:
                 item = checker(item, (location, key), unknown)
             except _Mistyped as error:
-                raise _refusal(error, name) from None
+                raise _unmarshal_error(error, name) from None
             if item or (key not in omitted and (may_be_empty or _has_value(item))):
                 conformed[key] = item
         return conformed
@@ -375,7 +376,7 @@ def _may_be_empty(field: Field) -> bool:
     return field.required or field.type[0] not in "[{"
 
 
-def _refusal(error: _Mistyped, struct: str) -> BadRequest:
-    field = _path(error.place, indices=False)
+def _unmarshal_error(error: _Mistyped, struct: str) -> BadRequest:
+    field = _path_text(error.place, indices=False)
     target = f"Go struct field {struct.rpartition('.')[2]}.{field}" if field else "Go value"
     return BadRequest(f"json: cannot unmarshal {error.found} into {target} of type {error.wanted}")

@@ -83,7 +83,7 @@ def _structure() -> dict[str, Any]:
 
 
 @cache
-def _omitted() -> dict[str, str]:
+def _load_omitted_fields() -> dict[str, str]:
     text = (files("kactors.api.schema") / "omitted.json").read_text(encoding="utf-8")
     omitted: dict[str, str] = json.loads(text)
     return omitted
@@ -97,7 +97,7 @@ def removed_definitions() -> dict[str, Any]:
     return entries
 
 
-def _entry(name: str) -> Any:
+def _definition_entry(name: str) -> Any:
     return _structure().get(name) or removed_definitions().get(name)
 
 
@@ -108,21 +108,21 @@ def definition(name: str) -> Definition:
     Raises:
         UnknownKind: no definition has this name.
     """
-    entry = _entry(name)
+    entry = _definition_entry(name)
     if entry is None:
         raise UnknownKind(f"the structure of {name!r}")
-    required, omitted = entry["r"], _omitted().get(name, entry.get("o", "")).split()
+    required, omitted = entry["r"], _load_omitted_fields().get(name, entry.get("o", "")).split()
     return Definition(
         name,
         {
-            key: _field(written, required=key in required, omitted=key in omitted)
+            key: _parse_field(written, required=key in required, omitted=key in omitted)
             for key, written in entry["p"].items()
         },
         "a" in entry,
     )
 
 
-def _field(written: Any, *, required: bool, omitted: bool) -> Field:
+def _parse_field(written: Any, *, required: bool, omitted: bool) -> Field:
     if isinstance(written, str):
         return Field(written, required, atomic=_is_atomic(written), omitted=omitted)
     kind, keys, merge_key, strategy = written
@@ -145,7 +145,7 @@ _OF_MAPS = (["!"], ["+"])
 
 def _is_atomic(kind: str) -> bool:
     """Return whether a type is a definition that is always atomic."""
-    return kind[0] == "@" and "a" in _entry(kind[1:])
+    return kind[0] == "@" and "a" in _definition_entry(kind[1:])
 
 
 _INTERNAL_EMPTY: Final = {"s": "", "i": 0, "b": False, "q": "0", "x": 0}
@@ -166,16 +166,16 @@ _WITH_METADATA: Final = {
 
 
 @cache
-def _structs() -> dict[str, list[tuple[str, str, str]]]:
+def _load_internal_structs() -> dict[str, list[tuple[str, str, str]]]:
     text = (files("kactors.api.schema") / "internal.json").read_text(encoding="utf-8")
     structs: dict[str, str] = json.loads(text)
     return {
-        name: [_internal_field(written) for written in fields.split()]
+        name: [_parse_internal_field(written) for written in fields.split()]
         for name, fields in structs.items()
     }
 
 
-def _internal_field(text: str) -> tuple[str, str, str]:
+def _parse_internal_field(text: str) -> tuple[str, str, str]:
     go_name, _, rest = text.partition(":")
     name, _, kind = rest.partition(":")
     return go_name, name or go_name[0].lower() + go_name[1:], kind
@@ -195,7 +195,9 @@ def as_internal(name: str, obj: Object | None) -> Any:
     if name == "core.PodSpec":
         moved = {key: obj[key] for key in _MOVED if key in obj}
         obj = {**obj, "securityContext": {**(obj.get("securityContext") or {}), **moved}}
-    shown = {go_name: _shown(kind, obj.get(key)) for go_name, key, kind in _structs()[name]}
+    shown = {
+        go_name: _shown(kind, obj.get(key)) for go_name, key, kind in _load_internal_structs()[name]
+    }
     if name not in _WITH_METADATA:
         return shown
     meta: Object = obj.get("metadata") or {}

@@ -73,21 +73,21 @@ class _ResourceCheck:
     authorizer: Authorizer
     asked: Attributes
 
-    def _with(self, **changes: Any) -> "_ResourceCheck":
+    def _with_attributes(self, **changes: Any) -> "_ResourceCheck":
         return attrs.evolve(self, asked=attrs.evolve(self.asked, **changes))
 
     def subresource(self, name: str) -> "_ResourceCheck":
-        return self._with(subresource=name)
+        return self._with_attributes(subresource=name)
 
     def namespace(self, name: str) -> "_ResourceCheck":
-        return self._with(namespace=name)
+        return self._with_attributes(namespace=name)
 
     def name(self, name: str) -> "_ResourceCheck":
-        return self._with(name=name)
+        return self._with_attributes(name=name)
 
     def fieldSelector(self, text: str) -> "_ResourceCheck":  # noqa: N802 - as expressions name it
         with suppress(MalformedSelector):
-            return self._with(fields=FieldSelector.parse(text))
+            return self._with_attributes(fields=FieldSelector.parse(text))
         return self
 
     def labelSelector(self, text: str) -> "_ResourceCheck":  # noqa: ARG002, N802 - no rule has labels

@@ -40,12 +40,12 @@ class _SignerRights(Plugin):
         if not self._concerns(request):
             return
         signer = field(request.existing, "spec", "signerName", default="")
-        if not self._may(request.user, signer):
+        if not self._may_use_signer(request.user, signer):
             raise request.refusal(
                 f'user not permitted to {self.verb} requests with signerName "{signer}"'
             )
 
-    def _may(self, user: User, signer: str) -> bool:
+    def _may_use_signer(self, user: User, signer: str) -> bool:
         names = (signer, f"{signer.partition('/')[0]}/*")
         return any(
             self.backend.authorizer.allows(Attributes(user, self.verb, GROUP, "signers", name=name))

@@ -65,7 +65,7 @@ def load_admission_configuration(path: Path) -> AdmissionConfiguration:
     Raises:
         BadServerConfig: the file, or one that it names, cannot be read or is invalid.
     """
-    configuration = _Values(_object_in(path), str(path))
+    configuration = _Values(_read_single_object(path), str(path))
     configuration.check_kind([(version, "AdmissionConfiguration") for version in _FILES])
     configuration.check_names("plugins")
     read: dict[str, Any] = {}
@@ -77,7 +77,7 @@ def load_admission_configuration(path: Path) -> AdmissionConfiguration:
         field_path = f"{plugin.place}.configuration"
         if inner is None:
             file = path.parent / plugin.text("path")
-            inner, field_path = _object_in(file), str(file)
+            inner, field_path = _read_single_object(file), str(file)
         field, read_plugin = _READERS[name]
         read.setdefault(field, read_plugin(_Values(inner, field_path)))
     return AdmissionConfiguration(**read)
@@ -98,12 +98,12 @@ def limited_resources(resources: Sequence[Any]) -> tuple[LimitedResource, ...]:
     return tuple(
         resource
         if isinstance(resource, LimitedResource)
-        else _limited_resource(_Values(resource, f"limited_resources[{index}]"))
+        else _parse_limited_resource(_Values(resource, f"limited_resources[{index}]"))
         for index, resource in enumerate(resources)
     )
 
 
-def _limited_resource(values: "_Values") -> LimitedResource:
+def _parse_limited_resource(values: "_Values") -> LimitedResource:
     values.check_names("apiGroup", "resource", "matchContains", "matchScopes")
     if not values.text("resource"):
         raise values.error("resource", "is missing: give a plural name, such as pods")
@@ -122,13 +122,13 @@ def _limited_resource(values: "_Values") -> LimitedResource:
     )
 
 
-def _quotas(values: "_Values") -> tuple[LimitedResource, ...]:
+def _parse_quota_config(values: "_Values") -> tuple[LimitedResource, ...]:
     values.check_kind(_QUOTAS)
     values.check_names("limitedResources")
-    return tuple(map(_limited_resource, values.objects("limitedResources")))
+    return tuple(map(_parse_limited_resource, values.objects("limitedResources")))
 
 
-def _pod_security(values: "_Values") -> PodSecurityConfiguration:
+def _parse_pod_security_config(values: "_Values") -> PodSecurityConfiguration:
     values.check_kind(_PODS)
     values.check_names("defaults", "exemptions")
     defaults, exempt = values.object("defaults"), values.object("exemptions")
@@ -153,8 +153,8 @@ def _pod_security(values: "_Values") -> PodSecurityConfiguration:
 
 #: The field of `AdmissionConfiguration` of each plugin, and what reads it.
 _READERS: Final[Mapping[str, tuple[str, Callable[["_Values"], Any]]]] = {
-    "PodSecurity": ("pod_security", _pod_security),
-    "ResourceQuota": ("limited_resources", _quotas),
+    "PodSecurity": ("pod_security", _parse_pod_security_config),
+    "ResourceQuota": ("limited_resources", _parse_quota_config),
 }
 
 
@@ -222,7 +222,7 @@ class _Values:
         return [_Values(item, f"{self.place}.{name}[{index}]") for index, item in enumerate(items)]
 
 
-def _object_in(path: Path) -> Any:
+def _read_single_object(path: Path) -> Any:
     try:
         documents = [document.value for document in read_documents(path.read_bytes())]
     except OSError as problem:

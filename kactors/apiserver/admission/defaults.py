@@ -74,13 +74,15 @@ class DefaultTolerationSeconds(Plugin):
         spec = request.new.setdefault("spec", {})
         present = spec.get("tolerations") or []
         missing = [
-            key for key in _KEYS if not any(_tolerates(toleration, key) for toleration in present)
+            key
+            for key in _KEYS
+            if not any(_tolerates_no_execute(toleration, key) for toleration in present)
         ]
         if missing:
-            spec["tolerations"] = [*present, *map(_toleration, missing)]
+            spec["tolerations"] = [*present, *map(_default_toleration, missing)]
 
 
-def _tolerates(toleration: Object, key: str) -> bool:
+def _tolerates_no_execute(toleration: Object, key: str) -> bool:
     return toleration.get("key") in {key, "", None} and toleration.get("effect") in {
         "NoExecute",
         "",
@@ -88,7 +90,7 @@ def _tolerates(toleration: Object, key: str) -> bool:
     }
 
 
-def _toleration(key: str) -> Object:
+def _default_toleration(key: str) -> Object:
     return {
         "key": key,
         "operator": "Exists",

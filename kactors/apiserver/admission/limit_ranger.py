@@ -80,10 +80,10 @@ def pod_faults(limits: Object, spec: Object) -> Iterator[str]:
     if limits["type"] == "Container":
         for kind in ("containers", "initContainers"):
             for container in spec.get(kind) or ():
-                yield from _faults(limits, *_resources(container))
+                yield from _limit_violations(limits, *_resources(container))
     elif limits["type"] == "Pod":
         pod = {"spec": {**spec, "overhead": {}}}
-        yield from _faults(
+        yield from _limit_violations(
             limits, total_quantities(pod, "requests"), total_quantities(pod, "limits")
         )
 
@@ -117,7 +117,7 @@ def _resources(holder: Object) -> tuple[Amounts, Amounts]:
     return requests, limits
 
 
-def _faults(limits: Object, requests: Amounts, most: Amounts) -> Iterator[str]:
+def _limit_violations(limits: Object, requests: Amounts, most: Amounts) -> Iterator[str]:
     kind = limits["type"]
     for name, text in (limits.get("min") or {}).items():
         least, rule = parse_quantity(text), f"minimum {name} usage per {kind} is {text}"
@@ -151,7 +151,7 @@ def claim_faults(limits: Object, spec: Object) -> Iterator[str]:
     if limits["type"] != "PersistentVolumeClaim":
         return
     requests, _ = _resources(spec)
-    yield from _faults({"type": limits["type"], "min": limits.get("min")}, requests, {})
+    yield from _limit_violations({"type": limits["type"], "min": limits.get("min")}, requests, {})
     for name, text in (limits.get("max") or {}).items():
         limit_text = f"maximum {name} usage per PersistentVolumeClaim is {text}"
         if name not in requests:

@@ -64,29 +64,33 @@ _ALL: Final = "*"
 
 def rule_matches(rule: Object, request: AdmissionRequest, resource: Resource) -> bool:
     """Return whether a webhook or policy rule matches a request, as if it were for ``resource``."""
-    if not _has(rule.get("operations"), request.operation.value):
+    if not _includes_or_wildcard(rule.get("operations"), request.operation.value):
         return False
-    if not _has(rule.get("apiGroups"), resource.group):
+    if not _includes_or_wildcard(rule.get("apiGroups"), resource.group):
         return False
-    if not _has(rule.get("apiVersions"), resource.version):
+    if not _includes_or_wildcard(rule.get("apiVersions"), resource.version):
         return False
     scope = rule.get("scope") or _ALL
     if scope != _ALL and (scope == "Namespaced") != resource.namespaced:
         return False
-    return any(_names(pattern, request, resource) for pattern in rule.get("resources") or ())
+    return any(
+        _rule_names_resource(pattern, request, resource) for pattern in rule.get("resources") or ()
+    )
 
 
 def names_resource(rule: Object, group: str, plural: str) -> bool:
     """Return whether a rule is about a resource, or about one of its subresources."""
     names = [name.partition("/")[0] for name in rule.get("resources") or ()]
-    return _has(rule.get("apiGroups"), group) and _has(names, plural)
+    return _includes_or_wildcard(rule.get("apiGroups"), group) and _includes_or_wildcard(
+        names, plural
+    )
 
 
-def _has(values: Any, wanted: str) -> bool:
+def _includes_or_wildcard(values: Any, wanted: str) -> bool:
     return _ALL in (values or ()) or wanted in (values or ())
 
 
-def _names(text: str, request: AdmissionRequest, resource: Resource) -> bool:
+def _rule_names_resource(text: str, request: AdmissionRequest, resource: Resource) -> bool:
     plural, _, subresource = text.partition("/")
     return plural in {_ALL, resource.plural} and (subresource in {_ALL, request.subresource})
 
@@ -166,9 +170,9 @@ def review_of(request: AdmissionRequest, uid: str = "") -> Object:
     attributes: Object = {
         "uid": uid,
         "kind": _kind(request, request.resource),
-        "resource": _plural(request.resource),
+        "resource": _group_version_resource(request.resource),
         "requestKind": _kind(request, request.requested),
-        "requestResource": _plural(request.requested),
+        "requestResource": _group_version_resource(request.requested),
         "name": request.name,
         "operation": request.operation.value,
         "userInfo": user_info(request.user),
@@ -204,7 +208,7 @@ def _kind(request: AdmissionRequest, resource: Resource) -> Object:
     return {"group": resource.group, "version": resource.version, "kind": resource.kind}
 
 
-def _plural(resource: Resource) -> Object:
+def _group_version_resource(resource: Resource) -> Object:
     return {"group": resource.group, "version": resource.version, "resource": resource.plural}
 
 

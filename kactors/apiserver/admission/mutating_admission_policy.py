@@ -48,7 +48,7 @@ class MutatingAdmissionPolicy(PolicyPlugin):
         for bound in await self.bound(request):
             if bound.problem:
                 if not bound.is_tolerant:
-                    problems.append((_said(bound, bound.problem), "Forbidden"))
+                    problems.append((_denial_message(bound, bound.problem), "Forbidden"))
                 continue
             name = f"policy {bound.name} {name_of(bound.variables['params'] or {})}"
             if not request.reinvocation.is_due(name, request.object):
@@ -56,7 +56,7 @@ class MutatingAdmissionPolicy(PolicyPlugin):
             seen = await converted(self.backend, request, bound.form)
             mutated, failed = mutate(bound, seen)
             if not bound.is_tolerant:
-                problems += [(_said(bound, failure), "Invalid") for failure in failed]
+                problems += [(_denial_message(bound, failure), "Invalid") for failure in failed]
             if changed := mutated != seen.object:
                 await taken_over(self.backend, request, bound.form, mutated)
             policy = bound.spec.get("reinvocationPolicy") or "Never"
@@ -65,7 +65,7 @@ class MutatingAdmissionPolicy(PolicyPlugin):
             raise _denial(request, problems)
 
 
-def _said(bound: BoundPolicy, problem: str) -> str:
+def _denial_message(bound: BoundPolicy, problem: str) -> str:
     name = bound.name if bound.binding else quoted(name_of(bound.policy))
     return f"policy {name} denied request: {problem}"
 
@@ -138,12 +138,12 @@ def _mutated(
 
 def _check_names(result: Any, path: str) -> None:
     """Refuse an apply configuration whose type names do not match its fields."""
-    faults = list(_misnamed(result, path))
+    faults = list(_type_name_errors(result, path))
     if faults:
         raise ExpressionError("type mismatch: " + "\n".join(faults))
 
 
-def _misnamed(result: Any, path: str) -> Iterator[str]:
+def _type_name_errors(result: Any, path: str) -> Iterator[str]:
     if isinstance(result, Made):
         if result.name != path:
             yield (
@@ -151,10 +151,10 @@ def _misnamed(result: Any, path: str) -> Iterator[str]:
                 "matches field name path from root Object type"
             )
         for name, value in result.items():
-            yield from _misnamed(value, f"{path}.{name}")
+            yield from _type_name_errors(value, f"{path}.{name}")
     elif isinstance(result, list | dict):
         for value in result if isinstance(result, list) else result.values():
-            yield from _misnamed(value, path)
+            yield from _type_name_errors(value, path)
 
 
 def _json_value(value: Any) -> Any:

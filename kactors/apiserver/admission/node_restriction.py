@@ -81,12 +81,12 @@ class NodeRestriction(Plugin):
         if not node:
             return
         checks: dict[tuple[str, str], Check] = {
-            ("", "pods"): self._pods,
+            ("", "pods"): self._admit_pod,
             ("", "nodes"): self._node,
-            ("", "persistentvolumeclaims"): self._claim,
-            ("", "serviceaccounts"): self._token,
-            ("coordination.k8s.io", "leases"): _lease,
-            ("storage.k8s.io", "csinodes"): _storage_node,
+            ("", "persistentvolumeclaims"): self._admit_claim,
+            ("", "serviceaccounts"): self._admit_token,
+            ("coordination.k8s.io", "leases"): _admit_lease,
+            ("storage.k8s.io", "csinodes"): _admit_csi_node,
             ("resource.k8s.io", "resourceslices"): _slice,
             ("certificates.k8s.io", "certificatesigningrequests"): _certificate,
         }
@@ -96,10 +96,10 @@ class NodeRestriction(Plugin):
 
     # Pods -------------------------------------------------------------------------------------
 
-    async def _pods(self, request: AdmissionRequest, node: str) -> None:
+    async def _admit_pod(self, request: AdmissionRequest, node: str) -> None:
         match request.subresource, request.operation:
             case "", Operation.CREATE:
-                await self._mirror_pod(request, node)
+                await self._admit_mirror_pod(request, node)
             case "", Operation.DELETE:
                 await self._bound_here(request, request.name, node, "delete")
             case "", _:
@@ -108,7 +108,7 @@ class NodeRestriction(Plugin):
                     "create and delete mirror pods"
                 )
             case "status", Operation.UPDATE:
-                _pod_status(request, node)
+                _admit_pod_status(request, node)
             case "eviction", Operation.CREATE:
                 name = request.name or name_of(request.new)
                 if not name:
@@ -137,7 +137,7 @@ class NodeRestriction(Plugin):
                 f"node {node_text} can only {may_only} pods with spec.nodeName set to itself"
             )
 
-    async def _mirror_pod(self, request: AdmissionRequest, node: str) -> None:
+    async def _admit_mirror_pod(self, request: AdmissionRequest, node: str) -> None:
         pod = request.new
         may_only = f'node "{node}" can only create pods with'
         if MIRROR_POD not in annotations_of(pod):
@@ -197,7 +197,7 @@ class NodeRestriction(Plugin):
 
     # Others -----------------------------------------------------------------------------------
 
-    async def _claim(self, request: AdmissionRequest, node: str) -> None:
+    async def _admit_claim(self, request: AdmissionRequest, node: str) -> None:
         if request.subresource != "status":
             raise request.refusal("may only update PVC status")
         if request.operation is not Operation.UPDATE:
@@ -208,7 +208,7 @@ class NodeRestriction(Plugin):
                 "status.conditions"
             )
 
-    async def _token(self, request: AdmissionRequest, node: str) -> None:
+    async def _admit_token(self, request: AdmissionRequest, node: str) -> None:
         if request.operation is not Operation.CREATE or request.subresource != "token":
             return
         bound = field(request.new, "spec", "boundObjectRef", default={})
@@ -250,7 +250,7 @@ class NodeRestriction(Plugin):
             )
 
 
-def _pod_status(request: AdmissionRequest, node: str) -> None:
+def _admit_pod_status(request: AdmissionRequest, node: str) -> None:
     old, new = request.existing, request.new
     if field(old, "spec", "nodeName") != node:
         raise request.refusal(
@@ -263,7 +263,7 @@ def _pod_status(request: AdmissionRequest, node: str) -> None:
             raise request.refusal(f'node "{node}" cannot update {description}')
 
 
-async def _lease(request: AdmissionRequest, node: str) -> None:
+async def _admit_lease(request: AdmissionRequest, node: str) -> None:
     if request.namespace != LEASE_NAMESPACE:
         raise request.refusal(f'can only access leases in the "{LEASE_NAMESPACE}" system namespace')
     if _name_in(request) != node:
@@ -272,7 +272,7 @@ async def _lease(request: AdmissionRequest, node: str) -> None:
         )
 
 
-async def _storage_node(request: AdmissionRequest, node: str) -> None:
+async def _admit_csi_node(request: AdmissionRequest, node: str) -> None:
     if _name_in(request) != node:
         raise request.refusal("can only access CSINode with the same name as the requesting node")
 
@@ -322,16 +322,16 @@ def _forbidden_labels(new: dict[str, str], old: dict[str, str]) -> list[str]:
 
 def _is_forbidden(key: str) -> bool:
     owner = key.rpartition("/")[0]
-    if _within(owner, _RESTRICTED):
+    if _is_within_domain(owner, _RESTRICTED):
         return True
-    if not (_within(owner, "kubernetes.io") or _within(owner, "k8s.io")):
+    if not (_is_within_domain(owner, "kubernetes.io") or _is_within_domain(owner, "k8s.io")):
         return False
     return key not in _KUBELET_LABELS and not any(
-        _within(owner, prefix) for prefix in _KUBELET_PREFIXES
+        _is_within_domain(owner, prefix) for prefix in _KUBELET_PREFIXES
     )
 
 
-def _within(owner: str, domain: str) -> bool:
+def _is_within_domain(owner: str, domain: str) -> bool:
     return owner == domain or owner.endswith(f".{domain}")
 
 
@@ -399,13 +399,15 @@ async def _driver_of(backend: Backend, pod: Object, volume: Object) -> str:
     if field(volume, "ephemeral", "volumeClaimTemplate") is not None:
         name = f"{name_of(pod)}-{volume['name']}"
     if not name:
-        return _driver_in(volume)
+        return _csi_driver_of(volume)
     claim = await _get(backend, "persistentvolumeclaim", namespace_of(pod), name)
     bound = field(claim, "spec", "volumeName", default="")
-    return _driver_in(field(await _get(backend, "persistentvolume", "", bound), "spec", default={}))
+    return _csi_driver_of(
+        field(await _get(backend, "persistentvolume", "", bound), "spec", default={})
+    )
 
 
-def _driver_in(source: Object) -> str:
+def _csi_driver_of(source: Object) -> str:
     if driver := field(source, "csi", "driver"):
         return str(driver)
     return next((driver for kind, driver in _DRIVERS.items() if source.get(kind) is not None), "")

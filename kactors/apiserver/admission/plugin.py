@@ -110,7 +110,7 @@ class AdmissionRequest:
     ends_at: float = math.inf
 
     @requested.default
-    def _requested(self) -> Resource:
+    def _default_requested_resource(self) -> Resource:
         return self.resource
 
     def is_on(self, group: str, resource: str, subresource: str = "") -> bool:

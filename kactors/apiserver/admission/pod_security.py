@@ -265,10 +265,12 @@ def _is_significant(request: AdmissionRequest) -> bool:
 
     The standards depend on nothing else that can change. Source: `isSignificantPodUpdate`.
     """
-    return request.subresource not in _IGNORED and _images(request.new) != _images(request.existing)
+    return request.subresource not in _IGNORED and _container_images(
+        request.new
+    ) != _container_images(request.existing)
 
 
-def _images(pod: Object) -> list[list[tuple[str, str]]]:
+def _container_images(pod: Object) -> list[list[tuple[str, str]]]:
     return [
         [
             (

@@ -41,7 +41,7 @@ class PodResizeValidator(Plugin):
         system = labels_of(node).get(_OS, "linux")
         if system != "linux":
             why = f'pod resize is only supported on linux nodes, node "{name}" is "{system}"'
-            raise _refusal(request, why, "UnsupportedPlatform")
+            raise _refusal_with_cause(request, why, "UnsupportedPlatform")
         wanted = total_requests(pod["spec"])
         there = amounts_of(field(node, "status", "allocatable", default={}))
         over = [
@@ -51,10 +51,10 @@ class PodResizeValidator(Plugin):
         ]
         if over:
             why = f"node didn't have enough allocatable resources: {'; '.join(over)}"
-            raise _refusal(request, why, "NodeCapacity")
+            raise _refusal_with_cause(request, why, "NodeCapacity")
 
 
-def _refusal(request: AdmissionRequest, why: str, reason: str) -> Forbidden:
+def _refusal_with_cause(request: AdmissionRequest, why: str, reason: str) -> Forbidden:
     refusal = request.refusal(why)
     refusal.details = attrs.evolve(refusal.details, causes=(Cause(reason, ""),))
     return refusal
@@ -75,11 +75,11 @@ class PodTopologyLabels(Plugin):
         """Add the labels to a binding, or to a new pod that has a node already."""
         if request.subresource:
             if field(request.new, "target", "kind") == "Node":
-                await self._label(request.new, field(request.new, "target", "name"))
+                await self._copy_node_labels(request.new, field(request.new, "target", "name"))
         else:
-            await self._label(request.new, field(request.new, "spec", "nodeName"))
+            await self._copy_node_labels(request.new, field(request.new, "spec", "nodeName"))
 
-    async def _label(self, obj: Object, name: str | None) -> None:
+    async def _copy_node_labels(self, obj: Object, name: str | None) -> None:
         node = await self.find("nodes", "", name) if name else None
         node_labels = {} if node is None else labels_of(node)
         wanted = {label: node_labels[label] for label in _LABELS if label in node_labels}
@@ -229,7 +229,7 @@ class Priority(Plugin):
         name = spec.get("priorityClassName") or ""
         if not name:
             priority_class = min(
-                self._defaults(),
+                self._global_defaults(),
                 key=lambda priority_class: (priority_class["value"], name_of(priority_class)),
                 default=None,
             )
@@ -246,7 +246,7 @@ class Priority(Plugin):
             priority_class.get("preemptionPolicy", ""),
         )
 
-    def _defaults(self) -> Iterator[Object]:
+    def _global_defaults(self) -> Iterator[Object]:
         for entry in self.backend.caches.of(_GROUP, _RESOURCE).select(EVERYTHING):
             if entry.object.get("globalDefault"):
                 yield entry.object
@@ -261,7 +261,7 @@ class Priority(Plugin):
             return
         if not request.new.get("globalDefault"):
             return
-        for other in self._defaults():
+        for other in self._global_defaults():
             if name_of(other) != name_of(request.new):
                 raise request.refusal(
                     f"PriorityClass {name_of(other)} is already marked as default. Only one "

@@ -144,7 +144,7 @@ class PolicyPlugin(Plugin):
             form = self.form_of(constraints, request, labels)
             further = field(binding, "spec", "matchResources")
             if form and (further is None or self.form_of(further, request, labels)):
-                bound_policies += self._with_parameters(
+                bound_policies += self._bind_parameters(
                     policy.object, binding, form, request, namespace
                 )
         return bound_policies
@@ -172,7 +172,7 @@ class PolicyPlugin(Plugin):
             return None
         return about("resourceRules") if constraints.get("resourceRules") else request.requested
 
-    def _with_parameters(
+    def _bind_parameters(
         self,
         policy: Object,
         binding: Object,
@@ -193,7 +193,7 @@ class PolicyPlugin(Plugin):
         if source is None:
             problem = (
                 "failed to configure policy: failed to find resource referenced by paramKind: "
-                f"'{_printed(kind)}'"
+                f"'{_kind_text(kind)}'"
             )
             yield BoundPolicy(policy, {}, form, variables, problem)
             return
@@ -232,7 +232,7 @@ class PolicyPlugin(Plugin):
         return None
 
 
-def _printed(kind: Object) -> str:
+def _kind_text(kind: Object) -> str:
     return f"{kind.get('apiVersion')}, Kind={kind.get('kind')}"
 
 

@@ -47,7 +47,7 @@ class ServiceAccount(Plugin):
             spec["serviceAccountName"] = "default"
         spec["serviceAccount"] = spec["serviceAccountName"]
         account = await self._account(request, spec)
-        if _automounts(account, spec):
+        if _should_automount(account, spec):
             self._mount_token(spec)
         if not spec.get("imagePullSecrets") and account.get("imagePullSecrets"):
             spec["imagePullSecrets"] = [
@@ -107,7 +107,7 @@ class ServiceAccount(Plugin):
             container["volumeMounts"] = [*(container.get("volumeMounts") or ()), mount]
 
 
-def _automounts(account: Object, spec: Object) -> bool:
+def _should_automount(account: Object, spec: Object) -> bool:
     for settings in (spec, account):
         if settings.get("automountServiceAccountToken") is not None:
             return bool(settings["automountServiceAccountToken"])

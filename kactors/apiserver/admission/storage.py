@@ -26,7 +26,7 @@ class PersistentVolumeClaimResize(Plugin):
         Raises:
             Forbidden: the claim is not bound, or its class does not allow expansion.
         """
-        after, before = _storage(request.new), _storage(request.existing)
+        after, before = _requested_storage(request.new), _requested_storage(request.existing)
         if not before or not after or not parse_quantity(before) < parse_quantity(after):
             return
         if field(request.existing, "status", "phase") != "Bound":
@@ -51,7 +51,7 @@ def _class_of(claim: Object) -> str:
     return class_name
 
 
-def _storage(claim: Object) -> str:
+def _requested_storage(claim: Object) -> str:
     size: str = field(claim, "spec", "resources", "requests", "storage", default="")
     return size
 

@@ -53,14 +53,14 @@ class ValidatingAdmissionPolicy(PolicyPlugin):
         for bound in await self.bound(request):
             if bound.problem:  # of the configuration: whatever the actions are
                 if not bound.is_tolerant:
-                    denials.append((_denied(bound, bound.problem), "Invalid"))
+                    denials.append((_denial_message(bound, bound.problem), "Invalid"))
                 continue
             seen = await converted(self.backend, request, bound.form)
             denials += _judge(bound, seen, notes)
         for name, texts in notes.items():
             request.note(name, ", ".join(texts))
         if denials:
-            raise _denial(request, *denials[0])
+            raise _denial_error(request, *denials[0])
 
 
 def _judge(
@@ -92,7 +92,7 @@ def _judge(
             text = evaluate_named(annotation["valueExpression"], known, audit_budget)
         except ExpressionError as problem:
             if not bound.is_tolerant:
-                yield _denied(bound, str(problem)), "Invalid"
+                yield _denial_message(bound, str(problem)), "Invalid"
             continue
         if text is not None and (text := text.strip()):
             shown = text.encode()[:_LONGEST_NOTE].decode(errors="ignore")
@@ -107,7 +107,7 @@ def _act(
     for action in actions:
         match action:
             case "Deny":
-                yield _denied(bound, failure.message), failure.reason
+                yield _denial_message(bound, failure.message), failure.reason
             case "Warn":
                 request.warnings.append(
                     f"Validation failed for {_KIND} {bound.name}: {failure.message}"
@@ -139,7 +139,7 @@ def _failures(bound: BoundPolicy, known: dict[str, Any], budget: Budget) -> list
     return failures
 
 
-def _denied(bound: BoundPolicy, why: str) -> str:
+def _denial_message(bound: BoundPolicy, why: str) -> str:
     return f"{_KIND} {bound.name} denied request: {why}"
 
 
@@ -159,7 +159,7 @@ def _message(validation: Object, known: dict[str, Any]) -> str:
     return own or f"failed expression: {validation['expression'].strip()}"
 
 
-def _denial(request: AdmissionRequest, message: str, reason: str) -> ApiError:
+def _denial_error(request: AdmissionRequest, message: str, reason: str) -> ApiError:
     forbidden = request.refusal(message)
     details = StatusDetails(
         name=forbidden.details.name,

@@ -144,7 +144,7 @@ class _Webhooks(Plugin):
         if request.dry_run and webhook.get("sideEffects") not in _WITHOUT_EFFECT:
             raise BadRequest(f'admission webhook "{name}" does not support dry run')
         try:
-            answer = await self._ask(webhook, request)
+            answer = await self._call_webhook(webhook, request)
             for key, text in (answer.get("auditAnnotations") or {}).items():
                 request.note(f"{name}/{key}", str(text))
             request.warnings += [str(warning) for warning in answer.get("warnings") or ()]
@@ -157,7 +157,7 @@ class _Webhooks(Plugin):
             raise InternalError(f'failed calling webhook "{name}": {problem}') from problem
         raise _refusal(name, answer.get("status") or {})
 
-    async def _ask(self, webhook: Object, request: AdmissionRequest) -> Object:
+    async def _call_webhook(self, webhook: Object, request: AdmissionRequest) -> Object:
         accepted = webhook.get("admissionReviewVersions") or _VERSIONS
         version = next((version for version in accepted if version in _VERSIONS), None)
         if version is None:
@@ -340,14 +340,14 @@ def verified(review: Object, uid: str, version: str, *, mutating: bool) -> Objec
         >>> verified(review, "7", "v1beta1", mutating=False)
         {'uid': '7', 'allowed': True}
     """
-    problem = _problem_in(review, uid, version, mutating=mutating)
+    problem = _response_problem(review, uid, version, mutating=mutating)
     if problem:
         raise WebhookFailed(f"received invalid webhook response: {problem}")
     response: Object = review["response"]
     return response
 
 
-def _problem_in(review: Object, uid: str, version: str, *, mutating: bool) -> str:
+def _response_problem(review: Object, uid: str, version: str, *, mutating: bool) -> str:
     response = review.get("response")
     if not isinstance(response, dict):
         return "webhook response was absent"

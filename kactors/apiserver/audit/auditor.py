@@ -138,7 +138,7 @@ class Auditor:
             acting = await self.user_of(request)
         except ApiError:
             pass  # it is refused, and that is recorded
-        rule = self.config.policy.rule_for(_action(acting, request, verb))
+        rule = self.config.policy.rule_for(_audited_request(acting, request, verb))
         if rule.level == NONE:
             return None
         number = "" if request.origin is None else request.origin.audit_id
@@ -250,7 +250,7 @@ class _WatchedSink:
             self._stages.hand_over(_STARTED, self._stages.begun(self.response))
 
 
-def _action(user: User, request: Asked, verb: str) -> AuditedRequest:
+def _audited_request(user: User, request: Asked, verb: str) -> AuditedRequest:
     if isinstance(request, CheckPath):
         return AuditedRequest(user=user.name, groups=user.groups, verb=verb, path=request.path)
     name, subresource = "", ""

@@ -75,10 +75,10 @@ class Record:
             "stage": stage,
             "requestURI": uri_of(request),
             "verb": self.verb,
-            "user": _user(self.user),
+            "user": _user_info(self.user),
         }
         if self.impersonated is not None:
-            event["impersonatedUser"] = _user(self.impersonated)
+            event["impersonatedUser"] = _user_info(self.impersonated)
             if self.impersonated.constraint:
                 constraint = self.impersonated.constraint
                 event["authenticationMetadata"] = {"impersonationConstraint": constraint}
@@ -88,17 +88,19 @@ class Record:
         elif self.user.name.startswith("system:"):
             event["userAgent"] = _agent_of(self.user)
         if not isinstance(request, CheckPath):
-            event["objectRef"] = self._reference(request, response)
+            event["objectRef"] = self._object_reference(request, response)
         if response is not None:
-            event["responseStatus"] = _status(response)
-        event |= self._bodies(response)
+            event["responseStatus"] = _response_status(response)
+        event |= self._logged_bodies(response)
         event["requestReceivedTimestamp"] = format_micro_time(self.received_ns)
         event["stageTimestamp"] = format_micro_time(now_ns)
         if self.annotations:
             event["annotations"] = dict(sorted(self.annotations.items()))
         return event
 
-    def _reference(self, request: ApiRequest | ApiWatch, response: ApiResponse | None) -> Object:
+    def _object_reference(
+        self, request: ApiRequest | ApiWatch, response: ApiResponse | None
+    ) -> Object:
         name, subresource, uid = "", "", ""
         if isinstance(request, ApiRequest):
             name, subresource = request.name, request.subresource
@@ -116,21 +118,25 @@ class Record:
         }
         return {key: text for key, text in reference.items() if text}
 
-    def _bodies(self, response: ApiResponse | None) -> Object:
+    def _logged_bodies(self, response: ApiResponse | None) -> Object:
         bodies: Object = {}
         request = self.request
         if self.level >= REQUEST and isinstance(request, ApiRequest) and request.body:
             with suppress(BadRequest):  # then the request is refused, too
-                bodies["requestObject"] = self._shown(decode_patch(request.body))
+                bodies["requestObject"] = self._filter_managed_fields(decode_patch(request.body))
         if self.level >= REQUEST_RESPONSE and response is not None:
             if response.body:
-                bodies["responseObject"] = self._shown(decode(response.body, response.revision))
+                bodies["responseObject"] = self._filter_managed_fields(
+                    decode(response.body, response.revision)
+                )
             elif response.items:
-                bodies["responseObject"] = self._list(response)
+                bodies["responseObject"] = self._list_object(response)
         return bodies
 
-    def _list(self, response: ApiResponse) -> Object:
-        items = [self._shown(decode(item.body, item.revision)) for item in response.items]
+    def _list_object(self, response: ApiResponse) -> Object:
+        items = [
+            self._filter_managed_fields(decode(item.body, item.revision)) for item in response.items
+        ]
         first = items[0]
         return {
             "kind": f"{first.get('kind', '')}List",
@@ -139,7 +145,7 @@ class Record:
             "items": items,
         }
 
-    def _shown(self, body: Any) -> Any:
+    def _filter_managed_fields(self, body: Any) -> Any:
         if not self.omit_managed_fields or field(body, "metadata", "managedFields") is None:
             return body
         metadata = {key: value for key, value in body["metadata"].items() if key != "managedFields"}
@@ -152,24 +158,24 @@ def _agent_of(component: User) -> str:
     return f"{agent}/{component.name}" if account_of(component.name) else agent
 
 
-def _user(user: User) -> Object:
+def _user_info(user: User) -> Object:
     info: Object = {"username": user.name}
     if user.uid:
         info["uid"] = user.uid
     info["groups"] = list(user.groups)
     if user.extra:
-        info["extra"] = _extra(user.extra)
+        info["extra"] = _group_extra_values(user.extra)
     return info
 
 
-def _extra(pairs: Sequence[tuple[str, str]]) -> dict[str, list[str]]:
+def _group_extra_values(pairs: Sequence[tuple[str, str]]) -> dict[str, list[str]]:
     extra: dict[str, list[str]] = {}
     for name, value in pairs:
         extra.setdefault(name, []).append(value)
     return extra
 
 
-def _status(response: ApiResponse) -> Object:
+def _response_status(response: ApiResponse) -> Object:
     if response.code < 400:
         return {"metadata": {}, "code": response.code}
     status = decode(response.body)

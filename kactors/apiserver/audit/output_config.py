@@ -130,8 +130,8 @@ def load_target(path: Path) -> Target:
         parts = urlsplit(server)
         if parts.scheme not in {"http", "https"} or not parts.hostname:
             raise BadServerConfig(f"{path}: {server!r} is no URL of a server: use https://HOST")
-        tls = _context(cluster, user, path.parent) if parts.scheme == "https" else None
-        headers = _headers(user, path.parent)
+        tls = _tls_context(cluster, user, path.parent) if parts.scheme == "https" else None
+        headers = _authorization_headers(user, path.parent)
     except OSError as problem:  # an SSLError, too
         filename = problem.filename or path
         raise BadServerConfig(f"{filename} cannot be used: {problem.strerror}") from problem
@@ -146,13 +146,13 @@ def load_target(path: Path) -> Target:
 
 def _current(config: Any) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return the cluster and the user of the current context in a kubeconfig."""
-    context = _named(config["contexts"], config["current-context"])["context"]
-    cluster = _named(config["clusters"], context["cluster"])["cluster"]
+    context = _find_named(config["contexts"], config["current-context"])["context"]
+    cluster = _find_named(config["clusters"], context["cluster"])["cluster"]
     user = context.get("user")
-    return cluster, (_named(config["users"], user)["user"] or {}) if user else {}
+    return cluster, (_find_named(config["users"], user)["user"] or {}) if user else {}
 
 
-def _named(entries: Any, name: str) -> Any:
+def _find_named(entries: Any, name: str) -> Any:
     for entry in entries:
         if entry["name"] == name:
             return entry
@@ -169,7 +169,7 @@ def _bytes_of(holder: dict[str, Any], name: str, folder: Path) -> bytes:
     return (folder / holder[name]).read_bytes() if holder.get(name) else b""
 
 
-def _context(cluster: dict[str, Any], user: dict[str, Any], folder: Path) -> ssl.SSLContext:
+def _tls_context(cluster: dict[str, Any], user: dict[str, Any], folder: Path) -> ssl.SSLContext:
     authority = _bytes_of(cluster, "certificate-authority", folder).decode() or None
     verify = not cluster.get("insecure-skip-tls-verify")
     certificate = _bytes_of(user, "client-certificate", folder)
@@ -184,7 +184,7 @@ def _context(cluster: dict[str, Any], user: dict[str, Any], folder: Path) -> ssl
         return client_context(authority, verify=verify, certificate=own)
 
 
-def _headers(user: dict[str, Any], folder: Path) -> tuple[tuple[bytes, bytes], ...]:
+def _authorization_headers(user: dict[str, Any], folder: Path) -> tuple[tuple[bytes, bytes], ...]:
     token = user.get("token") or ""
     if user.get("tokenFile"):
         token = (folder / user["tokenFile"]).read_text().strip()

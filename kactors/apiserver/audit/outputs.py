@@ -310,10 +310,10 @@ class AuditLogFile:
     def write(self, line: bytes) -> None:
         """Append an event."""
         if os.fstat(self._file).st_size + len(line) > self._max_bytes:
-            self._begin_anew()
+            self._rotate()
         os.write(self._file, line)
 
-    def _begin_anew(self) -> None:
+    def _rotate(self) -> None:
         mine = os.fstat(self._file).st_ino
         try:
             is_current = self._path.stat().st_ino == mine  # else another replica was faster
@@ -321,14 +321,14 @@ class AuditLogFile:
             is_current = False
         if is_current:
             for number in range(self._backups, 1, -1):
-                younger = self._backup(number - 1)
+                younger = self._backup_path(number - 1)
                 if younger.exists():
-                    younger.replace(self._backup(number))
-            self._path.replace(self._backup(1))
+                    younger.replace(self._backup_path(number))
+            self._path.replace(self._backup_path(1))
         os.close(self._file)
         self._file = self._open()
 
-    def _backup(self, number: int) -> Path:
+    def _backup_path(self, number: int) -> Path:
         return self._path.with_name(f"{self._path.name}.{number}")
 
     def close(self) -> None:

@@ -87,10 +87,10 @@ class Rule:
         if self.verbs and action.verb not in self.verbs:
             return False
         if self.resources or self.namespaces:
-            return not action.path and self._covers(action)
+            return not action.path and self._matches_resource(action)
         return not self.paths or any(_is_under(action.path, prefix) for prefix in self.paths)
 
-    def _covers(self, action: AuditedRequest) -> bool:
+    def _matches_resource(self, action: AuditedRequest) -> bool:
         if self.namespaces and action.namespace not in self.namespaces:
             return False
         if not self.resources:
@@ -170,8 +170,8 @@ def read_policy(text: bytes, where: str = "the audit policy") -> Policy:
     if not isinstance(rules, list) or not rules:
         raise bad("rules must have at least one rule")
     return Policy(
-        rules=tuple(_rule(rule, f"rules[{index}]", bad) for index, rule in enumerate(rules)),
-        omit_stages=_stages(policy.get("omitStages"), "omitStages", bad),
+        rules=tuple(_parse_rule(rule, f"rules[{index}]", bad) for index, rule in enumerate(rules)),
+        omit_stages=_parse_stages(policy.get("omitStages"), "omitStages", bad),
         omit_managed_fields=bool(policy.get("omitManagedFields")),
     )
 
@@ -199,7 +199,7 @@ def _check_names(value: Mapping[str, Any], known: set[str], bad: _Bad, path: str
             raise bad(f"{field_path} is unknown: use one of {', '.join(sorted(known))}")
 
 
-def _texts(value: Any, path: str, bad: _Bad) -> tuple[str, ...]:
+def _parse_strings(value: Any, path: str, bad: _Bad) -> tuple[str, ...]:
     if value is None:
         return ()
     if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
@@ -207,15 +207,15 @@ def _texts(value: Any, path: str, bad: _Bad) -> tuple[str, ...]:
     return tuple(value)
 
 
-def _stages(value: Any, path: str, bad: _Bad) -> tuple[str, ...]:
-    stages = _texts(value, path, bad)
+def _parse_stages(value: Any, path: str, bad: _Bad) -> tuple[str, ...]:
+    stages = _parse_strings(value, path, bad)
     for stage in stages:
         if stage not in STAGES:
             raise bad(f"{path}: {stage!r} is no stage: use one of {', '.join(STAGES)}")
     return stages
 
 
-def _rule(value: Any, rule_path: str, bad: _Bad) -> Rule:
+def _parse_rule(value: Any, rule_path: str, bad: _Bad) -> Rule:
     if not isinstance(value, dict):
         raise bad(f"{rule_path} must be an object")
     _check_names(value, {"level", "resources", "omitManagedFields", *_LISTS}, bad, rule_path)
@@ -223,10 +223,11 @@ def _rule(value: Any, rule_path: str, bad: _Bad) -> Rule:
     if level not in LEVELS:
         raise bad(f"{rule_path}.level is {level!r}: use one of {', '.join(LEVELS)}")
     lists = {
-        ours: _texts(value.get(name), f"{rule_path}.{name}", bad) for name, ours in _LISTS.items()
+        ours: _parse_strings(value.get(name), f"{rule_path}.{name}", bad)
+        for name, ours in _LISTS.items()
     }
-    _stages(value.get("omitStages"), f"{rule_path}.omitStages", bad)
-    resources = _resources(value.get("resources"), f"{rule_path}.resources", bad)
+    _parse_stages(value.get("omitStages"), f"{rule_path}.omitStages", bad)
+    resources = _parse_resources(value.get("resources"), f"{rule_path}.resources", bad)
     for index, path in enumerate(lists["paths"]):
         url_path = f"{rule_path}.nonResourceURLs[{index}]"
         if path != "*" and not path.startswith("/"):
@@ -243,7 +244,7 @@ def _rule(value: Any, rule_path: str, bad: _Bad) -> Rule:
     )
 
 
-def _resources(
+def _parse_resources(
     value: Any, path: str, bad: _Bad
 ) -> tuple[tuple[str, tuple[str, ...], tuple[str, ...]], ...]:
     if value is None:
@@ -256,8 +257,8 @@ def _resources(
         if not isinstance(entry, dict):
             raise bad(f"{entry_path} must be an object")
         _check_names(entry, {"group", "resources", "resourceNames"}, bad, entry_path)
-        resources = _texts(entry.get("resources"), f"{entry_path}.resources", bad)
-        names = _texts(entry.get("resourceNames"), f"{entry_path}.resourceNames", bad)
+        resources = _parse_strings(entry.get("resources"), f"{entry_path}.resources", bad)
+        names = _parse_strings(entry.get("resourceNames"), f"{entry_path}.resourceNames", bad)
         if names and not resources:
             raise bad(f"{entry_path}.resourceNames needs resources beside it")
         group = str(entry.get("group") or "")

@@ -87,13 +87,13 @@ class Authenticator:
         """
         wanted = tuple(wanted) or (self.issuer,)
         try:
-            claims = self._claims(token)
+            claims = self._cached_claims(token)
             meant = (self.issuer,) if isinstance(claims, User) else claims.audiences
             audiences = tuple(audience for audience in wanted if audience in meant)
             if not audiences:
                 raise TokenEnded(
-                    f"token audiences {_quoted(meant)} is invalid for the target audiences "
-                    f"{_quoted(wanted)}"
+                    f"token audiences {_quoted_list(meant)} is invalid for the target audiences "
+                    f"{_quoted_list(wanted)}"
                 )
             user = claims if isinstance(claims, User) else await self._account(claims)
         except TokenRefused as problem:
@@ -105,7 +105,7 @@ class Authenticator:
         cached = self._read.get(token)
         return cached if isinstance(cached, User) else None
 
-    def _claims(self, token: str) -> User | ServiceAccountClaims:
+    def _cached_claims(self, token: str) -> User | ServiceAccountClaims:
         claims = self._read.get(token)
         if claims is None:
             claims = self._read[token] = self._authority.read(token)
@@ -155,5 +155,5 @@ class Authenticator:
             raise TokenEnded(f"the {bound.kind} of the token has been deleted")
 
 
-def _quoted(audiences: Sequence[str]) -> str:
+def _quoted_list(audiences: Sequence[str]) -> str:
     return f"[{' '.join(map(json.dumps, audiences))}]"

@@ -126,7 +126,7 @@ class TokenAuthority:
 
     def for_user(self, user: User) -> str:
         """Return a token without expiry for a component, a node or a human user."""
-        return self._sign({"iss": self.issuer, "sub": user.name, "groups": list(user.groups)})
+        return self._sign_token({"iss": self.issuer, "sub": user.name, "groups": list(user.groups)})
 
     def for_service_account(self, claims: ServiceAccountClaims, *, now_s: int) -> str:
         """Return a service account token that is valid from ``now_s`` on."""
@@ -148,9 +148,9 @@ class TokenAuthority:
             "nbf": now_s,
             "sub": f"system:serviceaccount:{claims.namespace}:{claims.name}",
         }
-        return self._sign({**signed, "jti": claims.id} if claims.id else signed)
+        return self._sign_token({**signed, "jti": claims.id} if claims.id else signed)
 
-    def _sign(self, claims: dict[str, Any]) -> str:
+    def _sign_token(self, claims: dict[str, Any]) -> str:
         return jwt.encode(claims, self._key, algorithm=self._algorithm, headers=self._headers)
 
     def public_keys(self) -> Object:
@@ -173,11 +173,11 @@ class TokenAuthority:
         if claims["iss"] != self.issuer:
             raise TokenRefused(f"the token was issued by {claims['iss']!r}, not {self.issuer!r}")
         if _PRIVATE in claims:
-            return _account_claims(claims)
+            return _parse_account_claims(claims)
         return User(claims["sub"], tuple(claims["groups"]))
 
 
-def _account_claims(claims: dict[str, Any]) -> ServiceAccountClaims:
+def _parse_account_claims(claims: dict[str, Any]) -> ServiceAccountClaims:
     private = claims[_PRIVATE]
     account = private["serviceaccount"]
     bound = node = None

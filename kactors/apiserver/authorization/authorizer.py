@@ -28,7 +28,7 @@ class Authorizer:
 
     def allows(self, asked: Attributes) -> bool:
         """Return whether a request is allowed."""
-        return self._decide(asked)[0]
+        return self._decision_and_reason(asked)[0]
 
     def allows_all(self, user: User, request: ApiRequest) -> bool:
         """Return whether a cached decision allows the request for objects of every name.
@@ -49,7 +49,7 @@ class Authorizer:
         Raises:
             Forbidden: the user lacks the right.
         """
-        allowed, reason = self._decide(asked)
+        allowed, reason = self._decision_and_reason(asked)
         if not allowed:
             raise asked.refusal(reason)
 
@@ -72,7 +72,7 @@ class Authorizer:
             return _EVERYTHING
         return self.rbac.rules_for(user, namespace)
 
-    def _decide(self, asked: Attributes) -> tuple[bool, str]:
+    def _decision_and_reason(self, asked: Attributes) -> tuple[bool, str]:
         if SYSTEM_PRIVILEGED in asked.user.groups:
             return True, ""
         allowed, reason = self.node.decide(asked)

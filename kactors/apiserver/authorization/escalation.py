@@ -69,13 +69,13 @@ class EscalationCheck:
         if old is not None and _changes_only_ownership(new, old):
             return
         try:
-            self._check(user, resource, namespace, new, old)
+            self._check_write(user, resource, namespace, new, old)
         except (Forbidden, NotFound):
             # A role or a binding may have been written a moment ago, through another replica.
             await self.catch_up()
-            self._check(user, resource, namespace, new, old)
+            self._check_write(user, resource, namespace, new, old)
 
-    def _check(
+    def _check_write(
         self, user: User, resource: Resource, namespace: str, new: Object, old: Object | None
     ) -> None:
         if resource.kind in _ROLES:
@@ -91,7 +91,7 @@ class EscalationCheck:
         if self.authorizer.allows(escalate):
             return
         self._confirm(user, resource, namespace, name, new.get("rules") or ())
-        if _aggregates(new) or (old is not None and _aggregates(old)):
+        if _has_aggregation_rule(new) or (old is not None and _has_aggregation_rule(old)):
             # It may gather any rule later on.
             held = self.authorizer.rbac.rules_for(user, namespace)
             if uncovered_rules(held, _FULL_AUTHORITY):
@@ -129,7 +129,7 @@ class EscalationCheck:
         raise Forbidden(resource.plural, name, why, group=_GROUP)
 
 
-def _aggregates(role: Object) -> bool:
+def _has_aggregation_rule(role: Object) -> bool:
     return bool(field(role, "aggregationRule", "clusterRoleSelectors"))
 
 
@@ -208,16 +208,16 @@ def describe_rules(rules: Iterable[Object]) -> list[str]:
     for rule in rules:
         about = {key: item for key, item in rule.items() if key != "verbs"}
         # Only rules about a resource are put together.
-        key = _text(about if "resources" in rule else rule)
+        key = _rule_text(about if "resources" in rule else rule)
         known_verbs = verbs.setdefault(key, (about, []))[1]
         known_verbs += [verb for verb in rule["verbs"] if verb not in known_verbs]
-    return sorted({_text({**about, "verbs": listed}) for about, listed in verbs.values()})
+    return sorted({_rule_text({**about, "verbs": listed}) for about, listed in verbs.values()})
 
 
-def _text(rule: Object) -> str:
-    parts = (f"{label}:[{_quoted(rule[name])}]" for label, name in _PARTS if rule.get(name))
+def _rule_text(rule: Object) -> str:
+    parts = (f"{label}:[{_quoted_list(rule[name])}]" for label, name in _PARTS if rule.get(name))
     return f"{{{', '.join(parts)}}}"
 
 
-def _quoted(texts: Iterable[str]) -> str:
+def _quoted_list(texts: Iterable[str]) -> str:
     return " ".join(json.dumps(text, ensure_ascii=False) for text in texts)

@@ -74,18 +74,18 @@ class NodeAuthorizer:
         self._caches = caches
         self._rules = node_rules()
         self._by_resource: dict[tuple[str, str], Callable[[str, Attributes], str]] = {
-            ("", "secrets"): self._secret,
+            ("", "secrets"): self._authorize_secret,
             ("", "configmaps"): self._read_related(config_maps_of),
-            ("", "persistentvolumeclaims"): self._claim,
-            ("", "persistentvolumes"): self._volume,
-            ("", "serviceaccounts"): self._service_account,
+            ("", "persistentvolumeclaims"): self._authorize_claim,
+            ("", "persistentvolumes"): self._authorize_volume,
+            ("", "serviceaccounts"): self._authorize_service_account,
             ("", "nodes"): self._node,
-            ("", "pods"): self._pod,
-            ("coordination.k8s.io", "leases"): _lease,
-            ("storage.k8s.io", "csinodes"): _own_object,
-            ("storage.k8s.io", "volumeattachments"): self._attachment,
-            ("resource.k8s.io", "resourceclaims"): self._resource_claim,
-            ("resource.k8s.io", "resourceslices"): self._slice,
+            ("", "pods"): self._authorize_pod,
+            ("coordination.k8s.io", "leases"): _authorize_lease,
+            ("storage.k8s.io", "csinodes"): _authorize_csi_node,
+            ("storage.k8s.io", "volumeattachments"): self._authorize_attachment,
+            ("resource.k8s.io", "resourceclaims"): self._authorize_resource_claim,
+            ("resource.k8s.io", "resourceslices"): self._authorize_resource_slice,
         }
 
     def decide(self, asked: Attributes) -> tuple[bool, str]:
@@ -121,19 +121,19 @@ class NodeAuthorizer:
         """Return an error unless a pod of the node refers to the requested object."""
         if not asked.name:
             return "No Object name found"
-        for pod in self._pods(node, asked.namespace):
+        for pod in self._pods_on_node(node, asked.namespace):
             if asked.name in names_of(pod):
                 return ""
-        return _unrelated(node)
+        return _no_relationship_message(node)
 
-    def _pods(self, node: str, namespace: str = "") -> Iterator[Object]:
+    def _pods_on_node(self, node: str, namespace: str = "") -> Iterator[Object]:
         for entry in self._caches.pods.select(Scope(namespace, "", node)):
             if MIRROR_POD not in annotations_of(pod := entry.object):
                 yield pod
 
-    def _secret(self, node: str, asked: Attributes) -> str:
+    def _authorize_secret(self, node: str, asked: Attributes) -> str:
         problem = self._read_related(secrets_of)(node, asked)
-        if problem and asked.name and problem == _unrelated(node):
+        if problem and asked.name and problem == _no_relationship_message(node):
             wanted = (asked.namespace, asked.name)
             if any(wanted in secrets_of_volume(volume) for volume in self._volumes(node)):
                 return ""
@@ -141,7 +141,7 @@ class NodeAuthorizer:
 
     def _volumes(self, node: str) -> Iterator[Object]:
         """Yield the PersistentVolumes that pods of a node use."""
-        for pod in self._pods(node):
+        for pod in self._pods_on_node(node):
             namespace = namespace_of(pod)
             for name in claims_of(pod):
                 claim = self._caches.claims.get(namespace, name) if name else None
@@ -150,43 +150,43 @@ class NodeAuthorizer:
                 if entry is not None:
                     yield entry.object
 
-    def _claim(self, node: str, asked: Attributes) -> str:
+    def _authorize_claim(self, node: str, asked: Attributes) -> str:
         if asked.subresource == "status":
             if asked.verb not in {"update", "patch"}:
                 return "can only get/update/patch this type"
-        elif problem := _only_get(asked):
+        elif problem := _deny_unless_get(asked):
             return problem
         return self._related(node, asked, claims_of)
 
-    def _volume(self, node: str, asked: Attributes) -> str:
-        if problem := _only_get(asked):
+    def _authorize_volume(self, node: str, asked: Attributes) -> str:
+        if problem := _deny_unless_get(asked):
             return problem
         entry = self._caches.volumes.get("", asked.name)
         claim = None if entry is None else field(entry.object, "spec", "claimRef")
         if claim is not None:
-            for pod in self._pods(node, claim.get("namespace", "")):
+            for pod in self._pods_on_node(node, claim.get("namespace", "")):
                 if claim.get("name") in claims_of(pod):
                     return ""
-        return _unrelated(node)
+        return _no_relationship_message(node)
 
-    def _resource_claim(self, node: str, asked: Attributes) -> str:
-        return _only_get(asked) or self._related(node, asked, resource_claims_of)
+    def _authorize_resource_claim(self, node: str, asked: Attributes) -> str:
+        return _deny_unless_get(asked) or self._related(node, asked, resource_claims_of)
 
-    def _attachment(self, node: str, asked: Attributes) -> str:
-        if problem := _only_get(asked):
+    def _authorize_attachment(self, node: str, asked: Attributes) -> str:
+        if problem := _deny_unless_get(asked):
             return problem
         return _named_node(self._caches.attachments, node, asked)
 
-    def _service_account(self, node: str, asked: Attributes) -> str:
+    def _authorize_service_account(self, node: str, asked: Attributes) -> str:
         if asked.verb == "get" and not asked.subresource:
-            return self._read_related(_account_of)(node, asked)
+            return self._read_related(_service_account_of)(node, asked)
         if asked.verb != "create" or not asked.name:
             return "can only create tokens for individual service accounts"
         if asked.subresource != "token":
             return "can only create token subresource of serviceaccount"
-        return self._related(node, asked, _account_of)
+        return self._related(node, asked, _service_account_of)
 
-    def _slice(self, node: str, asked: Attributes) -> str:
+    def _authorize_resource_slice(self, node: str, asked: Attributes) -> str:
         if asked.subresource:
             return "cannot authorize ResourceSlice subresources"
         match asked.verb:
@@ -220,7 +220,7 @@ class NodeAuthorizer:
                 return f"node '{node}' cannot read '{name}', only its own Node object"
         return _UNSAID
 
-    def _pod(self, node: str, asked: Attributes) -> str:
+    def _authorize_pod(self, node: str, asked: Attributes) -> str:
         match asked.subresource, asked.verb:
             case (
                 ("", "create" | "delete") | ("status", "update" | "patch") | ("eviction", "create")
@@ -234,15 +234,15 @@ class NodeAuthorizer:
                 entry = self._caches.pods.get(asked.namespace, asked.name)
                 if entry is not None and entry.trigger == node:
                     return ""
-                return _unrelated(node)
+                return _no_relationship_message(node)
         return _UNSAID
 
 
-def _unrelated(node: str) -> str:
+def _no_relationship_message(node: str) -> str:
     return f"no relationship found between node '{node}' and this object"
 
 
-def _account_of(pod: Object) -> Iterator[str]:
+def _service_account_of(pod: Object) -> Iterator[str]:
     yield field(pod, "spec", "serviceAccountName", default="")
 
 
@@ -253,16 +253,16 @@ def _named_node(cache: WatchCache | None, node: str, asked: Attributes) -> str:
     entry = None if cache is None else cache.get("", asked.name)
     if entry is not None and field(entry.object, "spec", "nodeName") == node:
         return ""
-    return _unrelated(node)
+    return _no_relationship_message(node)
 
 
-def _only_get(asked: Attributes) -> str:
+def _deny_unless_get(asked: Attributes) -> str:
     if asked.verb != "get":
         return "can only get individual resources of this type"
     return "cannot get subresource" if asked.subresource else ""
 
 
-def _lease(node: str, asked: Attributes) -> str:
+def _authorize_lease(node: str, asked: Attributes) -> str:
     if asked.verb not in _OWN:
         return "can only get, create, update, patch, or delete a node lease"
     if asked.namespace != LEASE_NAMESPACE:
@@ -272,7 +272,7 @@ def _lease(node: str, asked: Attributes) -> str:
     return ""
 
 
-def _own_object(node: str, asked: Attributes) -> str:
+def _authorize_csi_node(node: str, asked: Attributes) -> str:
     if asked.verb not in _OWN:
         return "can only get, create, update, patch, or delete a CSINode"
     if asked.subresource:

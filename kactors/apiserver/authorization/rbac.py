@@ -64,7 +64,7 @@ class RbacAuthorizer:
 
     def allows(self, asked: Attributes) -> bool:
         """Return whether a role allows a request."""
-        self._follow()
+        self._refresh_bindings()
         question = (asked.user, asked.namespace, asked.verb, asked.group, asked.full_resource)
         try:
             names = self._answers[question]
@@ -78,7 +78,7 @@ class RbacAuthorizer:
 
     def allows_all(self, user: User, namespace: str, verb: str, group: str, resource: str) -> bool:
         """Return whether a cached decision allows the verb for objects of every name."""
-        self._follow()
+        self._refresh_bindings()
         return self._answers.get((user, namespace, verb, group, resource)) == frozenset()
 
     def allows_path(self, user: User, verb: str, path: str) -> bool:
@@ -87,13 +87,13 @@ class RbacAuthorizer:
 
     def rules_for(self, user: User, namespace: str) -> Sequence[Object]:
         """Return the rules that apply to a user in a namespace, including cluster-wide ones."""
-        self._follow()
+        self._refresh_bindings()
         rules = self._rules.get((user, namespace))
         if rules is None:
-            rules = self._rules[user, namespace] = list(self._gathered(user, namespace))
+            rules = self._rules[user, namespace] = list(self._collect_rules(user, namespace))
         return rules
 
-    def _gathered(self, user: User, namespace: str) -> Iterator[Object]:
+    def _collect_rules(self, user: User, namespace: str) -> Iterator[Object]:
         for binding_namespace, _, binding in self._bound(user, namespace):
             yield from self.rules_of(binding["roleRef"], binding_namespace)
 
@@ -108,14 +108,16 @@ class RbacAuthorizer:
 
     def reason(self, asked: Attributes) -> str:
         """Return a description of the binding that allows a request; empty if none does."""
-        return self._reason(asked.user, asked.namespace, lambda rule: rule_allows(rule, asked))
+        return self._allow_reason(
+            asked.user, asked.namespace, lambda rule: rule_allows(rule, asked)
+        )
 
     def reason_for_path(self, user: User, verb: str, path: str) -> str:
         """Return a description of the binding that allows a non-resource request, or ``""``."""
-        return self._reason(user, "", lambda rule: rule_covers_path(rule, verb, path))
+        return self._allow_reason(user, "", lambda rule: rule_covers_path(rule, verb, path))
 
-    def _reason(self, user: User, namespace: str, allows: Callable[[Object], bool]) -> str:
-        self._follow()
+    def _allow_reason(self, user: User, namespace: str, allows: Callable[[Object], bool]) -> str:
+        self._refresh_bindings()
         for binding_namespace, (kind, name), binding in self._bound(user, namespace):
             role = binding["roleRef"]
             if any(allows(rule) for rule in self.rules_of(role, binding_namespace)):
@@ -142,7 +144,7 @@ class RbacAuthorizer:
             role = self._caches.roles.get(namespace, name)
         return None if role is None else role.object.get("rules") or ()
 
-    def _follow(self) -> None:
+    def _refresh_bindings(self) -> None:
         version = self._caches.version()
         if version == self._version:
             return
@@ -152,11 +154,11 @@ class RbacAuthorizer:
         self._bindings.clear()
         caches = self._caches
         for entry in caches.cluster_role_bindings.select(EVERYTHING):
-            self._bind("", entry.object)
+            self._index_binding("", entry.object)
         for entry in caches.role_bindings.select(Scope()):
-            self._bind(entry.namespace, entry.object)
+            self._index_binding(entry.namespace, entry.object)
 
-    def _bind(self, namespace: str, binding: Object) -> None:
+    def _index_binding(self, namespace: str, binding: Object) -> None:
         bindings = self._bindings.setdefault(namespace, {})
         for subject in binding.get("subjects") or ():
             kind, name = subject["kind"], subject["name"]

@@ -81,9 +81,9 @@ class Change:
         """
         after, before = self.after, self.before
         if trigger is not None or matches is not None:
-            if after is not None and not _wanted(after, trigger, matches):
+            if after is not None and not _is_selected(after, trigger, matches):
                 after = None
-            if before is not None and not _wanted(before, trigger, matches):
+            if before is not None and not _is_selected(before, trigger, matches):
                 before = None
         if after is not None:
             kind, entry = ADDED if before is None else MODIFIED, after
@@ -101,5 +101,5 @@ class Change:
 _event: Final = lru_cache(maxsize=256)(WatchEvent)
 
 
-def _wanted(entry: Entry, trigger: str | None, matches: Matches | None) -> bool:
+def _is_selected(entry: Entry, trigger: str | None, matches: Matches | None) -> bool:
     return (trigger is None or entry.trigger == trigger) and (matches is None or matches(entry))

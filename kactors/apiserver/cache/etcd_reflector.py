@@ -115,7 +115,7 @@ class EtcdReflector:
         """Keep the caches up to date until cancelled."""
         while True:
             try:
-                await self._list()
+                await self._list_all()
                 await self._follow()
             except (ClusterUnavailable, EtcdError, RevisionGone, RequestError) as problem:
                 self._log(f"the watch cache begins anew: {problem}")
@@ -144,7 +144,7 @@ class EtcdReflector:
 
     # Listing ----------------------------------------------------------------------------------
 
-    async def _list(self) -> None:
+    async def _list_all(self) -> None:
         by_prefix: dict[bytes, list[Stored]] = {prefix: [] for prefix in self._caches}
         revision, start = 0, b""
         while True:
@@ -161,7 +161,7 @@ class EtcdReflector:
             self._caches[prefix].replace(items, revision)
         self._whole = True
         self.lists += 1
-        self._touched()
+        self._record_contact()
         self._advance(revision)
 
     def follower(self, prefix: bytes, revision: int) -> Follower | None:
@@ -250,13 +250,13 @@ class EtcdReflector:
                     watch.ask_for_word()
                 # A member without a leader answers, too, and ends the watch at its next tick.
                 elif watch.heard_at > watch.asked_at and now - watch.asked_at >= _LOOK_SECONDS:
-                    self._touched()
+                    self._record_contact()
             if self._whole and not self._lost and now - self._in_touch_at >= _LOST_SECONDS:
                 self._lost = True
                 self._log(f"no member of etcd has served a watch for {_LOST_SECONDS:g} s")
                 self._on_lost()
 
-    def _touched(self) -> None:
+    def _record_contact(self) -> None:
         self._in_touch_at = current_time()
         if self._lost:
             self._lost = False

@@ -121,9 +121,9 @@ class WatchCache:
         self.watchers.close_all()
         self._ring.clear()
         self._triggered.clear()
-        self._entries = SortedDict((item.key, self._entry(item)) for item in objects)
+        self._entries = SortedDict((item.key, self._new_entry(item)) for item in objects)
         for entry in self._entries.values():
-            self._index(entry)
+            self._index_by_trigger(entry)
         self.empty = not self._entries
         self.size_bytes = sum(len(entry.body) for entry in self._entries.values())
         self.floor = revision
@@ -132,7 +132,7 @@ class WatchCache:
     def apply(self, key: bytes, revision: int, written: Stored | None) -> None:
         """Apply one change: ``written`` is the new value, or None if the key was deleted."""
         before = self._entries.pop(key, None) if written is None else self._entries.get(key)
-        after = None if written is None else self._entry(written)
+        after = None if written is None else self._new_entry(written)
         if before is None and after is None:
             return  # created and deleted within one revision, or an empty deletion
         self.size_bytes += (len(after.body) if after else 0) - (len(before.body) if before else 0)
@@ -145,21 +145,21 @@ class WatchCache:
         if after is not None:
             self._entries[key] = after
             if moved:
-                self._index(after)
+                self._index_by_trigger(after)
         self.empty = not self._entries
         self.version += 1
         change = Change(revision, after, before, self._now())
-        self._remember(change)
+        self._append_to_history(change)
         self.watchers.tell(change)
 
-    def _entry(self, item: Stored) -> Entry:
+    def _new_entry(self, item: Stored) -> Entry:
         return _entry_of(self.prefix, item, self._trigger)
 
-    def _index(self, entry: Entry) -> None:
+    def _index_by_trigger(self, entry: Entry) -> None:
         if entry.trigger is not None:
             self._triggered.setdefault(entry.trigger, {})[entry.key] = None
 
-    def _remember(self, change: Change) -> None:
+    def _append_to_history(self, change: Change) -> None:
         ring, limits = self._ring, self._limits
         ring.append(change)
         old = change.at - limits.fresh_seconds
@@ -174,10 +174,10 @@ class WatchCache:
 
     def select(self, scope: Scope, matches: Matches | None = None) -> list[Entry]:
         """Return the objects in a scope that match, sorted by key."""
-        entries = self._in(scope)
+        entries = self._entries_in_scope(scope)
         return entries if matches is None else [entry for entry in entries if matches(entry)]
 
-    def _in(self, scope: Scope) -> list[Entry]:
+    def _entries_in_scope(self, scope: Scope) -> list[Entry]:
         entries = self._entries
         if scope.trigger is not None:
             keys = sorted(self._triggered.get(scope.trigger, ()))
@@ -269,10 +269,16 @@ def select(
             if not (term.equal and term.value and implied.get(term.field) == term.value)
         )
     )
-    return Selection(scope, _matcher(resource, labels, left), _matcher(resource, labels, fields))
+    return Selection(
+        scope,
+        _selector_predicate(resource, labels, left),
+        _selector_predicate(resource, labels, fields),
+    )
 
 
-def _matcher(resource: Resource, labels: LabelSelector, fields: FieldSelector) -> Matches | None:
+def _selector_predicate(
+    resource: Resource, labels: LabelSelector, fields: FieldSelector
+) -> Matches | None:
     if labels.everything and fields.everything:
         return None
     getters = resource.field_labels

@@ -101,7 +101,7 @@ class Watcher:
             self.close()
             return
         self._events.append(event)
-        self._wake()
+        self._wake_reader()
 
     def take(self) -> list[WatchEvent]:
         """Remove and return the queued events, oldest first."""
@@ -112,7 +112,7 @@ class Watcher:
     def close(self) -> None:
         """Accept no further events; queued ones can still be taken."""
         self.closed = True
-        self._wake()
+        self._wake_reader()
 
     async def wait(self, seconds: float) -> None:
         """Wait until an event is queued or the watch is closed, at most ``seconds``.
@@ -126,7 +126,7 @@ class Watcher:
         await mine.wait_for(max(0.0, seconds), None)
         self._waiter = None
 
-    def _wake(self) -> None:
+    def _wake_reader(self) -> None:
         waiting, self._waiter = self._waiter, None
         if waiting is not None:
             waiting.wake(None)
@@ -184,13 +184,13 @@ def scopes_of(change: Change) -> Sequence[Place]:
     scopes: list[Place] = [EVERYTHING, ("", name, None)]
     if namespace:
         scopes += ((namespace, "", None), (namespace, name, None))
-    scopes += _triggered(namespace, trigger)
+    scopes += _trigger_keys(namespace, trigger)
     if before is not None and before.trigger != trigger:
-        scopes += _triggered(namespace, before.trigger)
+        scopes += _trigger_keys(namespace, before.trigger)
     return scopes
 
 
-def _triggered(namespace: str, trigger: str | None) -> Sequence[Place]:
+def _trigger_keys(namespace: str, trigger: str | None) -> Sequence[Place]:
     if trigger is None:
         return ()
     everywhere = ("", "", trigger)

@@ -47,11 +47,11 @@ _LEVELS: Final = {
 _QUEUE_LENGTH: Final = 50
 
 
-def _group(name: str) -> Object:
+def _group_subject(name: str) -> Object:
     return {"kind": "Group", "group": {"name": name}}
 
 
-def _user(name: str) -> Object:
+def _user_subject(name: str) -> Object:
     return {"kind": "User", "user": {"name": name}}
 
 
@@ -59,11 +59,11 @@ _KUBE_SYSTEM: Final[Object] = {
     "kind": "ServiceAccount",
     "serviceAccount": {"name": "*", "namespace": "kube-system"},
 }
-_EVERYBODY: Final = (_group(UNAUTHENTICATED), _group(AUTHENTICATED))
+_EVERYBODY: Final = (_group_subject(UNAUTHENTICATED), _group_subject(AUTHENTICATED))
 _ELECTION_VERBS: Final = ("get", "create", "update")
 
 
-def _resources(
+def _resource_rule(
     groups: Sequence[str] = _ALL,
     resources: Sequence[str] = _ALL,
     verbs: Sequence[str] = _ALL,
@@ -84,28 +84,28 @@ def _elections(namespace: str) -> tuple[Object, Object]:
     """Return the rules for the objects that leader election in a namespace uses."""
     old = ("endpoints", "configmaps")
     return (
-        _resources([""], old, _ELECTION_VERBS, [namespace]),
-        _resources(["coordination.k8s.io"], ["leases"], _ELECTION_VERBS),
+        _resource_rule([""], old, _ELECTION_VERBS, [namespace]),
+        _resource_rule(["coordination.k8s.io"], ["leases"], _ELECTION_VERBS),
     )
 
 
 #: Name, level, precedence, what tells flows apart, subjects, and the rules if it is not all.
 _SCHEMAS: Final[Sequence[tuple[str, str, int, str, Sequence[Object], Sequence[Object]]]] = (
-    (EXEMPT, EXEMPT, 1, "", (_group(SYSTEM_PRIVILEGED),), ()),
+    (EXEMPT, EXEMPT, 1, "", (_group_subject(SYSTEM_PRIVILEGED),), ()),
     ("system-leader-election", "leader-election", 100, "ByUser",
-     (_user(KUBE_CONTROLLER_MANAGER), _user(KUBE_SCHEDULER), _KUBE_SYSTEM),
+     (_user_subject(KUBE_CONTROLLER_MANAGER), _user_subject(KUBE_SCHEDULER), _KUBE_SYSTEM),
      _elections("kube-system")),
     ("workload-leader-election", "leader-election", 200, "ByUser", (_KUBE_SYSTEM,),
      _elections("*")),
-    ("system-node-high", "node-high", 400, "ByUser", (_group(NODES),),
-     (_resources([""], ["nodes", "nodes/status"], cluster=True),
-      _resources(["coordination.k8s.io"], ["leases"]))),
-    ("system-nodes", "system", 500, "ByUser", (_group(NODES),), ()),
+    ("system-node-high", "node-high", 400, "ByUser", (_group_subject(NODES),),
+     (_resource_rule([""], ["nodes", "nodes/status"], cluster=True),
+      _resource_rule(["coordination.k8s.io"], ["leases"]))),
+    ("system-nodes", "system", 500, "ByUser", (_group_subject(NODES),), ()),
     ("kube-controller-manager", "workload-high", 800, "ByNamespace",
-     (_user(KUBE_CONTROLLER_MANAGER),), ()),
-    ("kube-scheduler", "workload-high", 800, "ByNamespace", (_user(KUBE_SCHEDULER),), ()),
+     (_user_subject(KUBE_CONTROLLER_MANAGER),), ()),
+    ("kube-scheduler", "workload-high", 800, "ByNamespace", (_user_subject(KUBE_SCHEDULER),), ()),
     ("kube-system-service-accounts", "workload-high", 900, "ByNamespace", (_KUBE_SYSTEM,), ()),
-    ("service-accounts", "workload-low", 9000, "ByUser", (_group(SERVICE_ACCOUNTS),), ()),
+    ("service-accounts", "workload-low", 9000, "ByUser", (_group_subject(SERVICE_ACCOUNTS),), ()),
     ("global-default", "global-default", 9900, "ByUser", _EVERYBODY, ()),
     (CATCH_ALL, CATCH_ALL, 10_000, "ByUser", _EVERYBODY, ()),
 )  # fmt: skip
@@ -113,7 +113,7 @@ _SCHEMAS: Final[Sequence[tuple[str, str, int, str, Sequence[Object], Sequence[Ob
 
 def priority_levels() -> list[Object]:
     """Return the default PriorityLevelConfigurations."""
-    levels = [_level(EXEMPT, {"type": "Exempt", "exempt": {}})]
+    levels = [_priority_level(EXEMPT, {"type": "Exempt", "exempt": {}})]
     for name, (shares, lendable, queues, hand) in _LEVELS.items():
         response: Object = {"type": "Reject"}
         if queues:
@@ -124,11 +124,11 @@ def priority_levels() -> list[Object]:
             "lendablePercent": lendable,
             "limitResponse": response,
         }
-        levels.append(_level(name, {"type": "Limited", "limited": limited}))
+        levels.append(_priority_level(name, {"type": "Limited", "limited": limited}))
     return levels
 
 
-def _level(name: str, spec: Object) -> Object:
+def _priority_level(name: str, spec: Object) -> Object:
     return {
         "apiVersion": _VERSION,
         "kind": "PriorityLevelConfiguration",
@@ -139,10 +139,10 @@ def _level(name: str, spec: Object) -> Object:
 
 def flow_schemas() -> list[Object]:
     """Return the default FlowSchemas."""
-    return [_schema(*row) for row in _SCHEMAS]
+    return [_flow_schema(*row) for row in _SCHEMAS]
 
 
-def _schema(
+def _flow_schema(
     name: str,
     level: str,
     precedence: int,
@@ -151,7 +151,7 @@ def _schema(
     rules: Sequence[Object],
 ) -> Object:
     rule: Object = {"subjects": list(subjects)}
-    rule["resourceRules"] = list(rules) or [_resources(cluster=True)]
+    rule["resourceRules"] = list(rules) or [_resource_rule(cluster=True)]
     if not rules:
         rule["nonResourceRules"] = [{"verbs": _ALL, "nonResourceURLs": _ALL}]
     spec: Object = {
@@ -205,14 +205,14 @@ class FlowControlUpkeep:
                 try:
                     for wanted in self._defaults:
                         if not created or name_of(wanted) in MANDATORY:
-                            await self._ensure(wanted)
+                            await self._create_or_update(wanted)
                     created = True
                     version = current
                 except (ApiError, *ETCD_ERRORS) as problem:
                     self._log(f"flow control: the objects are not as they should be: {problem}")
             await sleep(_INTERVAL_SECONDS)
 
-    async def _ensure(self, wanted: Object) -> None:
+    async def _create_or_update(self, wanted: Object) -> None:
         resource = self._store.backend.registry.of_object(wanted)
         name = name_of(wanted)
         stored = self._store.backend.cached(resource, "", name)

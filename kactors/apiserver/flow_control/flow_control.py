@@ -56,19 +56,20 @@ class RequestAttributes:
 def matches(schema: Object, user: User, asked: RequestAttributes) -> bool:
     """Return whether a FlowSchema matches a request."""
     return any(
-        any(_is(subject, user) for subject in rule.get("subjects") or ())
+        any(_subject_matches(subject, user) for subject in rule.get("subjects") or ())
         and (
-            any(_covers_path(path_rule, asked) for path_rule in rule.get("nonResourceRules") or ())
+            any(_matches_path(path_rule, asked) for path_rule in rule.get("nonResourceRules") or ())
             if asked.path
             else any(
-                _covers(resource_rule, asked) for resource_rule in rule.get("resourceRules") or ()
+                _matches_resource(resource_rule, asked)
+                for resource_rule in rule.get("resourceRules") or ()
             )
         )
         for rule in schema["spec"].get("rules") or ()
     )
 
 
-def _is(subject: Object, user: User) -> bool:
+def _subject_matches(subject: Object, user: User) -> bool:
     match subject["kind"]:
         case "User":
             return subject["user"]["name"] in {_ALL, user.name}
@@ -83,25 +84,25 @@ def _is(subject: Object, user: User) -> bool:
     return False
 
 
-def _names(names: Sequence[str] | None, value: str) -> bool:
+def _includes_or_wildcard(names: Sequence[str] | None, value: str) -> bool:
     return names is not None and (_ALL in names or value in names)
 
 
-def _covers(rule: Object, asked: RequestAttributes) -> bool:
+def _matches_resource(rule: Object, asked: RequestAttributes) -> bool:
     if asked.namespace:
-        placed = _names(rule.get("namespaces"), asked.namespace)
+        placed = _includes_or_wildcard(rule.get("namespaces"), asked.namespace)
     else:
         placed = bool(rule.get("clusterScope"))
     return (
         placed
-        and _names(rule["verbs"], asked.verb)
-        and _names(rule["apiGroups"], asked.group)
-        and _names(rule["resources"], asked.resource)
+        and _includes_or_wildcard(rule["verbs"], asked.verb)
+        and _includes_or_wildcard(rule["apiGroups"], asked.group)
+        and _includes_or_wildcard(rule["resources"], asked.resource)
     )
 
 
-def _covers_path(rule: Object, asked: RequestAttributes) -> bool:
-    return _names(rule["verbs"], asked.verb) and any(
+def _matches_path(rule: Object, asked: RequestAttributes) -> bool:
+    return _includes_or_wildcard(rule["verbs"], asked.verb) and any(
         url in {_ALL, asked.path} or (url.endswith("/*") and asked.path.startswith(url[:-1]))
         for url in rule["nonResourceURLs"]
     )
@@ -188,7 +189,7 @@ class FlowControl:
         if flow is None:
             if len(self._flows) >= _REMEMBERED:
                 self._flows.clear()
-            flow = self._flows[user, asked] = self._classify(user, asked)
+            flow = self._flows[user, asked] = self._classify_request(user, asked)
         return flow
 
     @asynccontextmanager
@@ -232,7 +233,7 @@ class FlowControl:
         lent = sum(level.idle_lendable for level in levels if level is not borrower)
         return lent - sum(level.borrowed for level in levels)
 
-    def _classify(self, user: User, asked: RequestAttributes) -> Flow:
+    def _classify_request(self, user: User, asked: RequestAttributes) -> Flow:
         for schema in self._schemas:
             if not matches(schema, user, asked):
                 continue
@@ -325,7 +326,7 @@ class FlowFilter:
             return await handle(request)
         width = 1
         if request.verb == "list":  # which is no verb of other paths
-            width = self.control.width_of_list(self._objects_behind(request))
+            width = self.control.width_of_list(self._object_count(request))
         response: ApiResponse
         try:
             async with self.control.seats(flow, width):
@@ -350,7 +351,7 @@ class FlowFilter:
                 return
         await handle(request, out)
 
-    def _objects_behind(self, request: ApiRequest | CheckPath) -> int:
+    def _object_count(self, request: ApiRequest | CheckPath) -> int:
         if isinstance(request, CheckPath):
             return 0
         return self.objects_of(request.group, request.resource)

@@ -184,7 +184,9 @@ class PriorityLevel:
     def dispatch(self) -> None:
         """Assign free seats to queued requests."""
         while self.waiting:
-            queue = min((candidate for candidate in self._queues if candidate.waiting), key=_served)
+            queue = min(
+                (candidate for candidate in self._queues if candidate.waiting), key=_served_seconds
+            )
             turn, width = queue.waiting[0]
             if not self._has_room(width):
                 return
@@ -194,7 +196,7 @@ class PriorityLevel:
                 self.executing += width
 
 
-def _served(queue: _Queue) -> float:
+def _served_seconds(queue: _Queue) -> float:
     return queue.served_s
 
 

@@ -42,7 +42,7 @@ async def delete_one(store: ObjectStore, write: Write, query: Query, body: bytes
         warnings = (warning,)
     if written.deleted and not write.resource.strategy.returns_deleted:
         gone = decode(written.body, written.revision)
-        return ApiResponse(200, encode(_success(write, gone)), warnings=warnings)
+        return ApiResponse(200, encode(_success_status(write, gone)), warnings=warnings)
     cascades = options.orphan_dependents is False
     code = 202 if cascades and not written.deleted else 200
     return ApiResponse(code, written.body, written.revision, warnings=warnings)
@@ -65,7 +65,7 @@ def _options(query: Query, body: bytes) -> DeleteOptions:
     return DeleteOptions.parse(query, sent)
 
 
-def _success(write: Write, gone: Object) -> Object:
+def _success_status(write: Write, gone: Object) -> Object:
     details = {"name": write.name, "kind": write.resource.plural, "uid": uid_of(gone)}
     if write.resource.group:
         details["group"] = write.resource.group
@@ -126,15 +126,16 @@ class _Deletions:
             raise self._problems[0]
 
     async def _work(self) -> None:
+        """Delete objects until none are left or one deletion fails."""
         while self._left and not self._problems:
             entry = self._left.pop()
             write = attrs.evolve(self._write, name=entry.name, namespace=entry.namespace)
             try:
-                await self._delete(write)
+                await self._delete_if_present(write)
             except (ApiError, *ETCD_ERRORS) as problem:
                 self._problems.append(problem)
 
-    async def _delete(self, write: Write) -> Written | None:
+    async def _delete_if_present(self, write: Write) -> Written | None:
         try:
             return await delete(self._store, write, self._options)
         except NotFound:

@@ -154,21 +154,23 @@ async def read_page(
     exact = options.match == EXACT or legacy
     newest = options.revision is None
     if options.continue_token or exact or (newest and options.limit):
-        return await _from_etcd(backend, resource, namespace, selection, options)
+        return await _list_from_etcd(backend, resource, namespace, selection, options)
     if newest:
         revision = await backend.storage.current_revision()
         try:
             await backend.wait_for(revision)
         except (Timeout, ServiceUnavailable):
             # The replica's watch of etcd is behind, but etcd itself answers: no reason to refuse.
-            return await _from_etcd(backend, resource, namespace, selection, options)
+            return await _list_from_etcd(backend, resource, namespace, selection, options)
     else:
         await backend.wait_for(options.revision or 0)
     entries = backend.cache_of(resource).select(selection.scope, selection.matches)
-    return _cut(backend.reflector.revision, entries, prefix_of(resource), selection)
+    return _limit_page_size(backend.reflector.revision, entries, prefix_of(resource), selection)
 
 
-def _cut(revision: int, entries: list[Entry], prefix: bytes, selection: Selection) -> ListPage:
+def _limit_page_size(
+    revision: int, entries: list[Entry], prefix: bytes, selection: Selection
+) -> ListPage:
     size = 0
     for index, entry in enumerate(entries):
         size += len(entry.body)
@@ -181,7 +183,7 @@ def _cut(revision: int, entries: list[Entry], prefix: bytes, selection: Selectio
     return ListPage(entries, revision)
 
 
-async def _from_etcd(
+async def _list_from_etcd(
     backend: Backend,
     resource: Resource,
     namespace: str,
@@ -204,7 +206,7 @@ async def _from_etcd(
                 scope_prefix, start=start, limit=limit, revision=revision
             )
         except RevisionGone as gone:
-            raise _expired(options, start, scope_prefix) from gone
+            raise _expired_error(options, start, scope_prefix) from gone
         except FutureRevision:
             await backend.wait_for(revision)  # raises, after its timeout, if it is too large
             continue
@@ -236,7 +238,7 @@ def _resume(scope_prefix: bytes, options: ListOptions) -> tuple[bytes, int]:
     return scope_prefix + continuation.start, revision
 
 
-def _expired(options: ListOptions, start: bytes, scope_prefix: bytes) -> Expired:
+def _expired_error(options: ListOptions, start: bytes, scope_prefix: bytes) -> Expired:
     if options.continue_token:
         return ContinueExpired(Continuation(INCONSISTENT, start[len(scope_prefix) :]).token())
     return Expired("The resourceVersion for the provided list is too old.")

@@ -74,7 +74,7 @@ def split_selector(resource: Resource, query: Query) -> tuple[ServedFields | Non
 Key = tuple[str, str]
 
 
-def _key(obj: Object) -> Key:
+def _namespace_and_name(obj: Object) -> Key:
     metadata = obj["metadata"]
     return metadata.get("namespace") or "", metadata["name"]
 
@@ -98,7 +98,7 @@ async def matching_at(
         shown = await converter.from_stored([decode(entry.body) for entry in page.entries])
     except ApiError:
         return {}
-    return {_key(obj): encode(obj) for obj in shown if fields.matches(obj)}
+    return {_namespace_and_name(obj): encode(obj) for obj in shown if fields.matches(obj)}
 
 
 @attrs.frozen
@@ -119,15 +119,15 @@ class SelectedEvents:
 
     async def send(self, batch: WatchBatch) -> None:
         """Forward a batch of events; see `StreamWriter.send`."""
-        events: Sequence[WatchEvent | None] = [self._shown(event) for event in batch.events]
+        events: Sequence[WatchEvent | None] = [self._filter_event(event) for event in batch.events]
         if left := tuple(event for event in events if event is not None):
             await self.out.send(WatchBatch(left))
 
-    def _shown(self, event: WatchEvent) -> WatchEvent | None:
+    def _filter_event(self, event: WatchEvent) -> WatchEvent | None:
         if event.type not in _CHANGES:
             return event
         obj = decode(event.body)
-        key = _key(obj)
+        key = _namespace_and_name(obj)
         before = self.known.pop(key, None)
         if event.type != DELETED and self.fields.matches(obj):
             self.known[key] = event.body
@@ -146,7 +146,7 @@ def to_served(resource: Resource, obj: Object) -> Object:
     return served
 
 
-def _served(resource: Resource, body: bytes, revision: int) -> bytes:
+def _served_body(resource: Resource, body: bytes, revision: int) -> bytes:
     obj = decode(body, revision)
     if obj.get("kind") != resource.kind:  # a Status or a Scale
         return body
@@ -161,9 +161,9 @@ def answer_in(resource: Resource, response: ApiResponse) -> ApiResponse:
         warnings = (*warnings, resource.deprecated)
     body, items = response.body, response.items
     if resource.structure is not None and resource.conversion is None:
-        body = _served(resource, body, response.revision) if body else b""
+        body = _served_body(resource, body, response.revision) if body else b""
         items = tuple(
-            StoredObject(_served(resource, item.body, item.revision), item.revision)
+            StoredObject(_served_body(resource, item.body, item.revision), item.revision)
             for item in items
         )
     elif warnings is response.warnings:
@@ -194,7 +194,7 @@ class ServedEvents:
         """Forward a batch of events; see `StreamWriter.send`."""
         events = (
             WatchEvent(
-                event.type, _served(self.resource, event.body, event.revision), event.revision
+                event.type, _served_body(self.resource, event.body, event.revision), event.revision
             )
             if event.type in {"ADDED", "MODIFIED", "DELETED"}
             else event

@@ -129,7 +129,7 @@ async def serve(
     for batch in _batches(WatchEvent(ADDED, e.body, e.revision) for e in beginning.entries):
         await out.send(batch)
     if beginning.bookmark:
-        await out.send(WatchBatch((_bookmark(resource, beginning.bookmark, initial=True),)))
+        await out.send(WatchBatch((_bookmark_event(resource, beginning.bookmark, initial=True),)))
     mark = current_time() + times.bookmark_seconds
     while True:
         events = watcher.take()
@@ -143,7 +143,7 @@ async def serve(
         elif (now := current_time()) >= min(mark, ends):
             # At `reflector.revision` the watcher has been offered everything, and nothing waits.
             if options.bookmarks and not (beginning.bookmark and now < begun + _SHORT):
-                await out.send(WatchBatch((_bookmark(resource, backend.reflector.revision),)))
+                await out.send(WatchBatch((_bookmark_event(resource, backend.reflector.revision),)))
             if now >= ends:
                 return
             mark = now + times.bookmark_seconds
@@ -178,7 +178,7 @@ def _batches(events: Iterable[WatchEvent]) -> Iterator[WatchBatch]:
         yield WatchBatch(tuple(batch))
 
 
-def _bookmark(resource: Resource, revision: int, *, initial: bool = False) -> WatchEvent:
+def _bookmark_event(resource: Resource, revision: int, *, initial: bool = False) -> WatchEvent:
     metadata: Object = {}
     if initial:
         metadata["annotations"] = {INITIAL_EVENTS_END: "true"}

@@ -67,14 +67,16 @@ class Writes:
         options = WriteOptions.parse(request.query, "CreateOptions")
         _follow(write, options)
         obj = _object(write, request, options)
-        return _answer(write, await self.store.create(write, obj))
+        return _write_response(write, await self.store.create(write, obj))
 
     async def plan(self, write: Write, request: ApiRequest) -> Planned | None:
         """Return the object that a create request would write; see `ObjectStore.plan`."""
         options = WriteOptions.parse(request.query, "CreateOptions")
         _follow(write, options)
         if write.subresource == "binding":
-            return await plan_binding(self.store, write, self._sent(write, request, options))
+            return await plan_binding(
+                self.store, write, self._decode_subresource_body(write, request, options)
+            )
         if write.subresource:
             return None
         return await self.store.plan(write, _object(write, request, options))
@@ -94,7 +96,7 @@ class Writes:
             return sent.pop() if sent else _object(write, request, options)
 
         written = await self.store.update(write, change, check_create=check_create)
-        return _answer(write, written)
+        return _write_response(write, written)
 
     async def patch(
         self, write: Write, request: ApiRequest, check_create: Callable[[], None] | None = None
@@ -109,16 +111,16 @@ class Writes:
             if write.subresource:
                 check_create = None
             written = await self.store.update(write, patch.apply, check_create=check_create)
-            return _answer(write, written)
+            return _write_response(write, written)
         form = resource.structure or resource.schema
-        patched = self._patch(write, request, resource.kind, resource.api_version, form)
+        patched = self._patch_function(write, request, resource.kind, resource.api_version, form)
 
         def change(old: Object | None) -> Object:
             return patched(None if old is None else to_served(resource, old))
 
-        return _answer(write, await self.store.update(write, change))
+        return _write_response(write, await self.store.update(write, change))
 
-    def _patch(
+    def _patch_function(
         self,
         write: Write,
         request: ApiRequest,
@@ -154,15 +156,15 @@ class Writes:
         """Handle a request to a subresource other than ``status``."""
         match write.subresource, request.verb:
             case "scale", verb:
-                return await self._scale(write, request, verb)
+                return await self._handle_scale(write, request, verb)
             case "binding" | "eviction" | "token", "create":
-                return await self._action(write, request)
+                return await self._handle_subresource_create(write, request)
             case "finalize", "update":
                 options = WriteOptions.parse(request.query, "UpdateOptions")
                 _follow(write, options)
                 sent = _object(write, request, options)
                 check_name(sent, write.name)
-                return _answer(write, await finalize(self.store, write, sent))
+                return _write_response(write, await finalize(self.store, write, sent))
             case (("status" | "approval" | "ephemeralcontainers" | "resize"), "get"):
                 target = (write.resource, write.namespace, write.name)
                 return await get(self.store.backend, *target, request.query)
@@ -172,7 +174,7 @@ class Writes:
                 return await self.update(write, request)
         raise UnknownPath
 
-    async def _scale(self, write: Write, request: ApiRequest, verb: str) -> ApiResponse:
+    async def _handle_scale(self, write: Write, request: ApiRequest, verb: str) -> ApiResponse:
         backend, resource = self.store.backend, write.resource
         if verb == "get":
             revision = revision_in(request.query)
@@ -184,24 +186,26 @@ class Writes:
             _follow(write, options)
             write.is_patch = write.is_apply = True
             config = read_config(request.body)
-            return _answer(write, await apply_scale(self.store, write, config, force=options.force))
+            return _write_response(
+                write, await apply_scale(self.store, write, config, force=options.force)
+            )
         if verb == "patch":
-            change = self._patch(write, request, kind, api_version, schema)
+            change = self._patch_function(write, request, kind, api_version, schema)
         else:
             options = WriteOptions.parse(request.query, "UpdateOptions")
             _follow(write, options)
-            scale = self._sent(write, request, options)
+            scale = self._decode_subresource_body(write, request, options)
             check_name(scale, write.name)
 
             def change(_old: Object | None) -> Object:
                 return scale
 
-        return _answer(write, await update_scale(self.store, write, change))
+        return _write_response(write, await update_scale(self.store, write, change))
 
-    async def _action(self, write: Write, request: ApiRequest) -> ApiResponse:
+    async def _handle_subresource_create(self, write: Write, request: ApiRequest) -> ApiResponse:
         options = WriteOptions.parse(request.query, "CreateOptions")
         _follow(write, options)
-        sent = self._sent(write, request, options)
+        sent = self._decode_subresource_body(write, request, options)
         match write.subresource:
             case "binding":
                 await bind(self.store, write, sent)
@@ -213,7 +217,9 @@ class Writes:
                 answer = encode(await create_token(self.store, write, sent, self.authority))
         return ApiResponse(201, answer, warnings=tuple(write.warnings))
 
-    def _sent(self, write: Write, request: ApiRequest, options: WriteOptions) -> Object:
+    def _decode_subresource_body(
+        self, write: Write, request: ApiRequest, options: WriteOptions
+    ) -> Object:
         kind, api_version, schema = _KINDS[write.subresource]
         body = read_body(request.body)
         if body.get("apiVersion") in _OLDER_VERSIONS.get(write.subresource, ()):
@@ -251,7 +257,7 @@ def _object(write: Write, request: ApiRequest, options: WriteOptions) -> Object:
     )
 
 
-def _answer(write: Write, written: Written) -> ApiResponse:
+def _write_response(write: Write, written: Written) -> ApiResponse:
     code = 201 if written.created else 200
     warnings = tuple(write.warnings)
     return _response(code, written.body, written.revision, (), "", None, warnings, ())

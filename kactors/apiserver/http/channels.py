@@ -142,9 +142,11 @@ class _WebSocketChannels:
             await self._socket.send(bytes([channel]) + data)
 
     async def begin(self, channel: int) -> None:
+        """Announce a channel with an empty message."""
         await self.send(channel, b"")
 
     async def report(self, status: Object) -> None:
+        """Send the command's final status on the error channel."""
         if self._structured:
             await self.send(ERROR, orjson.dumps(status))
         elif status["status"] != "Success":
@@ -181,6 +183,7 @@ class _SpdyChannels:
     async def _read(
         number: int, stream: SpdyStream, put: SendChannel[tuple[int, bytes] | None]
     ) -> None:
+        """Pass the data of one stream to the shared queue; empty data marks its end."""
         while data := await stream.receive():
             await put.send((number, data))
         await put.send((number, b""))
@@ -196,6 +199,7 @@ class _SpdyChannels:
         """Do nothing, because the accepted streams already signal the start."""
 
     async def report(self, status: Object) -> None:
+        """Send the command's final status on the error channel."""
         await self.send(ERROR, orjson.dumps(status))
 
     async def close(self) -> None:

@@ -96,7 +96,7 @@ class Containers:
             return await forward_ports(
                 self.actor, self.new_session, exchange, kubelet, pod_location["uid"], ports
             )
-        return await self._command(exchange, subresource, query, pod_location)
+        return await self._serve_exec_or_attach(exchange, subresource, query, pod_location)
 
     async def proxied(self, exchange: Exchange | Request, pod_location: Object) -> Response:
         """Forward a request to a pod, and return the response.
@@ -149,7 +149,7 @@ class Containers:
 
     # -- commands --------------------------------------------------------------------------
 
-    async def _command(
+    async def _serve_exec_or_attach(
         self, exchange: Exchange, subresource: str, query: Mapping[str, list[str]], target: Object
     ) -> Response | None:
         session = self.new_session()
@@ -158,16 +158,16 @@ class Containers:
             command = tuple(query.get("command", ()))
             if not command:
                 raise BadRequest("you must specify at least 1 command for the container")
-            typed = _flag(query, "stdin")
+            typed = _query_flag(query, "stdin")
             asked = Execute(
                 session,
                 target["uid"],
                 target["container"],
                 command,
                 stdin=typed,
-                tty=_flag(query, "tty"),
+                tty=_query_flag(query, "tty"),
             )
-        flags = [name for name in ("stdin", "stdout", "stderr", "tty") if _flag(query, name)]
+        flags = [name for name in ("stdin", "stdout", "stderr", "tty") if _query_flag(query, name)]
         wanted = 1 + len(flags)  # the last one is for errors; tty stands for resize
         if {"stderr", "tty"} <= set(flags):
             wanted -= 1
@@ -225,7 +225,7 @@ def _failure(event: Output) -> Object:
     }
 
 
-def _flag(query: Mapping[str, list[str]], name: str) -> bool:
+def _query_flag(query: Mapping[str, list[str]], name: str) -> bool:
     return is_true({key: values[0] for key, values in query.items()}, name)
 
 
@@ -257,11 +257,11 @@ def _log_options(query: Mapping[str, list[str]], target: Object, now_ns: int) ->
     return ContainerLogs(
         target["uid"],
         target["container"],
-        follow=_flag(query, "follow"),
-        previous=_flag(query, "previous"),
+        follow=_query_flag(query, "follow"),
+        previous=_query_flag(query, "previous"),
         tail_lines=number("tailLines"),
         since_ns=since_ns,
-        timestamps=_flag(query, "timestamps"),
+        timestamps=_query_flag(query, "timestamps"),
         limit_bytes=number("limitBytes") or 0,
     )
 

@@ -55,7 +55,7 @@ def _versions_of(resources: Iterable[Resource]) -> dict[str, list[GroupVersion]]
     return by_group
 
 
-def _group(name: str, of: Iterable[GroupVersion]) -> Object:
+def _api_group(name: str, of: Iterable[GroupVersion]) -> Object:
     versions = [
         {"groupVersion": group_version.name, "version": group_version.version}
         for group_version in of
@@ -65,14 +65,16 @@ def _group(name: str, of: Iterable[GroupVersion]) -> Object:
 
 def group_list(resources: Iterable[Resource]) -> Object:
     """Return the document at ``/apis``, a list of all groups except the core group."""
-    groups = [_group(name, of) for name, of in _versions_of(resources).items() if name]
+    groups = [_api_group(name, of) for name, of in _versions_of(resources).items() if name]
     return {"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}
 
 
 def group_of(resources: Iterable[Resource], name: str) -> Object | None:
     """Return the document of one group, or ``None`` if it does not exist."""
     versions = _versions_of(resources).get(name)
-    return {"kind": "APIGroup", "apiVersion": "v1", **_group(name, versions)} if versions else None
+    return (
+        {"kind": "APIGroup", "apiVersion": "v1", **_api_group(name, versions)} if versions else None
+    )
 
 
 def resource_list(resources: Iterable[Resource], group: str, version: str) -> Object | None:
@@ -125,7 +127,7 @@ def aggregated(resources: Iterable[Resource], *, core: bool) -> Object:
                     {
                         "version": group_version.version,
                         "resources": [
-                            _discovered(resource) for resource in group_version.resources
+                            _discovery_entry(resource) for resource in group_version.resources
                         ],
                         "freshness": "Current",
                     }
@@ -141,23 +143,27 @@ def aggregated(resources: Iterable[Resource], *, core: bool) -> Object:
     }
 
 
-def _discovered(resource: Resource) -> Object:
+def _discovery_entry(resource: Resource) -> Object:
     own = (resource.group, resource.version)
     discovered: Object = {
         "resource": resource.plural,
-        "responseKind": _kind(own, resource.kind),
+        "responseKind": _group_version_kind(own, resource.kind),
         "scope": "Namespaced" if resource.namespaced else "Cluster",
         "singularResource": resource.singular,
         **_shared(resource),
     }
     subresources = [
-        {"subresource": name, "responseKind": _kind(group_version or own, kind), "verbs": verbs}
+        {
+            "subresource": name,
+            "responseKind": _group_version_kind(group_version or own, kind),
+            "verbs": verbs,
+        }
         for name, (group_version, kind), verbs in _subresources(resource)
     ]
     return {**discovered, "subresources": subresources} if subresources else discovered
 
 
-def _kind(group_version: tuple[str, str], kind: str) -> Object:
+def _group_version_kind(group_version: tuple[str, str], kind: str) -> Object:
     return {"group": group_version[0], "version": group_version[1], "kind": kind}
 
 
@@ -234,25 +240,25 @@ def with_versions(document: Object | None, kinds: Iterable[Object], group: str) 
     Returns:
         The document; None if the group has no versions at all.
     """
-    for name, version in _places(kinds):
+    for name, version in _group_versions(kinds):
         if name == group:
-            document = _joined(document, name, version)
+            document = _group_with_version(document, name, version)
     return document
 
 
 def with_groups(document: Object, kinds: Sequence[Object]) -> Object:
     """Add the groups of extension servers to the list of groups."""
     groups = {entry["name"]: entry for entry in document["groups"]}
-    for name, version in _places(kinds):
+    for name, version in _group_versions(kinds):
         known = groups.get(name)
-        groups[name] = _joined(known, name, version)
+        groups[name] = _group_with_version(known, name, version)
     return {**document, "groups": list(groups.values())}
 
 
 def with_items(document: Object, kinds: Sequence[Object]) -> Object:
     """Add the resources of extension servers to the aggregated document."""
     items = {entry["metadata"].get("name", ""): entry for entry in document["items"]}
-    for resource_list, (name, version) in zip(kinds, _places(kinds), strict=True):
+    for resource_list, (name, version) in zip(kinds, _group_versions(kinds), strict=True):
         known = items.get(name) or {
             "metadata": {"name": name, "creationTimestamp": None},
             "versions": [],
@@ -266,13 +272,13 @@ def with_items(document: Object, kinds: Sequence[Object]) -> Object:
     return {**document, "items": list(items.values())}
 
 
-def _places(kinds: Iterable[Object]) -> Iterator[tuple[str, str]]:
+def _group_versions(kinds: Iterable[Object]) -> Iterator[tuple[str, str]]:
     for resource_list in kinds:
         group, _, version = resource_list["groupVersion"].partition("/")
         yield group, version
 
 
-def _joined(known: Object | None, group: str, version: str) -> Object:
+def _group_with_version(known: Object | None, group: str, version: str) -> Object:
     entry = {"groupVersion": f"{group}/{version}", "version": version}
     if known is None:
         own: Object = {"kind": "APIGroup", "apiVersion": "v1", "name": group}

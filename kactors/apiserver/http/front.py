@@ -111,6 +111,7 @@ class HttpFront(Actor):
         self.start_soon(self._serve, stream, name="connection")
 
     async def _serve(self, stream: ByteStream) -> None:
+        """Serve one HTTP connection."""
         wall_ns = self.host.clock.wall_ns
         process = self.host.hardware.process(self.config.apiserver.name)
         process.charge(costs.HANDSHAKE, "TLS handshakes")
@@ -124,7 +125,7 @@ class HttpFront(Actor):
         Source: upstream's ``WithPanicRecovery``.
         """
         try:
-            response = await self._answer(exchange)
+            response = await self._handle_exchange(exchange)
             if response is None:
                 return None
             return await compressed(exchange.request, pretty(exchange.request, response))
@@ -141,7 +142,7 @@ class HttpFront(Actor):
                 return None
             return refusal(InternalError("this request has met a fault of the apiserver's"), accept)
 
-    async def _answer(self, exchange: Exchange) -> Response | None:
+    async def _handle_exchange(self, exchange: Exchange) -> Response | None:
         request = exchange.request
         try:
             certified = self._identities.token_of(exchange.stream.certificate)
@@ -251,7 +252,7 @@ class HttpFront(Actor):
         seconds = self.config.request_seconds
         if target.subresource not in _LASTING:
             seconds = _seconds_of(query, seconds)
-        answer = await self._ask(asked, seconds)
+        answer = await self._request_apiserver(asked, seconds)
         if verb in _WRITES and _BEHAVIOUR in answer.body:
             warnings += [text for _, text in annotation_problems(decode(answer.body))]
         if warnings:
@@ -306,7 +307,7 @@ class HttpFront(Actor):
             request.header(b"audit-id")[:_AUDIT_ID_MAX],
         )
 
-    async def _ask(self, asked: ApiRequest, seconds: float) -> ApiResponse:
+    async def _request_apiserver(self, asked: ApiRequest, seconds: float) -> ApiResponse:
         return await self.request(self.config.apiserver, asked, timeout=seconds)
 
     async def _whole_list(self, asked: ApiRequest, first: ApiResponse) -> ApiResponse:
@@ -318,7 +319,9 @@ class HttpFront(Actor):
         selectors = {name: text for name, text in asked.query.items() if name.endswith("Selector")}
         while page.continue_token:
             query = {**selectors, "continue": page.continue_token}
-            page = await self._ask(evolve(asked, query=query), self.config.request_seconds)
+            page = await self._request_apiserver(
+                evolve(asked, query=query), self.config.request_seconds
+            )
             if page.code != _OK:
                 return page
             items.extend(page.items)

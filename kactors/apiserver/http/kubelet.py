@@ -75,7 +75,7 @@ class KubeletFront:
         if exchange.request.method not in _METHODS.get(first, _PAGES):
             return Response(405, b"405: Method Not Allowed", _TEXT)
         if first not in _METHODS:
-            return await self._page(node, target)
+            return await self._fetch_kubelet_page(node, target)
         query = parse_qs(target.partition("?")[2], keep_blank_values=True)
         try:
             return await self._connect(exchange, node, segments, query)
@@ -84,7 +84,7 @@ class KubeletFront:
         except ApiError as problem:  # the kubelet answers in plain text
             return Response(problem.code, str(problem).encode(), _TEXT)
 
-    async def _page(self, node: str, target: str) -> Response:
+    async def _fetch_kubelet_page(self, node: str, target: str) -> Response:
         head, body = PagePart(b""), bytearray()
         kubelet = Address(node, KUBELET)
         with move_on_after(_SECONDS) as patience:
@@ -120,7 +120,7 @@ class KubeletFront:
                 raise _Refused(404, "pod not found")
             return await self.containers.connect(exchange, "portforward", options, target)
         if kind == "containerLogs":
-            if not any(spec["name"] == target["container"] for spec in _containers(pod)):
+            if not any(spec["name"] == target["container"] for spec in _all_containers(pod)):
                 text = f'container "{target["container"]}" not found in pod "{name}"'
                 raise _Refused(404, text)
             return await self.containers.connect(exchange, "log", options, target)
@@ -135,7 +135,9 @@ class KubeletFront:
 
     async def _pod(self, node: str, namespace: str, name: str) -> Object | None:
         """Return a pod of a node as its kubelet reports it."""
-        pods: list[Object] = orjson.loads((await self._page(node, "/pods")).body)["items"]
+        pods: list[Object] = orjson.loads((await self._fetch_kubelet_page(node, "/pods")).body)[
+            "items"
+        ]
         return next((p for p in pods if (namespace_of(p), name_of(p)) == (namespace, name)), None)
 
     async def _run(self, target: Object, command: list[str]) -> Response:
@@ -203,7 +205,7 @@ def _log_options(query: Query) -> Query:
     return options
 
 
-def _containers(pod: Object) -> list[Object]:
+def _all_containers(pod: Object) -> list[Object]:
     parts = ("containers", "initContainers", "ephemeralContainers")
     return [container for part in parts for container in pod["spec"].get(part) or ()]
 

@@ -119,22 +119,22 @@ def clauses_of(accept: str) -> list[Clause]:
             for name, equals, text in (parameter.partition("=") for parameter in parameters)
             if equals
         }
-        clause = Clause(kind, subtype, _weight(named.pop("q", "1")), named)
+        clause = Clause(kind, subtype, _parse_weight(named.pop("q", "1")), named)
         index = len(clauses)
-        while index and _goes_before(clause, clauses[index - 1]):
+        while index and _takes_precedence(clause, clauses[index - 1]):
             index -= 1
         clauses.insert(index, clause)
     return clauses
 
 
-def _weight(text: str) -> float:
+def _parse_weight(text: str) -> float:
     try:
         return float(text)
     except ValueError:
         return 0.0
 
 
-def _goes_before(clause: Clause, other: Clause) -> bool:
+def _takes_precedence(clause: Clause, other: Clause) -> bool:
     return (
         clause.weight > other.weight
         or (clause.kind != "*" and other.kind == "*")
@@ -156,11 +156,11 @@ def form_of(accept: str, *, tables: bool = True, many: bool = False, protobuf: b
     Raises:
         NotAcceptable: no accepted format is supported.
     """
-    read = _remembered if len(accept) <= _LENGTH_MAX else _form
+    read = _remembered if len(accept) <= _LENGTH_MAX else _negotiate_form
     return read(accept, tables, many, protobuf)
 
 
-def _form(accept: str, tables: bool, many: bool, protobuf: bool) -> Form:
+def _negotiate_form(accept: str, tables: bool, many: bool, protobuf: bool) -> Form:
     if not accept.strip():
         return PLAIN
     refuse_unknown(accept, [f"{media_type};stream=watch" for media_type in _STREAMED if many])
@@ -169,7 +169,7 @@ def _form(accept: str, tables: bool, many: bool, protobuf: bool) -> Form:
         form = _converted(media_type, clause.conversion, tables=tables, protobuf=protobuf)
         if form is not None:
             return _quicker(form, clause, clauses)
-    raise _none_accepted()
+    raise _not_acceptable_error()
 
 
 def _offers(clauses: Iterable[Clause]) -> Iterator[tuple[Clause, str]]:
@@ -180,7 +180,7 @@ def _offers(clauses: Iterable[Clause]) -> Iterator[tuple[Clause, str]]:
                 yield clause, media_type
 
 
-def _none_accepted() -> NotAcceptable:
+def _not_acceptable_error() -> NotAcceptable:
     types = ", ".join(ACCEPTED)
     return NotAcceptable(f"only the following media types are accepted: {types}")
 
@@ -229,7 +229,7 @@ def _quicker(form: Form, clause: Clause, clauses: Sequence[Clause]) -> Form:
     return form
 
 
-_remembered = lru_cache(maxsize=256)(_form)
+_remembered = lru_cache(maxsize=256)(_negotiate_form)
 
 
 def document_form(accept: str) -> Form:
@@ -245,7 +245,7 @@ def document_form(accept: str) -> Form:
     for clause, media_type in _offers(clauses):
         if clause.conversion is None:
             return _quicker(Form(media_type), clause, clauses)
-    raise _none_accepted()
+    raise _not_acceptable_error()
 
 
 def status_form(accept: str) -> Form:

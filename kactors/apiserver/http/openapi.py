@@ -79,13 +79,13 @@ class Dialect:
                 "description": describe(name),
                 "type": "object",
                 "properties": {
-                    key: self._property(field, describe(name, key))
+                    key: self._property_schema(field, describe(name, key))
                     for key, field in structure.fields.items()
                 },
             }
             if name == _ENTRY:
                 self.schemas.setdefault(_FIELDS, {"description": "Fields.", "type": "object"})
-                schema["properties"]["fieldsV1"] |= self._reference(_FIELDS)
+                schema["properties"]["fieldsV1"] |= self._schema_reference(_FIELDS)
             if required := [key for key, field in structure.fields.items() if field.required]:
                 schema["required"] = required
         if resource is not None:
@@ -99,10 +99,10 @@ class Dialect:
         start = ".".join((*reversed(resource.group.split(".")), resource.version))
         name = f"{start}.{resource.kind}"
         self.schemas[name] = object_schema(
-            resource, resource.structure.root, self._refer, old=self._is_old
+            resource, resource.structure.root, self._described_reference, old=self._is_old
         )
         self.schemas[f"{start}.{resource.list_kind}"] = list_schema(
-            resource, self._refer, {"$ref": f"{self.prefix}{name}"}
+            resource, self._described_reference, {"$ref": f"{self.prefix}{name}"}
         )
         return name
 
@@ -133,11 +133,11 @@ class Dialect:
         """True for OpenAPI v2."""
         return self.prefix == _DEFINITIONS
 
-    def _refer(self, name: str, description: str) -> Object:
-        return {"description": description, **self._reference(self.add(name))}
+    def _described_reference(self, name: str, description: str) -> Object:
+        return {"description": description, **self._schema_reference(self.add(name))}
 
-    def _property(self, field: Field, text: str) -> Object:
-        schema = {"description": text, **self._type(field.type)}
+    def _property_schema(self, field: Field, text: str) -> Object:
+        schema = {"description": text, **self._type_schema(field.type)}
         if field.keys == ("=",):
             schema["x-kubernetes-list-type"] = "set"
         elif field.keys and field.keys != ("!",):
@@ -154,21 +154,21 @@ class Dialect:
             schema["x-kubernetes-patch-strategy"] = ",".join(strategy)
         return schema
 
-    def _type(self, kind: str) -> Object:
+    def _type_schema(self, kind: str) -> Object:
         match kind[0]:
             case "@":
-                return self._reference(self.add(kind[1:]))
+                return self._schema_reference(self.add(kind[1:]))
             case "[":
-                return {"type": "array", "items": self._type(kind[1:])}
+                return {"type": "array", "items": self._type_schema(kind[1:])}
             case "{":
-                return {"type": "object", "additionalProperties": self._type(kind[1:])}
+                return {"type": "object", "additionalProperties": self._type_schema(kind[1:])}
         if kind in _PLAIN:
             return dict(_PLAIN[kind])
         name, schema = _NAMED[kind]
         self.schemas.setdefault(name, schema)
-        return self._reference(name)
+        return self._schema_reference(name)
 
-    def _reference(self, name: str) -> Object:
+    def _schema_reference(self, name: str) -> Object:
         reference = {"$ref": f"{self.prefix}{name}"}
         return reference if self._is_old else {"allOf": [reference]}
 
@@ -191,21 +191,21 @@ def _paths(resource: Resource, parameter: Object) -> Iterator[tuple[str, Object]
     on_all = {"get": "list", "post": "create", "delete": "deletecollection"}
     yield (
         collection,
-        _operations(
+        _path_item(
             resource, [method for method, verb in on_all.items() if verb in verbs], parameter
         ),
     )
     if resource.namespaced and "list" in verbs:  # kubectl 1.27 finds a kind by this path alone
         yield (
             f"{root}/{resource.version}/{resource.plural}",
-            _operations(resource, ["get"], parameter),
+            _path_item(resource, ["get"], parameter),
         )
     on_one = [method for verb, method in _METHODS.items() if verb in verbs]
     if on_one:
-        yield f"{collection}/{{name}}", _operations(resource, on_one, parameter)
+        yield f"{collection}/{{name}}", _path_item(resource, on_one, parameter)
 
 
-def _operations(resource: Resource, methods: Iterable[str], parameter: Object) -> Object:
+def _path_item(resource: Resource, methods: Iterable[str], parameter: Object) -> Object:
     operations: Object = {}
     for method in methods:
         operations[method] = {
@@ -219,7 +219,7 @@ def _operations(resource: Resource, methods: Iterable[str], parameter: Object) -
     return operations
 
 
-def _info() -> Object:
+def _document_info() -> Object:
     return {"title": "Kubernetes", "version": "unversioned"}
 
 
@@ -232,7 +232,7 @@ def document(resources: Iterable[Resource]) -> Object:
         paths |= dialect.paths(resource)
     return {
         "openapi": "3.0.0",
-        "info": _info(),
+        "info": _document_info(),
         "paths": paths,
         "components": {"schemas": dialect.schemas},
     }
@@ -247,7 +247,7 @@ def swagger(resources: Iterable[Resource]) -> Object:
         paths |= dialect.paths(resource)
     return {
         "swagger": "2.0",
-        "info": _info(),
+        "info": _document_info(),
         "paths": paths,
         "definitions": dialect.schemas,
     }

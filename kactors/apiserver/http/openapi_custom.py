@@ -74,7 +74,7 @@ def object_schema(resource: Resource, root: Object, refer: Refer, *, old: bool) 
         properties = schema.get("properties") or {}
         meta = {"metadata": refer("meta.v1.ObjectMeta", _METADATA)}
         schema = {**schema, "properties": {**properties, **meta, **_TYPE}}
-    return {**schema, **_extensions(resource, resource.kind)}
+    return {**schema, **_kubernetes_extensions(resource, resource.kind)}
 
 
 def list_schema(resource: Resource, refer: Refer, item: Object) -> Object:
@@ -97,11 +97,11 @@ def list_schema(resource: Resource, refer: Refer, item: Object) -> Object:
             },
             "metadata": refer("meta.v1.ListMeta", _LIST_METADATA),
         },
-        **_extensions(resource, resource.list_kind),
+        **_kubernetes_extensions(resource, resource.list_kind),
     }
 
 
-def _extensions(resource: Resource, kind: str) -> Object:
+def _kubernetes_extensions(resource: Resource, kind: str) -> Object:
     fields = [name for name in resource.field_labels if not name.startswith("metadata.")]
     named = {"group": resource.group, "version": resource.version, "kind": kind}
     extensions: Object = {"x-kubernetes-group-version-kind": [named]}

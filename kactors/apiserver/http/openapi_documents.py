@@ -40,7 +40,7 @@ class OpenApiDocuments:
             others: the documents of extension servers.
         """
         urls = {
-            group_path: _url(group_path, _hash(resources))
+            group_path: _document_url(group_path, _hash(resources))
             for group_path, resources in _places(served).items()
         }
         return {
@@ -60,9 +60,11 @@ class OpenApiDocuments:
         asked = parse_qs(request.target.partition("?")[2]).get("hash", [""])[0]
         state = _hash(resources)
         if asked and asked != state:
-            return Response(301, headers=((b"location", _url(path, state).encode()), _VARY))
+            return Response(
+                301, headers=((b"location", _document_url(path, state).encode()), _VARY)
+            )
         lasting: tuple[Header, ...] = ((b"cache-control", b"public, immutable"),) if asked else ()
-        return self._response(request, "v3", path, resources, lasting)
+        return self._document_response(request, "v3", path, resources, lasting)
 
     def of_all(
         self, request: Request, served: Iterable[Resource], others: Sequence[tuple[str, bytes]] = ()
@@ -73,9 +75,9 @@ class OpenApiDocuments:
             request: the client's request.
             others: the group versions of extension servers, and their OpenAPI v2 documents.
         """
-        return self._response(request, "v2", "", list(served), others=others)
+        return self._document_response(request, "v2", "", list(served), others=others)
 
-    def _response(
+    def _document_response(
         self,
         request: Request,
         version: str,
@@ -124,7 +126,7 @@ def _accepted(accept: str, version: str) -> str:
     return ""
 
 
-def _url(group_path: str, state: str) -> str:
+def _document_url(group_path: str, state: str) -> str:
     return f"/openapi/v3/{group_path}?hash={state}"
 
 

@@ -58,27 +58,27 @@ def merge_specs(whole: Object, spec: Object, prefix: str) -> Object:
 def _used(spec: Object, paths: Object) -> dict[str, Any]:
     """Return the definitions and parameters that paths refer to, directly or not."""
     reachable: dict[str, Any] = {}
-    left = list(_references(paths))
+    left = list(_find_references(paths))
     while left:
         reference = left.pop()
         part, _, name = reference.removeprefix("#/").partition("/")
         values = spec.get(part) if part in _PARTS else None
         if reference not in reachable and isinstance(values, dict) and name in values:
             reachable[reference] = values[name]
-            left += _references(values[name])
+            left += _find_references(values[name])
     return dict(sorted(reachable.items()))
 
 
-def _references(value: Any) -> Iterator[str]:
+def _find_references(value: Any) -> Iterator[str]:
     if isinstance(value, list):
         for item in value:
-            yield from _references(item)
+            yield from _find_references(item)
     elif isinstance(value, dict):
         for name, item in value.items():
             if name == "$ref" and isinstance(item, str):
                 yield item
             else:
-                yield from _references(item)
+                yield from _find_references(item)
 
 
 def _free_name(name: str, value: Any, taken: Mapping[str, Any], others: Mapping[str, Any]) -> str:

@@ -147,21 +147,25 @@ class _Writer:
         """
         alone = actions[0].parameters if len(actions) == 1 else ()
         operations: Object = {
-            action.method: self._operation(action, end, subresource, own=not alone)
+            action.method: self._describe_operation(action, end, subresource, own=not alone)
             for action in actions
         }
-        common = [_parameter(name, old=self._schemas.old, place="path") for name in places]
-        common += [_parameter(name, old=self._schemas.old) for name in sorted([*alone, "pretty"])]
+        common = [_describe_parameter(name, old=self._schemas.old, place="path") for name in places]
+        common += [
+            _describe_parameter(name, old=self._schemas.old) for name in sorted([*alone, "pretty"])
+        ]
         return {**operations, "parameters": common}
 
-    def _operation(self, action: PathOperation, end: str, subresource: str, *, own: bool) -> Object:
+    def _describe_operation(
+        self, action: PathOperation, end: str, subresource: str, *, own: bool
+    ) -> Object:
         resource, old = self._resource, self._schemas.old
         kind, verb = resource.kind, action.verb
         scope = "Namespaced" if resource.namespaced and not end else ""
         if verb == "deletecollection":
             verb, scope = "delete", f"Collection{scope}"
         operation: Object = {
-            "description": _description(action.verb, kind, subresource),
+            "description": _operation_description(action.verb, kind, subresource),
             "tags": [self._tag],
             "operationId": f"{verb}{self._prefix}{scope}{kind}{subresource.capitalize()}{end}",
             "x-kubernetes-action": action.name,
@@ -170,7 +174,9 @@ class _Writer:
             },
         }  # fmt: skip
         parameters = (
-            [_parameter(parameter, old=old) for parameter in action.parameters] if own else []
+            [_describe_parameter(parameter, old=old) for parameter in action.parameters]
+            if own
+            else []
         )
         consumed = _PATCHES if action.sent == "patch" else _TYPES
         if old:
@@ -182,7 +188,7 @@ class _Writer:
                 body = {"name": "body", "in": "body", **required, "schema": sent}
                 parameters.insert(0, body)
             else:
-                operation["requestBody"] = {**_content(consumed, sent), **required}
+                operation["requestBody"] = {**_content_by_media_type(consumed, sent), **required}
         if parameters:
             operation["parameters"] = parameters
         answer = "object"
@@ -194,7 +200,7 @@ class _Writer:
         operation["responses"] = {
             str(code): {
                 "description": _CODES[code],
-                **({"schema": shown} if old else _content(_TYPES, shown)),
+                **({"schema": shown} if old else _content_by_media_type(_TYPES, shown)),
             }
             for code in (200, *action.codes)
         }
@@ -206,11 +212,11 @@ class _Writer:
         return self._schemas.scale if name == "object" and subresource == "scale" else schema
 
 
-def _content(types: Sequence[str], schema: Object) -> Object:
+def _content_by_media_type(types: Sequence[str], schema: Object) -> Object:
     return {"content": {media_type: {"schema": schema} for media_type in types}}
 
 
-def _parameter(name: str, *, old: bool, place: str = "query") -> Object:
+def _describe_parameter(name: str, *, old: bool, place: str = "query") -> Object:
     kind, description = _PARAMETERS[name]
     schema: Object = {"type": kind, "uniqueItems": True}
     parameter: Object = {"name": name, "in": place, "description": description}
@@ -219,7 +225,7 @@ def _parameter(name: str, *, old: bool, place: str = "query") -> Object:
     return parameter | (schema if old else {"schema": schema})
 
 
-def _description(verb: str, kind: str, subresource: str) -> str:
+def _operation_description(verb: str, kind: str, subresource: str) -> str:
     of = f" {subresource} of" if subresource else ""
     if verb in {"read", "replace"}:
         return f"{verb}{of} the specified {kind}"

@@ -22,19 +22,19 @@ def _part(number: int, data: bytes) -> bytes:
     return varint(number << 3 | 2) + varint(len(data)) + data
 
 
-def _text(number: int) -> Write:
+def _text_writer(number: int) -> Write:
     return lambda value: _part(number, str(value).encode())
 
 
-def _texts(number: int) -> Write:
+def _texts_writer(number: int) -> Write:
     return lambda values: b"".join(_part(number, str(value).encode()) for value in values)
 
 
-def _integer(number: int) -> Write:
+def _int_writer(number: int) -> Write:
     return lambda value: varint(number << 3) + varint(int(value))
 
 
-def _double(number: int) -> Write:
+def _double_writer(number: int) -> Write:
     return lambda value: varint(number << 3 | 1) + struct.pack("<d", value)
 
 
@@ -57,56 +57,61 @@ def _message(value: Object, fields: Mapping[str, Write], extensions: int) -> byt
     return known + _named(extensions, others)
 
 
-def _schema(schema: Object) -> bytes:
+def _encode_schema(schema: Object) -> bytes:
     if "$ref" in schema:  # what else stands beside a reference is ignored
-        return _part(1, schema["$ref"].encode()) + _text(4)(schema.get("description", ""))
+        return _part(1, schema["$ref"].encode()) + _text_writer(4)(schema.get("description", ""))
     if "oneOf" in schema and "type" not in schema:
         schema = {**schema, "type": "string"}
     return _message(schema, _SCHEMA, 31)
 
 
-def _more(value: Any) -> bytes:
-    inner = _integer(2)(value) if isinstance(value, bool) else _part(1, _schema(value))
+def _encode_additional(value: Any) -> bytes:
+    inner = _int_writer(2)(value) if isinstance(value, bool) else _part(1, _encode_schema(value))
     return _part(21, inner)
 
 
 _SCHEMA: Final[Mapping[str, Write]] = {
-    "format": _text(2),
-    "title": _text(3),
-    "description": _text(4),
+    "format": _text_writer(2),
+    "title": _text_writer(3),
+    "description": _text_writer(4),
     "default": lambda value: _part(5, _any(value)),
-    "multipleOf": _double(6),
-    "maximum": _double(7),
-    "exclusiveMaximum": _integer(8),
-    "minimum": _double(9),
-    "exclusiveMinimum": _integer(10),
-    "maxLength": _integer(11),
-    "minLength": _integer(12),
-    "pattern": _text(13),
-    "maxItems": _integer(14),
-    "minItems": _integer(15),
-    "uniqueItems": _integer(16),
-    "maxProperties": _integer(17),
-    "minProperties": _integer(18),
-    "required": _texts(19),
+    "multipleOf": _double_writer(6),
+    "maximum": _double_writer(7),
+    "exclusiveMaximum": _int_writer(8),
+    "minimum": _double_writer(9),
+    "exclusiveMinimum": _int_writer(10),
+    "maxLength": _int_writer(11),
+    "minLength": _int_writer(12),
+    "pattern": _text_writer(13),
+    "maxItems": _int_writer(14),
+    "minItems": _int_writer(15),
+    "uniqueItems": _int_writer(16),
+    "maxProperties": _int_writer(17),
+    "minProperties": _int_writer(18),
+    "required": _texts_writer(19),
     "enum": lambda values: b"".join(_part(20, _any(value)) for value in values),
-    "additionalProperties": _more,
-    "type": lambda value: _part(22, _text(1)(value)),
-    "items": lambda value: _part(23, _part(1, _schema(value))),
-    "properties": lambda value: _part(25, _schemas(value)),
+    "additionalProperties": _encode_additional,
+    "type": lambda value: _part(22, _text_writer(1)(value)),
+    "items": lambda value: _part(23, _part(1, _encode_schema(value))),
+    "properties": lambda value: _part(25, _encode_schemas(value)),
 }
 
 
-def _schemas(schemas: Mapping[str, Object]) -> bytes:
-    return _named(1, ((name, _schema(schema)) for name, schema in schemas.items()))
+def _encode_schemas(schemas: Mapping[str, Object]) -> bytes:
+    return _named(1, ((name, _encode_schema(schema)) for name, schema in schemas.items()))
 
 
 #: The fields of all parameters but those in a body.
 _PARAMETER: Final[Mapping[str, Write]] = {
-    "required": _integer(1), "in": _text(2), "description": _text(3), "name": _text(4),
+    "required": _int_writer(1), "in": _text_writer(2), "description": _text_writer(3),
+    "name": _text_writer(4),
 }  # fmt: skip
-_TYPED: Final = {"type": _text(5), "format": _text(6), "uniqueItems": _integer(19)}
-_TYPED_LATER: Final = {"type": _text(6), "format": _text(7), "uniqueItems": _integer(20)}
+_TYPED: Final = {"type": _text_writer(5), "format": _text_writer(6), "uniqueItems": _int_writer(19)}
+_TYPED_LATER: Final = {
+    "type": _text_writer(6),
+    "format": _text_writer(7),
+    "uniqueItems": _int_writer(20),
+}
 #: The message of a parameter, its fields, and the number of its extensions, by ``in``.
 _PLACES: Final = {
     "header": (1, {**_PARAMETER, **_TYPED}, 22),
@@ -115,32 +120,33 @@ _PLACES: Final = {
     "path": (4, {**_PARAMETER, **_TYPED}, 22),
 }
 _IN_BODY: Final[Mapping[str, Write]] = {
-    "description": _text(1), "name": _text(2), "in": _text(3), "required": _integer(4),
-    "schema": lambda value: _part(5, _schema(value)),
+    "description": _text_writer(1), "name": _text_writer(2), "in": _text_writer(3),
+    "required": _int_writer(4),
+    "schema": lambda value: _part(5, _encode_schema(value)),
 }  # fmt: skip
 
 
 def _parameter(value: Object) -> bytes:
     """Encode a parameter, or a reference to one."""
     if "$ref" in value:
-        return _part(2, _text(1)(value["$ref"]))
+        return _part(2, _text_writer(1)(value["$ref"]))
     if value.get("in") == "body":
         return _part(1, _part(1, _message(value, _IN_BODY, 6)))
     number, fields, extensions = _PLACES[value["in"]]
     return _part(1, _part(2, _part(number, _message(value, fields, extensions))))
 
 
-def _parameters(number: int) -> Write:
+def _parameters_writer(number: int) -> Write:
     return lambda values: b"".join(_part(number, _parameter(value)) for value in values)
 
 
 _ANSWER: Final[Mapping[str, Write]] = {
-    "description": _text(1),
-    "schema": lambda value: _part(2, _part(1, _schema(value))),
+    "description": _text_writer(1),
+    "schema": lambda value: _part(2, _part(1, _encode_schema(value))),
 }
 
 
-def _responses(responses: Mapping[str, Object]) -> bytes:
+def _encode_responses(responses: Mapping[str, Object]) -> bytes:
     answers = (
         (code, _part(1, _message(response, _ANSWER, 5)))
         for code, response in responses.items()
@@ -150,44 +156,44 @@ def _responses(responses: Mapping[str, Object]) -> bytes:
 
 
 _OPERATION: Final[Mapping[str, Write]] = {
-    "tags": _texts(1),
-    "summary": _text(2),
-    "description": _text(3),
-    "operationId": _text(5),
-    "produces": _texts(6),
-    "consumes": _texts(7),
-    "parameters": _parameters(8),
-    "responses": _responses,
+    "tags": _texts_writer(1),
+    "summary": _text_writer(2),
+    "description": _text_writer(3),
+    "operationId": _text_writer(5),
+    "produces": _texts_writer(6),
+    "consumes": _texts_writer(7),
+    "parameters": _parameters_writer(8),
+    "responses": _encode_responses,
 }
 
 
-def _operation(number: int) -> Write:
+def _operation_writer(number: int) -> Write:
     return lambda value: _part(number, _message(value, _OPERATION, 13))
 
 
 _PATH: Final = {
-    "get": _operation(2),
-    "put": _operation(3),
-    "post": _operation(4),
-    "delete": _operation(5),
-    "patch": _operation(8),
-    "parameters": _parameters(9),
+    "get": _operation_writer(2),
+    "put": _operation_writer(3),
+    "post": _operation_writer(4),
+    "delete": _operation_writer(5),
+    "patch": _operation_writer(8),
+    "parameters": _parameters_writer(9),
 }
 
 
 def v2_to_protobuf(document: Object) -> bytes:
     """Encode an OpenAPI v2 document as a message ``openapi.v2.Document``."""
-    info = {"title": _text(1), "version": _text(2)}
+    info = {"title": _text_writer(1), "version": _text_writer(2)}
     paths = (
         (name, _message(path_item, _PATH, 10))
         for name, path_item in (document.get("paths") or {}).items()
     )
     return b"".join(
         (
-            _text(1)(document["swagger"]),
+            _text_writer(1)(document["swagger"]),
             _part(2, _message(document.get("info") or {}, info, 7)),
             _part(8, _named(2, paths)),
-            _part(9, _schemas(document.get("definitions") or {})),
+            _part(9, _encode_schemas(document.get("definitions") or {})),
         )
     )
 
@@ -201,17 +207,17 @@ def _or_reference(write: Write) -> Write:
     def written(value: Object) -> bytes:
         if "$ref" not in value:
             return _part(1, write(value))
-        about = _text(3)(value["description"]) if "description" in value else b""
-        return _part(2, _text(1)(value["$ref"]) + about)
+        about = _text_writer(3)(value["description"]) if "description" in value else b""
+        return _part(2, _text_writer(1)(value["$ref"]) + about)
 
     return written
 
 
-def _inner(number: int, write: Write) -> Write:
+def _nested_writer(number: int, write: Write) -> Write:
     return lambda value: _part(number, write(value))
 
 
-def _each(number: int, write: Write) -> Write:
+def _list_writer(number: int, write: Write) -> Write:
     return lambda values: b"".join(_part(number, write(value)) for value in values)
 
 
@@ -225,84 +231,86 @@ def _map(number: int, write: Write) -> Write:
 def _default(value: Any) -> bytes:
     """Encode a default value; objects and lists are not supported by the message."""
     if isinstance(value, bool):
-        return _part(33, _integer(2)(value))
+        return _part(33, _int_writer(2)(value))
     if isinstance(value, int | float):
-        return _part(33, _double(1)(value))
-    return _part(33, _text(3)(value)) if isinstance(value, str) else b""
+        return _part(33, _double_writer(1)(value))
+    return _part(33, _text_writer(3)(value)) if isinstance(value, str) else b""
 
 
 _schema_or_reference: Final = _or_reference(lambda schema: _message(schema, _SCHEMA3, 36))
 
 
-def _more3(value: Any) -> bytes:
-    inner = _integer(2)(value) if isinstance(value, bool) else _part(1, _schema_or_reference(value))
+def _encode_additional_v3(value: Any) -> bytes:
+    inner = (
+        _int_writer(2)(value) if isinstance(value, bool) else _part(1, _schema_or_reference(value))
+    )
     return _part(32, inner)
 
 
 _SCHEMA3: Final[Mapping[str, Write]] = {
-    "nullable": _integer(1),
-    "readOnly": _integer(3),
-    "writeOnly": _integer(4),
-    "example": _inner(7, _any),
-    "deprecated": _integer(8),
-    "title": _text(9),
-    "multipleOf": _double(10),
-    "maximum": _double(11),
-    "exclusiveMaximum": _integer(12),
-    "minimum": _double(13),
-    "exclusiveMinimum": _integer(14),
-    "maxLength": _integer(15),
-    "minLength": _integer(16),
-    "pattern": _text(17),
-    "maxItems": _integer(18),
-    "minItems": _integer(19),
-    "uniqueItems": _integer(20),
-    "maxProperties": _integer(21),
-    "minProperties": _integer(22),
-    "required": _texts(23),
-    "enum": _each(24, _any),
-    "type": _text(25),
-    "allOf": _each(26, _schema_or_reference),
-    "oneOf": _each(27, _schema_or_reference),
-    "anyOf": _each(28, _schema_or_reference),
-    "not": _inner(29, lambda schema: _message(schema, _SCHEMA3, 36)),
-    "items": _inner(30, _inner(1, _schema_or_reference)),
+    "nullable": _int_writer(1),
+    "readOnly": _int_writer(3),
+    "writeOnly": _int_writer(4),
+    "example": _nested_writer(7, _any),
+    "deprecated": _int_writer(8),
+    "title": _text_writer(9),
+    "multipleOf": _double_writer(10),
+    "maximum": _double_writer(11),
+    "exclusiveMaximum": _int_writer(12),
+    "minimum": _double_writer(13),
+    "exclusiveMinimum": _int_writer(14),
+    "maxLength": _int_writer(15),
+    "minLength": _int_writer(16),
+    "pattern": _text_writer(17),
+    "maxItems": _int_writer(18),
+    "minItems": _int_writer(19),
+    "uniqueItems": _int_writer(20),
+    "maxProperties": _int_writer(21),
+    "minProperties": _int_writer(22),
+    "required": _texts_writer(23),
+    "enum": _list_writer(24, _any),
+    "type": _text_writer(25),
+    "allOf": _list_writer(26, _schema_or_reference),
+    "oneOf": _list_writer(27, _schema_or_reference),
+    "anyOf": _list_writer(28, _schema_or_reference),
+    "not": _nested_writer(29, lambda schema: _message(schema, _SCHEMA3, 36)),
+    "items": _nested_writer(30, _nested_writer(1, _schema_or_reference)),
     "properties": _map(31, _schema_or_reference),
-    "additionalProperties": _more3,
+    "additionalProperties": _encode_additional_v3,
     "default": _default,
-    "description": _text(34),
-    "format": _text(35),
+    "description": _text_writer(34),
+    "format": _text_writer(35),
 }
 
 
 def _content(number: int) -> Write:
     """Return an encoder for the schemas of a body by media type."""
-    schema = {"schema": _inner(1, _schema_or_reference)}
+    schema = {"schema": _nested_writer(1, _schema_or_reference)}
     return _map(number, lambda value: _message(value, schema, 5))
 
 
 _PARAMETER3: Final[Mapping[str, Write]] = {
-    "name": _text(1),
-    "in": _text(2),
-    "description": _text(3),
-    "required": _integer(4),
-    "schema": _inner(10, _schema_or_reference),
+    "name": _text_writer(1),
+    "in": _text_writer(2),
+    "description": _text_writer(3),
+    "required": _int_writer(4),
+    "schema": _nested_writer(10, _schema_or_reference),
 }
 _parameter3: Final = _or_reference(lambda value: _message(value, _PARAMETER3, 14))
 _BODY3: Final[Mapping[str, Write]] = {
-    "description": _text(1),
+    "description": _text_writer(1),
     "content": _content(2),
-    "required": _integer(3),
+    "required": _int_writer(3),
 }
-_ANSWER3: Final[Mapping[str, Write]] = {"description": _text(1), "content": _content(3)}
+_ANSWER3: Final[Mapping[str, Write]] = {"description": _text_writer(1), "content": _content(3)}
 _answer3: Final = _or_reference(lambda value: _message(value, _ANSWER3, 5))
 _OPERATION3: Final[Mapping[str, Write]] = {
-    "tags": _texts(1),
-    "description": _text(3),
-    "operationId": _text(5),
-    "parameters": _each(6, _parameter3),
-    "requestBody": _inner(7, _or_reference(lambda value: _message(value, _BODY3, 4))),
-    "responses": _inner(
+    "tags": _texts_writer(1),
+    "description": _text_writer(3),
+    "operationId": _text_writer(5),
+    "parameters": _list_writer(6, _parameter3),
+    "requestBody": _nested_writer(7, _or_reference(lambda value: _message(value, _BODY3, 4))),
+    "responses": _nested_writer(
         8,
         lambda responses: _named(
             2, ((code, _answer3(response)) for code, response in responses.items())
@@ -311,23 +319,23 @@ _OPERATION3: Final[Mapping[str, Write]] = {
 }
 
 
-def _operation3(number: int) -> Write:
-    return _inner(number, lambda value: _message(value, _OPERATION3, 13))
+def _operation_writer_v3(number: int) -> Write:
+    return _nested_writer(number, lambda value: _message(value, _OPERATION3, 13))
 
 
 _PATH3: Final[Mapping[str, Write]] = {
-    "get": _operation3(4),
-    "put": _operation3(5),
-    "post": _operation3(6),
-    "delete": _operation3(7),
-    "patch": _operation3(10),
-    "parameters": _each(13, _parameter3),
+    "get": _operation_writer_v3(4),
+    "put": _operation_writer_v3(5),
+    "post": _operation_writer_v3(6),
+    "delete": _operation_writer_v3(7),
+    "patch": _operation_writer_v3(10),
+    "parameters": _list_writer(13, _parameter3),
 }
 
 
 def v3_to_protobuf(document: Object) -> bytes:
     """Encode an OpenAPI v3 document as a message ``openapi.v3.Document``."""
-    info = {"title": _text(1), "version": _text(6)}
+    info = {"title": _text_writer(1), "version": _text_writer(6)}
     schemas = (document.get("components") or {}).get("schemas") or {}
     paths = (
         (name, _message(path_item, _PATH3, 14))
@@ -335,7 +343,7 @@ def v3_to_protobuf(document: Object) -> bytes:
     )
     return b"".join(
         (
-            _text(1)(document["openapi"]),
+            _text_writer(1)(document["openapi"]),
             _part(2, _message(document.get("info") or {}, info, 7)),
             _part(4, _named(1, paths)),
             _part(5, _map(1, _schema_or_reference)(schemas)),

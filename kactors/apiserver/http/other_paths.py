@@ -121,7 +121,7 @@ class OtherPaths:
             return self._openapi.of_version(request, served, group_path) or await self._extension(
                 request, group_path
             )
-        return self._document(request, segments, served, others)
+        return self._discovery_response(request, segments, served, others)
 
     async def _extension(self, request: Request, group_path: str) -> Response:
         """Return an OpenAPI v3 document of an extension server."""
@@ -153,7 +153,7 @@ class OtherPaths:
         )
         return as_accepted(response, request.header(b"accept"))
 
-    def _document(
+    def _discovery_response(
         self,
         request: Request,
         segments: Sequence[str],

@@ -142,6 +142,7 @@ class _Channel:
         """Do nothing, because a WebSocket channel cannot be closed separately."""
 
     def ignore(self) -> None:
+        """Discard further data of this channel."""
         self._ignored = True
 
 
@@ -197,6 +198,7 @@ class _Connection:
         self.data.ignore()
 
     async def _upwards(self) -> None:
+        """Forward the client's data to the kubelet until either side closes."""
         while True:
             data = await self.data.receive()
             try:

@@ -56,7 +56,7 @@ def decode_protobuf(body: bytes) -> Object:
         raise BadRequest("the body of the request is not protobuf: it lacks the prefix 'k8s\\0'")
     try:
         outer = {number: value for number, _, value in _fields(body[len(_MAGIC) :])}
-        about = {number: _text(value, 0) for number, _, value in _fields(_some(outer.get(1)))}
+        about = {number: _read_text(value, 0) for number, _, value in _fields(_some(outer.get(1)))}
         api_version, kind = about.get(1, ""), about.get(2, "")
         obj = _message(_name_of(api_version, kind))(_some(outer.get(2)), 0)
     except (_Bad, UnicodeDecodeError, struct.error, orjson.JSONDecodeError) as problem:
@@ -97,14 +97,14 @@ def _fields(data: bytes) -> Iterator[tuple[int, int, Wire]]:
     """Yield the number, wire type and value of each field in a message."""
     offset, end = 0, len(data)
     while offset < end:
-        key, offset = _varint(data, offset)
+        key, offset = _read_varint(data, offset)
         kind = key & 7
         if kind == _VARINT:
-            value, offset = _varint(data, offset)
+            value, offset = _read_varint(data, offset)
             yield key >> 3, kind, value
             continue
         if kind == _BYTES:
-            size, offset = _varint(data, offset)
+            size, offset = _read_varint(data, offset)
         elif kind in {_FIXED64, _FIXED32}:
             size = 8 if kind == _FIXED64 else 4
         else:
@@ -115,7 +115,7 @@ def _fields(data: bytes) -> Iterator[tuple[int, int, Wire]]:
         offset += size
 
 
-def _varint(data: bytes, offset: int) -> tuple[int, int]:
+def _read_varint(data: bytes, offset: int) -> tuple[int, int]:
     value = shift = 0
     while shift < 70:
         if offset >= len(data):
@@ -144,7 +144,7 @@ def _message(name: str, within: str = "") -> Callable[[Wire, int], Object]:
     def read(value: Wire, depth: int) -> Object:
         nonlocal steps
         if steps is None:
-            steps = _steps(name, within or name)  # not before: messages contain each other
+            steps = _field_readers(name, within or name)  # not before: messages contain each other
         if depth > DEFAULT_LIMITS.depth:
             raise _Bad("it is too deep")
         obj: Object = {}
@@ -166,7 +166,7 @@ def _message(name: str, within: str = "") -> Callable[[Wire, int], Object]:
     return read
 
 
-def _steps(name: str, structure: str) -> dict[int, _Step]:
+def _field_readers(name: str, structure: str) -> dict[int, _Step]:
     try:
         types = types_of(name, structure)
     except UnknownKind as problem:
@@ -194,11 +194,11 @@ def _reader(kind: str) -> Read:
     if kind[0] == "@":
         return _message(kind[1:])
     if kind[0] == "[":  # within a list or a map, protobuf needs a message around it
-        return _items(_reader(kind[1:]))
+        return _list_reader(_reader(kind[1:]))
     return _READERS[kind]
 
 
-def _items(read: Read) -> Read:
+def _list_reader(read: Read) -> Read:
     def items(value: Wire, depth: int) -> list[Any]:
         return [
             read(encoded, depth + 1) for number, _, encoded in _fields(_some(value)) if number == 1
@@ -213,7 +213,7 @@ def _entry(read: Read, kind: str) -> Read:
 
     def entry(value: Wire, depth: int) -> tuple[str, Any]:
         parts = {number: encoded for number, _, encoded in _fields(_some(value))}
-        return _text(parts.get(1, b""), depth), read(parts.get(2, zero), depth + 1)
+        return _read_text(parts.get(1, b""), depth), read(parts.get(2, zero), depth + 1)
 
     return entry
 
@@ -221,55 +221,55 @@ def _entry(read: Read, kind: str) -> Read:
 # -- values -------------------------------------------------------------------------------------
 
 
-def _text(value: Wire, _depth: int) -> str:
+def _read_text(value: Wire, _depth: int) -> str:
     return _some(value).decode()
 
 
-def _integer(value: Wire, _depth: int) -> int:
+def _read_int(value: Wire, _depth: int) -> int:
     if not isinstance(value, int):
         raise _Bad("bytes stand where a number should")
     return value - (1 << 64) if value >> 63 else value
 
 
-def _truth(value: Wire, depth: int) -> bool:
-    return bool(_integer(value, depth))
+def _read_bool(value: Wire, depth: int) -> bool:
+    return bool(_read_int(value, depth))
 
 
-def _float(value: Wire, _depth: int) -> float:
+def _read_float(value: Wire, _depth: int) -> float:
     double: float = struct.unpack("<d", _some(value))[0]
     return double
 
 
-def _base64(value: Wire, _depth: int) -> str:
+def _read_bytes(value: Wire, _depth: int) -> str:
     return b64encode(_some(value)).decode()
 
 
-def _parts(value: Wire) -> dict[int, Wire]:
+def _fields_by_number(value: Wire) -> dict[int, Wire]:
     return {number: encoded for number, _, encoded in _fields(_some(value))}
 
 
-def _quantity(value: Wire, depth: int) -> str:
-    return _text(_parts(value).get(1, b""), depth) or "0"
+def _read_quantity(value: Wire, depth: int) -> str:
+    return _read_text(_fields_by_number(value).get(1, b""), depth) or "0"
 
 
-def _nanoseconds(value: Wire, depth: int) -> int | None:
-    parts = _parts(value)
+def _read_nanoseconds(value: Wire, depth: int) -> int | None:
+    parts = _fields_by_number(value)
     if not parts:
         return None
-    return _integer(parts.get(1, 0), depth) * 10**9 + _integer(parts.get(2, 0), depth)
+    return _read_int(parts.get(1, 0), depth) * 10**9 + _read_int(parts.get(2, 0), depth)
 
 
-def _time(value: Wire, depth: int) -> str | None:
-    time_ns = _nanoseconds(value, depth)
-    return None if time_ns is None else _written(format_time, time_ns)
+def _read_time(value: Wire, depth: int) -> str | None:
+    time_ns = _read_nanoseconds(value, depth)
+    return None if time_ns is None else _format_time_checked(format_time, time_ns)
 
 
-def _micro_time(value: Wire, depth: int) -> str | None:
-    time_ns = _nanoseconds(value, depth)
-    return None if time_ns is None else _written(format_micro_time, time_ns)
+def _read_micro_time(value: Wire, depth: int) -> str | None:
+    time_ns = _read_nanoseconds(value, depth)
+    return None if time_ns is None else _format_time_checked(format_micro_time, time_ns)
 
 
-def _written(write: Callable[[int], str], nanoseconds: int) -> str:
+def _format_time_checked(write: Callable[[int], str], nanoseconds: int) -> str:
     try:
         return write(nanoseconds)
     except (OverflowError, ValueError) as problem:
@@ -277,29 +277,29 @@ def _written(write: Callable[[int], str], nanoseconds: int) -> str:
 
 
 def _int_or_text(value: Wire, depth: int) -> int | str:
-    parts = _parts(value)
-    if _integer(parts.get(1, 0), depth):
-        return _text(parts.get(3, b""), depth)
-    return _integer(parts.get(2, 0), depth)
+    parts = _fields_by_number(value)
+    if _read_int(parts.get(1, 0), depth):
+        return _read_text(parts.get(3, b""), depth)
+    return _read_int(parts.get(2, 0), depth)
 
 
-def _raw(value: Wire, _depth: int) -> Any:
-    raw = _some(_parts(value).get(1))
+def _read_raw_json(value: Wire, _depth: int) -> Any:
+    raw = _some(_fields_by_number(value).get(1))
     return orjson.loads(raw) if raw else None
 
 
 _READERS: Final[dict[str, Read]] = {
-    "s": _text,
-    "i": _integer,
-    "l": _integer,
-    "f": _float,
-    "b": _truth,
-    "y": _base64,
-    "q": _quantity,
-    "t": _time,
-    "u": _micro_time,
+    "s": _read_text,
+    "i": _read_int,
+    "l": _read_int,
+    "f": _read_float,
+    "b": _read_bool,
+    "y": _read_bytes,
+    "q": _read_quantity,
+    "t": _read_time,
+    "u": _read_micro_time,
     "x": _int_or_text,
-    "*": _raw,
+    "*": _read_raw_json,
 }
 _SCHEMA: Final = "apiextensions.v1.JSONSchemaProps"
 
@@ -311,15 +311,17 @@ def _schema_or_list(value: Wire, depth: int) -> Any:
 
 
 def _schema_or_truth(value: Wire, depth: int) -> Any:
-    parts = _parts(value)
-    return _message(_SCHEMA)(parts[2], depth + 1) if 2 in parts else _truth(parts.get(1, 0), depth)
+    parts = _fields_by_number(value)
+    return (
+        _message(_SCHEMA)(parts[2], depth + 1) if 2 in parts else _read_bool(parts.get(1, 0), depth)
+    )
 
 
 def _schema_or_texts(value: Wire, depth: int) -> Any:
     parts = [(number, encoded) for number, _, encoded in _fields(_some(value))]
     if parts and parts[0][0] == 1:
         return _message(_SCHEMA)(parts[0][1], depth + 1)
-    return [_text(encoded, depth) for _, encoded in parts]
+    return [_read_text(encoded, depth) for _, encoded in parts]
 
 
 #: Fields that JSON writes in several ways.

@@ -36,16 +36,18 @@ def encode_protobuf(obj: Object) -> bytes:
         NotAcceptable: the kind has no protobuf format.
     """
     api_version, kind = str(obj.get("apiVersion", "")), str(obj.get("kind", ""))
-    about = _field(1, _BYTES, api_version.encode()) + _field(2, _BYTES, kind.encode())
+    about = _encode_field(1, _BYTES, api_version.encode()) + _encode_field(2, _BYTES, kind.encode())
     raw = _message(_name_of(api_version, kind))(obj)
-    empty = _field(3, _BYTES, b"") + _field(4, _BYTES, b"")  # encoding and type of what is raw
-    return _MAGIC + _field(1, _BYTES, about) + _field(2, _BYTES, raw) + empty
+    empty = _encode_field(3, _BYTES, b"") + _encode_field(
+        4, _BYTES, b""
+    )  # encoding and type of what is raw
+    return _MAGIC + _encode_field(1, _BYTES, about) + _encode_field(2, _BYTES, raw) + empty
 
 
 def encode_event(kind: str, obj: Object) -> bytes:
     """Encode a watch event, preceded by its length."""
-    raw = _field(1, _BYTES, encode_protobuf(obj))
-    event = _field(1, _BYTES, kind.encode()) + _field(2, _BYTES, raw)
+    raw = _encode_field(1, _BYTES, encode_protobuf(obj))
+    event = _encode_field(1, _BYTES, kind.encode()) + _encode_field(2, _BYTES, raw)
     return struct.pack(">I", len(event)) + event
 
 
@@ -68,7 +70,7 @@ def _name_of(api_version: str, kind: str) -> str:
 # -- the wire -----------------------------------------------------------------------------------
 
 
-def _varint(value: int) -> bytes:
+def _encode_varint(value: int) -> bytes:
     value &= (1 << 64) - 1
     encoded = bytearray()
     while value > 127:
@@ -78,9 +80,9 @@ def _varint(value: int) -> bytes:
     return bytes(encoded)
 
 
-def _field(number: int, kind: int, data: bytes) -> bytes:
-    key = _varint(number << 3 | kind)
-    return key + _varint(len(data)) + data if kind == _BYTES else key + data
+def _encode_field(number: int, kind: int, data: bytes) -> bytes:
+    key = _encode_varint(number << 3 | kind)
+    return key + _encode_varint(len(data)) + data if kind == _BYTES else key + data
 
 
 # -- messages -----------------------------------------------------------------------------------
@@ -117,34 +119,38 @@ def _steps(name: str, structure: str) -> list[tuple[str, Callable[[Any], bytes]]
         number = int(digits)
         if written.startswith("@"):
             inner = _message(written[1:], structure)
-            steps.append(("", _whole(number, _BYTES, inner)))
+            steps.append(("", _field_writer(number, _BYTES, inner)))
             continue
         field, _, message = written.rstrip("?").partition("@")
         if field not in types:
             continue
         kind = types[field]
         if message:
-            steps.append((field, _whole(number, _BYTES, _SPECIAL[message])))
+            steps.append((field, _field_writer(number, _BYTES, _SPECIAL[message])))
         elif kind[0] in "[{":
             steps.append((field, _many(number, kind)))
         else:
-            steps.append((field, _whole(number, *_writer(kind))))
+            steps.append((field, _field_writer(number, *_writer(kind))))
     return steps
 
 
-def _whole(number: int, kind: int, write: Write) -> Callable[[Any], bytes]:
-    return lambda value: _field(number, kind, write(value))
+def _field_writer(number: int, kind: int, write: Write) -> Callable[[Any], bytes]:
+    return lambda value: _encode_field(number, kind, write(value))
 
 
 def _many(number: int, kind: str) -> Callable[[Any], bytes]:
     """Return an encoder for a list or map, which writes one field for each item."""
     wire, write = _writer(kind[1:])
     if kind[0] == "[":
-        return lambda value: b"".join(_field(number, wire, write(item)) for item in value)
+        return lambda value: b"".join(_encode_field(number, wire, write(item)) for item in value)
 
     def entries(value: Any) -> bytes:
         return b"".join(
-            _field(number, _BYTES, _field(1, _BYTES, key.encode()) + _field(2, wire, write(item)))
+            _encode_field(
+                number,
+                _BYTES,
+                _encode_field(1, _BYTES, key.encode()) + _encode_field(2, wire, write(item)),
+            )
             for key, item in sorted(value.items())
         )
 
@@ -163,36 +169,38 @@ def _writer(kind: str) -> tuple[int, Write]:
 # -- values -------------------------------------------------------------------------------------
 
 
-def _text(value: Any) -> bytes:
+def _encode_text(value: Any) -> bytes:
     return str(value).encode()
 
 
-def _time(value: Any) -> bytes:
+def _encode_time(value: Any) -> bytes:
     seconds, nanos = divmod(parse_time(value), _SECOND)
-    return _field(1, _VARINT, _varint(seconds)) + _field(2, _VARINT, _varint(nanos))
+    return _encode_field(1, _VARINT, _encode_varint(seconds)) + _encode_field(
+        2, _VARINT, _encode_varint(nanos)
+    )
 
 
 def _int_or_text(value: Any) -> bytes:
     text, number = (str(value), 0) if isinstance(value, str) else ("", int(value))
     return (
-        _field(1, _VARINT, _varint(isinstance(value, str)))
-        + _field(2, _VARINT, _varint(number))
-        + _field(3, _BYTES, text.encode())
+        _encode_field(1, _VARINT, _encode_varint(isinstance(value, str)))
+        + _encode_field(2, _VARINT, _encode_varint(number))
+        + _encode_field(3, _BYTES, text.encode())
     )
 
 
 _WRITERS: Final[dict[str, tuple[int, Write]]] = {
-    "s": (_BYTES, _text),
-    "i": (_VARINT, _varint),
-    "l": (_VARINT, _varint),
+    "s": (_BYTES, _encode_text),
+    "i": (_VARINT, _encode_varint),
+    "l": (_VARINT, _encode_varint),
     "f": (_FIXED64, lambda value: struct.pack("<d", value)),
-    "b": (_VARINT, _varint),
+    "b": (_VARINT, _encode_varint),
     "y": (_BYTES, b64decode),
-    "q": (_BYTES, lambda value: _field(1, _BYTES, _text(value))),
-    "t": (_BYTES, _time),
-    "u": (_BYTES, _time),
+    "q": (_BYTES, lambda value: _encode_field(1, _BYTES, _encode_text(value))),
+    "t": (_BYTES, _encode_time),
+    "u": (_BYTES, _encode_time),
     "x": (_BYTES, _int_or_text),
-    "*": (_BYTES, lambda value: _field(1, _BYTES, orjson.dumps(value))),
+    "*": (_BYTES, lambda value: _encode_field(1, _BYTES, orjson.dumps(value))),
 }
 _SCHEMA: Final = "apiextensions.v1.JSONSchemaProps"
 
@@ -200,20 +208,22 @@ _SCHEMA: Final = "apiextensions.v1.JSONSchemaProps"
 def _schemas(value: Any) -> bytes:
     """Encode one JSON schema or a list of them."""
     if isinstance(value, list):
-        return b"".join(_field(2, _BYTES, _message(_SCHEMA)(item)) for item in value)
-    return _field(1, _BYTES, _message(_SCHEMA)(value))
+        return b"".join(_encode_field(2, _BYTES, _message(_SCHEMA)(item)) for item in value)
+    return _encode_field(1, _BYTES, _message(_SCHEMA)(value))
 
 
 def _schema_or_truth(value: Any) -> bytes:
     if isinstance(value, bool):
-        return _field(1, _VARINT, _varint(value))
-    return _field(1, _VARINT, _varint(1)) + _field(2, _BYTES, _message(_SCHEMA)(value))
+        return _encode_field(1, _VARINT, _encode_varint(value))
+    return _encode_field(1, _VARINT, _encode_varint(1)) + _encode_field(
+        2, _BYTES, _message(_SCHEMA)(value)
+    )
 
 
 def _schema_or_texts(value: Any) -> bytes:
     if isinstance(value, list):
-        return b"".join(_field(2, _BYTES, _text(item)) for item in value)
-    return _field(1, _BYTES, _message(_SCHEMA)(value))
+        return b"".join(_encode_field(2, _BYTES, _encode_text(item)) for item in value)
+    return _encode_field(1, _BYTES, _message(_SCHEMA)(value))
 
 
 #: Fields that JSON writes in several ways.

@@ -102,9 +102,9 @@ def body_of(
     if request.method == "PATCH":
         if media_type not in _PATCHES:
             raise NoConsumer()
-        value = _patch(request.body, media_type, repeated)
+        value = _decode_patch(request.body, media_type, repeated)
     elif media_type == JSON:
-        value = _json(request.body)
+        value = _decode_json(request.body)
     elif media_type == YAML:
         try:
             value = _sorted(_yaml(request.body, repeated))
@@ -148,7 +148,7 @@ def _unrecognized(kind: str, why: str, body: bytes) -> BadRequest:
     return BadRequest(f"the object provided is unrecognized{wanted}: {why} ({shown or '<empty>'})")
 
 
-def _patch(body: bytes, media_type: str, repeated: list[tuple[int, str]] | None) -> Any:
+def _decode_patch(body: bytes, media_type: str, repeated: list[tuple[int, str]] | None) -> Any:
     if not media_type.endswith("+yaml"):
         try:
             return orjson.loads(body)
@@ -167,7 +167,7 @@ def _sorted(value: Any) -> Any:
     return orjson.loads(orjson.dumps(value, option=orjson.OPT_SORT_KEYS))
 
 
-def _json(body: bytes) -> Any:
+def _decode_json(body: bytes) -> Any:
     try:
         return orjson.loads(body)
     except orjson.JSONDecodeError as problem:
@@ -241,7 +241,7 @@ def ambiguous_body(request: Request, resource: Resource) -> Ambiguous | None:
         whole = json.loads(request.body, object_pairs_hook=Pairs)
         is_custom = resource.structure is not None
         value = _merged(whole, deep=not is_custom)
-        unknown = _unknown_in(value, resource)
+        unknown = _unknown_fields(value, resource)
     except (ValueError, RecursionError, BadRequest):
         return None  # it is refused elsewhere
     if is_custom:  # whose decoder knows no fields: they are compared with the schema later
@@ -252,7 +252,7 @@ def ambiguous_body(request: Request, resource: Resource) -> Ambiguous | None:
     return Ambiguous(value, tuple(islice(faults, _NAMED_MAX)))
 
 
-def _unknown_in(value: Any, resource: Resource) -> tuple[str, ...]:
+def _unknown_fields(value: Any, resource: Resource) -> tuple[str, ...]:
     if not isinstance(value, dict):
         return ()
     form = resource.structure
@@ -271,14 +271,14 @@ def _merged(value: Any, *, deep: bool) -> Any:
         for name, inner in value:
             after, before = _merged(inner, deep=deep), obj.get(name)
             both = deep and isinstance(after, dict) and isinstance(before, dict)
-            obj[name] = _joined(before, after) if both else after
+            obj[name] = _deep_merge(before, after) if both else after
         return obj
     return [_merged(item, deep=deep) for item in value] if isinstance(value, list) else value
 
 
-def _joined(before: Any, after: Any) -> Any:
+def _deep_merge(before: Any, after: Any) -> Any:
     if isinstance(before, dict) and isinstance(after, dict):
-        return {**before, **{name: _joined(before.get(name), after[name]) for name in after}}
+        return {**before, **{name: _deep_merge(before.get(name), after[name]) for name in after}}
     return after
 
 

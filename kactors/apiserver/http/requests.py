@@ -252,11 +252,13 @@ def request_info(request: Request, certified: str) -> RequestInfo:
     size = len(request.target)
     for name, value in headers:
         size += len(name) + len(value)
-    read = _remembered if size <= _BYTES_MAX else _read
+    read = _remembered if size <= _BYTES_MAX else _parse_request
     return read(request.method, request.target, headers, certified)
 
 
-def _read(method: str, target: str, headers: tuple[Header, ...], certified: str) -> RequestInfo:
+def _parse_request(
+    method: str, target: str, headers: tuple[Header, ...], certified: str
+) -> RequestInfo:
     segments, api_target, query = _parts(target)
     request = Request(method, target, headers)
     token = certified or bearer_token_in(request)
@@ -283,4 +285,4 @@ def _read(method: str, target: str, headers: tuple[Header, ...], certified: str)
     )
 
 
-_remembered = lru_cache(maxsize=_REMEMBERED)(_read)
+_remembered = lru_cache(maxsize=_REMEMBERED)(_parse_request)

@@ -193,7 +193,7 @@ class SharedWatches:
         key = _key_of(watch)
         self._watching[key] += 1
         try:
-            yield self._find(key, watch, int(revision))
+            yield self._find_or_start(key, watch, int(revision))
         finally:
             self._watching[key] -= 1
             if not self._watching[key]:
@@ -201,7 +201,7 @@ class SharedWatches:
                 if (unused := self._watches.pop(key, None)) is not None:
                     unused.scope.cancel()
 
-    def _find(self, key: _Key, watch: ApiWatch, revision: int) -> SharedWatch | None:
+    def _find_or_start(self, key: _Key, watch: ApiWatch, revision: int) -> SharedWatch | None:
         shared = self._watches.get(key)
         if shared is not None and not shared.over:
             return shared if shared.reaches(revision) else None
@@ -219,13 +219,13 @@ class SharedWatches:
         """Receive the events of a shared watch until it has no clients."""
         try:
             with shared.scope:
-                await self._receive(shared, asked)
+                await self._receive_events(shared, asked)
         finally:
             shared.end()
             if self._watches.get(key) is shared:
                 del self._watches[key]
 
-    async def _receive(self, shared: SharedWatch, asked: ApiWatch) -> None:
+    async def _receive_events(self, shared: SharedWatch, asked: ApiWatch) -> None:
         try:
             async with self.actor.open_stream(self.apiserver, asked) as events:
                 first = await events.receive()
@@ -259,12 +259,12 @@ _BYTES_MAX: Final = 32_768
 
 def plain_line(event: WatchEvent) -> bytes:
     """Encode a watch event as a line of JSON."""
-    line = _remembered if len(event.body) <= _BYTES_MAX else _line
+    line = _remembered if len(event.body) <= _BYTES_MAX else _event_line
     return line(event.type, event.body, event.revision)
 
 
-def _line(kind: str, body: bytes, revision: int) -> bytes:
+def _event_line(kind: str, body: bytes, revision: int) -> bytes:
     return orjson.dumps({"type": kind, "object": decode(body, revision)}) + b"\n"
 
 
-_remembered = lru_cache(maxsize=_LINES)(_line)
+_remembered = lru_cache(maxsize=_LINES)(_event_line)

@@ -100,11 +100,11 @@ class Rows:
             "kind": "Table",
             "apiVersion": f"meta.k8s.io/{self._version}",
             "metadata": metadata,
-            "columnDefinitions": self._definitions() if named else None,
-            "rows": [self._row(obj, now_ns) for obj in objects],
+            "columnDefinitions": self._column_definitions() if named else None,
+            "rows": [self._table_row(obj, now_ns) for obj in objects],
         }
 
-    def _definitions(self) -> list[Object]:
+    def _column_definitions(self) -> list[Object]:
         return [
             {
                 "name": column.name,
@@ -117,7 +117,7 @@ class Rows:
             for column in self._columns
         ]
 
-    def _row(self, obj: Object, now_ns: int) -> Object:
+    def _table_row(self, obj: Object, now_ns: int) -> Object:
         cells = [column.cell(obj, now_ns) for column in (*self._columns, *self._unnamed)]
         shown: Object | None = None
         if self._include == "Object":

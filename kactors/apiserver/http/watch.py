@@ -105,7 +105,7 @@ def _encoder(asked: AnswerOptions, wall_ns: Callable[[], int]) -> Encode:
     """Return a function that encodes a watch event as a line."""
     form, resource = asked.form, asked.resource
     if form.media_type == PROTOBUF:
-        return lambda event: encode_event(event.type, _object_in(event, form))
+        return lambda event: encode_event(event.type, _event_object(event, form))
     if not form.transform or resource is None:
         return plain_line
     if form.transform != "Table":
@@ -123,7 +123,7 @@ def _encoder(asked: AnswerOptions, wall_ns: Callable[[], int]) -> Encode:
     return lambda event: _line(event, table)
 
 
-def _object_in(event: WatchEvent, form: Form) -> Object:
+def _event_object(event: WatchEvent, form: Form) -> Object:
     obj = decode(event.body, event.revision)
     return partial(obj, form.version) if form.transform and event.type != _ERROR else obj
 

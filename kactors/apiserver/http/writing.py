@@ -102,14 +102,16 @@ def refusal(problem: ApiError, accept: str = "") -> Response:
 
 def stored_object(body: bytes, revision: int) -> Response:
     """Return a response with one stored object in JSON."""
-    return _stored_object(body, revision) if len(body) <= _SMALL else _object(body, revision)
+    return (
+        _stored_object(body, revision) if len(body) <= _SMALL else _object_response(body, revision)
+    )
 
 
-def _object(body: bytes, revision: int) -> Response:
+def _object_response(body: bytes, revision: int) -> Response:
     return json_response(200, decode(body, revision))
 
 
-_stored_object = lru_cache(maxsize=1024)(_object)
+_stored_object = lru_cache(maxsize=1024)(_object_response)
 
 
 def _shown_warnings(warnings: Iterable[str]) -> Sequence[str]:
@@ -196,13 +198,13 @@ def pretty(request: Request, response: Response) -> Response:
     Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/handlers/negotiation/negotiate.go`` of
     Kubernetes, `isPrettyPrint`.
     """
-    if response.content_type != JSON or not _wanted(request):
+    if response.content_type != JSON or not _wants_pretty_output(request):
         return response
     value = orjson.loads(response.body)
     return attrs.evolve(response, body=orjson.dumps(value, option=orjson.OPT_INDENT_2) + b"\n")
 
 
-def _wanted(request: Request) -> bool:
+def _wants_pretty_output(request: Request) -> bool:
     path, _, query = request.target.partition("?")
     if not path.startswith(_ROOTS) or "/proxy" in path:
         return False
@@ -244,7 +246,7 @@ def _accepts_gzip(header: str) -> bool:
     """Return whether a header ``Accept-Encoding`` allows gzip.
 
     Example:
-        >>> [_accepts_gzip(each) for each in ("gzip", "br;q=1, gzip;q=0.5", "gzip;q=0", "")]
+        >>> [_accepts_gzip(text) for text in ("gzip", "br;q=1, gzip;q=0.5", "gzip;q=0", "")]
         [True, True, False, False]
     """
     for clause in header.split(","):

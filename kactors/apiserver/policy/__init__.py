@@ -18,11 +18,11 @@ _CONTROLLER: Final = "system:controller:"
 @cache
 def default_objects(kind: str) -> tuple[Object, ...]:
     """Return the default objects of a kind, such as ``ClusterRole``; they must not be changed."""
-    return tuple(obj for obj in _all_objects() if obj["kind"] == kind)
+    return tuple(obj for obj in _load_policy_objects() if obj["kind"] == kind)
 
 
 @cache
-def _all_objects() -> list[Object]:
+def _load_policy_objects() -> list[Object]:
     return [
         json.loads(line)
         for table in ("roles.jsonl", "addon_roles.jsonl")

@@ -42,7 +42,7 @@ _OTHERS_SECONDS: Final = 0.1
 def bootstrap_objects() -> list[Object]:
     """Return all initial objects, in an order in which they can be created."""
     return [
-        *(_namespace(name) for name in NAMESPACES),
+        *(_namespace_object(name) for name in NAMESPACES),
         *_aggregated(default_objects("ClusterRole")),
         *default_objects("ClusterRoleBinding"),
         *default_objects("Role"),
@@ -51,7 +51,7 @@ def bootstrap_objects() -> list[Object]:
     ]
 
 
-def _namespace(name: str) -> Object:
+def _namespace_object(name: str) -> Object:
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
 
 
@@ -102,14 +102,14 @@ class Bootstrap:
         left = bootstrap_objects()
         while left:
             try:
-                await self._ensure(left[0])
+                await self._create_or_restore(left[0])
             except (ApiError, *ETCD_ERRORS) as problem:
                 self._log(f"{left[0]['kind']} {name_of(left[0])} is not there yet: {problem}")
                 await sleep(_PAUSE_SECONDS)
             else:
                 del left[0]
 
-    async def _ensure(self, obj: Object) -> None:
+    async def _create_or_restore(self, obj: Object) -> None:
         backend = self._store.backend
         resource = backend.registry.of_object(obj)
         write = Write(LOOPBACK, resource, namespace_of(obj), name_of(obj))
@@ -125,7 +125,7 @@ class Bootstrap:
             else:
                 return
         if existing is None:
-            await self._ensure(obj)  # and it was deleted
+            await self._create_or_restore(obj)  # and it was deleted
         else:
             await self._restore(write, obj, existing)
 
@@ -137,11 +137,11 @@ class Bootstrap:
             ]
             if missing and _is_ours(existing):
                 try:
-                    await self._complete(write, part, missing)
+                    await self._add_missing_items(write, part, missing)
                 except Conflict:
-                    await self._ensure(obj)
+                    await self._create_or_restore(obj)
 
-    async def _complete(self, write: Write, part: str, missing: list[Object]) -> None:
+    async def _add_missing_items(self, write: Write, part: str, missing: list[Object]) -> None:
         def change(old: Object | None) -> Object:
             if old is None:
                 raise write.not_found()

@@ -97,7 +97,7 @@ async def _delete_once(
         new = _own(old)
         if write.resource.kind == "Namespace":
             return _namespace_outcome(write, new, old, options, now_ns)
-        return _outcome(write, new, old, options, now_ns)
+        return _decide_deletion(write, new, old, options, now_ns)
 
     return await store.guaranteed(write, attempt)
 
@@ -126,7 +126,7 @@ def check_preconditions(write: Write, old: Object, options: DeleteOptions) -> No
             raise Conflict(write.resource.kind, write.name, why, group=write.resource.group)
 
 
-def _outcome(
+def _decide_deletion(
     write: Write, new: Object, old: Object, options: DeleteOptions, now_ns: int
 ) -> WriteDecision:
     if new.get("kind") == "CustomResourceDefinition" and not is_being_deleted(old):
@@ -159,7 +159,7 @@ def _begin_grace(write: Write, obj: Object, options: DeleteOptions, now_ns: int)
     if deletes_at is None:
         meta["deletionTimestamp"] = format_time(now_ns + period * _SECOND_NS)
         meta["deletionGracePeriodSeconds"] = period
-        _next_generation(obj)
+        _increment_generation(obj)
         return _Grace.BEGINS
     running = _positive(meta.get("deletionGracePeriodSeconds") or 0)
     if not running:
@@ -184,13 +184,13 @@ def _mark(obj: Object, now_ns: int) -> None:
     meta = obj["metadata"]
     deletes_at = deletion_time_of(obj)
     if deletes_at is None:
-        _next_generation(obj)
+        _increment_generation(obj)
     if deletes_at is None or deletes_at > now_ns:
         meta["deletionTimestamp"] = format_time(now_ns)
     meta["deletionGracePeriodSeconds"] = 0
 
 
-def _next_generation(obj: Object) -> None:
+def _increment_generation(obj: Object) -> None:
     if generation := generation_of(obj):
         obj["metadata"]["generation"] = generation + 1
 

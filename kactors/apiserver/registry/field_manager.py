@@ -60,11 +60,11 @@ class FieldManager:
     versions: ServedVersions = attrs.field()
 
     @versions.default
-    def _one_version(self) -> ServedVersions:
+    def _default_versions(self) -> ServedVersions:
         return alone(self.resource)
 
     @property
-    def _shape(self) -> Shape:
+    def _default_shape(self) -> Shape:
         return shape_in(self.resource)
 
     def stored(self, obj: Object) -> Object:
@@ -110,8 +110,10 @@ class FieldManager:
             managers = reconciled(self.versions, managers)
             before = self._requested(old)
         after = self._requested(without(new, "metadata", "managedFields"))
-        writer = self._writer()
-        new_managers = updated(self._shape, before, after, managers, writer, versions=self.versions)
+        writer = self._current_writer()
+        new_managers = updated(
+            self._default_shape, before, after, managers, writer, versions=self.versions
+        )
         return new_managers.entries()
 
     def apply(self, config: Object, live: Object | None, *, force: bool) -> Object:
@@ -127,8 +129,8 @@ class FieldManager:
             ApplyConflict: the configuration changes fields of other managers.
             ApiError: the configuration violates the schema.
         """
-        self._check(config)
-        shape, writer = self._shape, self._writer()
+        self._check_apply_configuration(config)
+        shape, writer = self._default_shape, self._current_writer()
         managers = Managers()
         if live is None:
             live = {"apiVersion": config["apiVersion"], "kind": config["kind"], "metadata": {}}
@@ -154,7 +156,7 @@ class FieldManager:
             return without(result, "metadata", "managedFields")
         return replaced(result, managers.entries(), "metadata", "managedFields")
 
-    def _check(self, config: Object) -> None:
+    def _check_apply_configuration(self, config: Object) -> None:
         version, kind = config.get("apiVersion") or "", config.get("kind") or ""
         group, _, number = str(version).rpartition("/")
         type_name = f"{group}/{number}, Kind={kind}"
@@ -162,9 +164,9 @@ class FieldManager:
             raise BadRequest(f"invalid object type: {type_name}")
         if field(config, "metadata", "managedFields") is not None:
             raise BadRequest("metadata.managedFields must be nil")
-        check_declared(self._shape, config)
+        check_declared(self._default_shape, config)
 
-    def _writer(self) -> Writer:
+    def _current_writer(self) -> Writer:
         return Writer(
             self.name or manager_of(self.user),
             self.resource.api_version,
@@ -224,10 +226,10 @@ def differs_in_times(new: Object, old: Object) -> bool:
     after, before = new["metadata"].get("managedFields"), old["metadata"].get("managedFields")
     if not after or not before or len(after) != len(before):
         return False
-    return _timeless(new, after) == _timeless(old, before)
+    return _without_entry_times(new, after) == _without_entry_times(old, before)
 
 
-def _timeless(obj: Object, entries: Sequence[Object]) -> Object:
+def _without_entry_times(obj: Object, entries: Sequence[Object]) -> Object:
     return replaced(obj, [without(entry, "time") for entry in entries], "metadata", "managedFields")
 
 

@@ -104,7 +104,7 @@ async def guaranteed_update(
                     continue
             assert current is not None, "what is left as it is is there"
             return Written(outcome.answer or current.body, current.revision)
-        done = await _write(storage, key, current, outcome, dry_run=dry_run)
+        done = await _commit_decision(storage, key, current, outcome, dry_run=dry_run)
         if isinstance(done, Written):
             return done
         if taken is not None:
@@ -112,7 +112,7 @@ async def guaranteed_update(
         current, fresh = done.current, True
 
 
-async def _write(
+async def _commit_decision(
     storage: Storage, key: bytes, current: Stored | None, outcome: WriteDecision, *, dry_run: bool
 ) -> Written | Swapped:
     seen = 0 if current is None else current.revision

@@ -50,8 +50,8 @@ class AdminAccess(KindHooks):
             requests = field(new, *_SPECS[resource.kind], "devices", "requests", default=())
             wanted = [(request.get("exactly") or {}).get("adminAccess") for request in requests]
             path = "spec.devices.requests"
-        elif write.subresource == "status" and not any(_granted(old)):
-            wanted, path = _granted(new), "status.allocation.devices.results"
+        elif write.subresource == "status" and not any(_admin_access_flags(old)):
+            wanted, path = _admin_access_flags(new), "status.allocation.devices.results"
         else:
             return
         if not any(wanted):
@@ -66,7 +66,7 @@ class AdminAccess(KindHooks):
             raise Invalid(resource.kind, name_of(new), [error], group=resource.group)
 
 
-def _granted(claim: Object) -> list[bool | None]:
+def _admin_access_flags(claim: Object) -> list[bool | None]:
     results = field(claim, "status", "allocation", "devices", "results", default=())
     return [result.get("adminAccess") for result in results]
 
@@ -122,7 +122,7 @@ class EventLeases(KindHooks):
             async with self._lock:  # or a burst of objects would get a lease each
                 lease = self._usable(seconds)
                 if lease is None:
-                    lease = self._latest[seconds] = await self._grant(seconds)
+                    lease = self._latest[seconds] = await self._grant_lease(seconds)
         lease.objects += 1
         return lease.id
 
@@ -133,7 +133,7 @@ class EventLeases(KindHooks):
             return None
         return None if lease.expires < current_time() + seconds else lease
 
-    async def _grant(self, seconds: int) -> _Lease:
+    async def _grant_lease(self, seconds: int) -> _Lease:
         extra = min(REUSE_SECONDS, seconds * _REUSE_SHARE)
         asked_at = current_time()
         answer = await self._etcd.grant(seconds + round(extra))

@@ -323,7 +323,7 @@ class ObjectStore:
                 return WriteDecision(body, lease=await self._lease(write))
             old = decode(current.body, current.revision)
             new = await self._converting(write, partial(change, old))
-            return await self._updated(write, new, old, current.lease)
+            return await self._decide_update(write, new, old, current.lease)
 
         return await self.guaranteed(write, attempt)
 
@@ -361,7 +361,9 @@ class ObjectStore:
             dry_run=write.dry_run,
         )
 
-    async def _updated(self, write: Write, new: Object, old: Object, lease: int) -> WriteDecision:
+    async def _decide_update(
+        self, write: Write, new: Object, old: Object, lease: int
+    ) -> WriteDecision:
         self._check_identity(write, new)
         check_uid(write, new, old)
         if revision_of(new) > revision_of(old):

@@ -160,11 +160,11 @@ class Quotas:
         for _, quota, names in concerned:
             if change.kind == ("", "pods") and (lacking := missing_resources(after, names)):
                 why = f"failed quota: {name_of(quota)}: must specify {lacking}"
-                raise _refusal(change, why)
+                raise _forbidden_error(change, why)
             if any(name not in field(quota, "status", "used", default={}) for name in names):
                 listed = ",".join(sorted(names))
                 why = f"status unknown for quota: {name_of(quota)}, resources: {listed}"
-                raise _refusal(change, why)
+                raise _forbidden_error(change, why)
         now_ns = self._backend.wall_ns()
         usage = usage_of(*change.kind, after, now_ns=now_ns)
         if self._limited:
@@ -172,7 +172,7 @@ class Quotas:
             self._check_covered(change, usage, covered, [quota for _, quota in quotas])
         if concerned and (below := sorted(name for name in usage if usage[name].nanos < 0)):
             why = f"quota usage is negative for resource(s): {','.join(below)}"
-            raise _refusal(change, why)
+            raise _forbidden_error(change, why)
         charged = []
         for stored, quota, _ in concerned:
             more = dict(usage)
@@ -212,7 +212,7 @@ class Quotas:
             if usage[name].nanos > 0 and name not in covered and any(part in name for part in parts)
         ]
         if lacking:
-            raise _refusal(change, f"insufficient quota to consume: {','.join(lacking)}")
+            raise _forbidden_error(change, f"insufficient quota to consume: {','.join(lacking)}")
         wanted = [scope for limited in self._limited for scope in limited.match_scopes]
         scopes = [scope for quota in quotas for scope in scopes_of(quota)]
         known = {scope["scopeName"] for scope in matching_scopes(scopes, *change.kind, after)}
@@ -253,18 +253,18 @@ def _with(quota: Object, change: QuotaChange, more: Usage) -> Mapping[str, str] 
     used = {name: parse_quantity(before[name]) + amount for name, amount in asked.items()}
     over = [name for name, amount in used.items() if parse_quantity(hard[name]) < amount]
     if over and change.subresource != "status":
-        raise _refusal(
+        raise _forbidden_error(
             change,
-            f"exceeded quota: {name_of(quota)}, requested: {_listed(over, asked)}, "
-            f"used: {_listed(over, before)}, limited: {_listed(over, hard)}",
+            f"exceeded quota: {name_of(quota)}, requested: {_amounts_text(over, asked)}, "
+            f"used: {_amounts_text(over, before)}, limited: {_amounts_text(over, hard)}",
         )
     return {**before, **{name: str(amount) for name, amount in used.items()}}
 
 
-def _refusal(change: QuotaChange, why: str) -> Forbidden:
+def _forbidden_error(change: QuotaChange, why: str) -> Forbidden:
     group, plural = change.kind
     return Forbidden(plural, name_of(change.after or {}), why, group=group)
 
 
-def _listed(names: list[str], amounts: Mapping[str, Quantity] | Mapping[str, str]) -> str:
+def _amounts_text(names: list[str], amounts: Mapping[str, Quantity] | Mapping[str, str]) -> str:
     return ",".join(f"{name}={amounts[name]}" for name in names)

@@ -57,14 +57,14 @@ class ServedVersions:
     find: Callable[[str], Resource | None]
     converted: Converted = attrs.field(factory=dict)
 
-    def _form(self, version: str) -> Resource:
+    def _require_version(self, version: str) -> Resource:
         if (form := self.find(version)) is None:
             raise MissingVersion(version)
         return form
 
     def shape(self, version: str) -> Shape:
         """Return the structure of objects in a version, or raise `MissingVersion`."""
-        return shape_in(self._form(version))
+        return shape_in(self._require_version(version))
 
     def convert(self, obj: Object, old: str, new: str) -> Object:
         """Convert an object from one version to another.
@@ -76,7 +76,7 @@ class ServedVersions:
         """
         if old == new:
             return obj
-        source, target = self._form(old), self._form(new)
+        source, target = self._require_version(old), self._require_version(new)
         if target.structure is None:
             return self.from_stored(self.to_stored(obj, source), target)
         conversion = target.conversion or source.conversion

@@ -141,7 +141,7 @@ class ServiceRanges:
         _Gift(self, service, old, refused).give()
         if len(_keys(service)) > CLAIMS_MAX:
             count = len(field(service, "spec", "ports", default=()))
-            raise _refusal(service, too_many("spec.ports", count, CLAIMS_MAX - 3))
+            raise _invalid_service_error(service, too_many("spec.ports", count, CLAIMS_MAX - 3))
 
 
 @attrs.frozen
@@ -164,9 +164,9 @@ class ServiceHooks(KindHooks):
 
     def claims(self, write: Write, old: Object | None, new: Object | None) -> Claims:
         """Return the keys of addresses and ports to create and delete."""
-        return self.ranges.claims(old, new, f"{write.namespace}/{write.name}", self._identity)
+        return self.ranges.claims(old, new, f"{write.namespace}/{write.name}", self._new_metadata)
 
-    def _identity(self) -> Object:
+    def _new_metadata(self) -> Object:
         return {"uid": self.backend.uid(), "creationTimestamp": self.backend.now()}
 
 
@@ -183,8 +183,9 @@ class _Gift:
         self._refused = refused
 
     def give(self) -> None:
+        """Allocate the Service's cluster IPs and node ports."""
         self._give_addresses()
-        self._give_ports()
+        self._allocate_node_ports()
         if needs_health_check(self._service):
             self._give_health_check_port()
 
@@ -197,10 +198,10 @@ class _Gift:
         for address in chosen:
             self._check_address(address, chosen)
         missing = spec["ipFamilies"][len(chosen) :]
-        addresses = [*chosen, *map(self._free_address, missing)]
+        addresses = [*chosen, *map(self._find_free_address, missing)]
         spec["clusterIP"], spec["clusterIPs"] = addresses[0], addresses
 
-    def _free_address(self, family: str) -> str:
+    def _find_free_address(self, family: str) -> str:
         ranges = self._ranges
         for known in ranges.address_ranges(family):
             for address in known.candidates(ranges.draw):
@@ -223,9 +224,11 @@ class _Gift:
             why = "provided IP is already allocated"
         if why:
             detail = f"failed to allocate IP {address}: {why}"
-            raise _refusal(self._service, invalid("spec.clusterIPs", [*chosen], detail))
+            raise _invalid_service_error(
+                self._service, invalid("spec.clusterIPs", [*chosen], detail)
+            )
 
-    def _give_ports(self) -> None:
+    def _allocate_node_ports(self) -> None:
         shared: dict[int, int] = {}
         for index, port in enumerate(field(self._service, "spec", "ports", default=())):
             if chosen := port.get("nodePort"):
@@ -242,7 +245,7 @@ class _Gift:
         chosen = spec.pop("healthCheckNodePort", None)
         path = "spec.healthCheckNodePort"
         if chosen and chosen in node_ports_of(self._service):
-            raise _refusal(self._service, invalid(path, chosen, _ALLOCATED))
+            raise _invalid_service_error(self._service, invalid(path, chosen, _ALLOCATED))
         if chosen:
             self._check_port(chosen, path)
         spec["healthCheckNodePort"] = chosen or next(self._free_ports())
@@ -261,9 +264,9 @@ class _Gift:
                 "provided port is not in the valid range. The range of valid ports is "
                 f"{ports.first}-{ports.last}"
             )
-            raise _refusal(self._service, invalid(path, port, detail))
+            raise _invalid_service_error(self._service, invalid(path, port, detail))
         if key in self._refused:
-            raise _refusal(self._service, invalid(path, port, _ALLOCATED))
+            raise _invalid_service_error(self._service, invalid(path, port, _ALLOCATED))
 
     def _free_ports(self) -> Iterator[int]:
         """Yield ports that are not known to be allocated.
@@ -289,7 +292,7 @@ class _Gift:
 _ALLOCATED: Final = "provided port is already allocated"
 
 
-def _refusal(service: Object, fault: FieldError) -> Invalid:
+def _invalid_service_error(service: Object, fault: FieldError) -> Invalid:
     return Invalid("Service", name_of(service), [fault])
 
 

@@ -47,7 +47,7 @@ async def plan_binding(store: ObjectStore, write: Write, binding: Object) -> Pla
 
 async def _admitted(store: ObjectStore, write: Write, binding: Object) -> Attempt:
     """Return a function that sets the node of an unbound pod."""
-    faults = _faults(binding)
+    faults = _binding_errors(binding)
     if faults:
         raise ApiError(aggregate(faults))
     request = write.admission(Operation.CREATE, binding, None)
@@ -61,12 +61,12 @@ async def _admitted(store: ObjectStore, write: Write, binding: Object) -> Attemp
         problem = _problem(write.name, pod, binding)
         if problem:
             raise Conflict("pods/binding", write.name, problem)
-        return WriteDecision(encode_checked(_bound(pod, binding, store.backend.now())))
+        return WriteDecision(encode_checked(_bound_pod(pod, binding, store.backend.now())))
 
     return attempt
 
 
-def _faults(binding: Object) -> list[FieldError]:
+def _binding_errors(binding: Object) -> list[FieldError]:
     target = binding.get("target") or {}
     faults = []
     if target.get("kind") not in {None, "", "Node"}:
@@ -92,7 +92,7 @@ def _problem(name: str, pod: Object, binding: Object) -> str:
     return ""
 
 
-def _bound(pod: Object, binding: Object, now: str) -> Object:
+def _bound_pod(pod: Object, binding: Object, now: str) -> Object:
     status = dict(pod.get("status") or {})
     status.pop("nominatedNodeName", None)  # a hint that is out of date now
     condition = {

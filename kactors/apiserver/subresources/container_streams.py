@@ -71,13 +71,13 @@ def check_log_options(pod: str, query: Query) -> None:
         raise Invalid("PodLogOptions", pod, faults)
 
 
-def _names(containers: Iterable[Object]) -> list[str]:
+def _container_names(containers: Iterable[Object]) -> list[str]:
     return [spec["name"] for spec in containers]
 
 
 def _container_of(pod: Object, wanted: str) -> str:
     """Return the requested container; by default the only one."""
-    by_kind = [_names(field(pod, "spec", kind, default=())) for kind in _KINDS]
+    by_kind = [_container_names(field(pod, "spec", kind, default=())) for kind in _KINDS]
     if wanted:
         if not any(wanted in names for names in by_kind):
             raise BadRequest(f"container {wanted} is not valid for pod {name_of(pod)}")

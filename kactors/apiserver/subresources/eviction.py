@@ -61,7 +61,7 @@ async def evict(store: ObjectStore, write: Write, eviction: Object) -> None:
             break
         pinned = options
         if field(pod, "status", "phase") not in _TERMINAL and not is_being_deleted(pod):
-            pinned = _pinned(options, pod)  # it must not become ready meanwhile
+            pinned = _with_version_precondition(options, pod)  # it must not become ready meanwhile
         try:
             await _mark_and_delete(store, deletion, pinned)
         except Conflict:
@@ -69,7 +69,7 @@ async def evict(store: ObjectStore, write: Write, eviction: Object) -> None:
                 raise
         else:
             return
-    budgets = await _budgets_of(store, pod)
+    budgets = await _matching_budgets(store, pod)
     if len(budgets) > 1:
         raise ApiError(
             "This pod has more than one PodDisruptionBudget, which the eviction subresource does "
@@ -81,11 +81,11 @@ async def evict(store: ObjectStore, write: Write, eviction: Object) -> None:
     budget = budgets[0]
     if _does_not_count(pod, budget):
         try:
-            await _mark_and_delete(store, deletion, _pinned(options, pod))
+            await _mark_and_delete(store, deletion, _with_version_precondition(options, pod))
         except Conflict:
             if options.resource_version:
                 raise
-            raise _still_processed(budget) from None
+            raise _still_processed_error(budget) from None
         return
     await _take_from(store, deletion, name_of(budget))
     await _mark_and_delete(store, deletion, options)
@@ -129,7 +129,7 @@ async def _mark_and_delete(store: ObjectStore, write: Write, options: DeleteOpti
     await delete(store, write, options)
 
 
-def _pinned(options: DeleteOptions, pod: Object) -> DeleteOptions:
+def _with_version_precondition(options: DeleteOptions, pod: Object) -> DeleteOptions:
     if options.resource_version:
         return options
     return attrs.evolve(options, resource_version=resource_version_of(pod))
@@ -151,7 +151,7 @@ def _does_not_count(pod: Object, budget: Object) -> bool:
     return bool(healthy >= desired > 0)
 
 
-async def _budgets_of(store: ObjectStore, pod: Object) -> Sequence[Object]:
+async def _matching_budgets(store: ObjectStore, pod: Object) -> Sequence[Object]:
     resource = store.backend.registry.get("policy", "v1", "poddisruptionbudgets")
     namespace = pod["metadata"]["namespace"]
     page = await read_page(store.backend, resource, namespace, ListOptions())
@@ -206,7 +206,7 @@ def _disruptions_left(budget: Object) -> int:
     """
     name, status = name_of(budget), budget.get("status") or {}
     if (status.get("observedGeneration") or 0) < generation_of(budget):
-        raise _still_processed(budget)
+        raise _still_processed_error(budget)
     allowed: int = status.get("disruptionsAllowed") or 0
     if allowed < 0:
         raise Forbidden("poddisruptionbudget", name, "pdb disruptions allowed is negative")
@@ -217,11 +217,11 @@ def _disruptions_left(budget: Object) -> int:
             "DisruptedPods map too big - too many evictions not confirmed by PDB controller",
         )
     if not allowed:
-        raise _refusal(f"The disruption budget {name} {_why_not(status)}")
+        raise _eviction_refusal(f"The disruption budget {name} {_refusal_cause(status)}")
     return allowed - 1
 
 
-def _why_not(status: Object) -> str:
+def _refusal_cause(status: Object) -> str:
     desired, healthy = status.get("desiredHealthy") or 0, status.get("currentHealthy") or 0
     condition = get_condition({"status": status}, "DisruptionAllowed") or {}
     message = condition.get("message") if condition.get("status") == "False" else ""
@@ -233,12 +233,12 @@ def _why_not(status: Object) -> str:
     return f"{refuses} ({condition['reason']}): {message}" if message else refuses
 
 
-def _still_processed(budget: Object) -> TooManyRequests:
+def _still_processed_error(budget: Object) -> TooManyRequests:
     detail = f"The disruption budget {name_of(budget)} is still being processed by the server."
-    return _refusal(detail, retry_after_s=10)
+    return _eviction_refusal(detail, retry_after_s=10)
 
 
-def _refusal(detail: str, *, retry_after_s: int = 0) -> TooManyRequests:
+def _eviction_refusal(detail: str, *, retry_after_s: int = 0) -> TooManyRequests:
     refusal = TooManyRequests(_WOULD_VIOLATE, retry_after_s=retry_after_s)
     refusal.details = attrs.evolve(refusal.details, causes=(Cause(_CAUSE, detail),))
     return refusal

@@ -54,7 +54,7 @@ async def create_token(
     spec = request.setdefault("spec", {})
     seconds = spec.setdefault("expirationSeconds", DEFAULT_SECONDS)
     audiences = spec.get("audiences") or [authority.issuer]
-    if faults := _faults(seconds):
+    if faults := _expiration_errors(seconds):
         raise Invalid("TokenRequest", "", faults, group=_GROUP)
     admission = write.admission(Operation.CREATE, request, None)
     await store.admission.admit(admission)
@@ -100,7 +100,7 @@ def _check_identity(write: Write, metadata: Object) -> None:
             raise Invalid("TokenRequest", write.name, [fault], group=_GROUP)
 
 
-def _faults(seconds: int) -> list[FieldError]:
+def _expiration_errors(seconds: int) -> list[FieldError]:
     path = "spec.expirationSeconds"
     if seconds < _LEAST_SECONDS:
         return [invalid(path, seconds, "may not specify a duration less than 10 minutes")]

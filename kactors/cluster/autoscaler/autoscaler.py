@@ -139,26 +139,28 @@ class ClusterAutoscaler(Actor):
         self.start_soon(self._run, informers, elector, name="election")
 
     async def _run(self, informers: SharedInformerFactory, elector: LeaderElector) -> None:
+        """Wait for the caches, then stand for election again and again."""
         await informers.wait_for_cache_sync()
         while True:
             await elector.run(self._lead)
 
     async def _lead(self) -> None:
+        """Scale the cluster periodically while leading."""
         self.leading = True
         try:
             await self._forget_removals()
             while True:
                 with suppress(ApiError, ClientError):  # the next look finds what is left to do
-                    await self._look()
+                    await self._scale_once()
                 await sleep(self._config.scan_seconds)
         finally:
             self.leading = False
 
     async def _forget_removals(self) -> None:
         """Remove the deletion taints that an earlier leader has left on nodes."""
-        for node in filter(_goes, self._nodes.list()):
+        for node in filter(_is_to_be_deleted, self._nodes.list()):
             with suppress(ApiError, ClientError):
-                await self._taint(name_of(node), there=False)
+                await self._set_deletion_taint(name_of(node), there=False)
 
     # -- the cluster ---------------------------------------------------------------------
 
@@ -174,14 +176,14 @@ class ClusterAutoscaler(Actor):
             and (field(pod, "spec", "priority") or 0) >= EXPENDABLE_PRIORITY
         ]
 
-    def _model(self, coming: Sequence[Object] = ()) -> ClusterModel:
+    def _build_cluster_model(self, coming: Sequence[Object] = ()) -> ClusterModel:
         replaced = {name_of(node) for node in coming}
         nodes = [node for node in self._nodes.list()
-                 if not _goes(node) and name_of(node) not in replaced]  # fmt: skip
+                 if not _is_to_be_deleted(node) and name_of(node) not in replaced]  # fmt: skip
         others = {kind: indexer.list() for kind, indexer in self._others.items()}
         return ClusterModel([*nodes, *coming], self._counted_pods(), others)
 
-    async def _look(self) -> None:
+    async def _scale_once(self) -> None:
         groups = await self._provider.node_groups()
         coming = await self._coming(groups)
         if not self._is_healthy():
@@ -189,7 +191,7 @@ class ClusterAutoscaler(Actor):
             return
         waiting = [pod for pod in self._counted_pods() if _is_unschedulable(pod)]
         if waiting:
-            model = self._model(coming)
+            model = self._build_cluster_model(coming)
             left = [pod for pod in waiting if not model.place(pod)]
             if left and await self._grow(groups, left, coming):
                 return
@@ -248,7 +250,7 @@ class ClusterAutoscaler(Actor):
             for group in groups
             if len(group.instances) < group.most and not self.backoff.holds(group.name, now)
         ]
-        growth = best_growth(lambda: self._model(coming), able, pods)
+        growth = best_growth(lambda: self._build_cluster_model(coming), able, pods)
         if growth is None:
             return False
         group, before = growth.group, len(growth.group.instances)
@@ -269,7 +271,7 @@ class ClusterAutoscaler(Actor):
 
     # -- shrinking -----------------------------------------------------------------------
 
-    def _context(self) -> DrainContext:
+    def _drain_context(self) -> DrainContext:
         def find(kind: str, namespace: str, name: str) -> Object | None:
             return self._owners[kind].get(name, namespace)
 
@@ -278,7 +280,7 @@ class ClusterAutoscaler(Actor):
     async def _shrink(self, groups: Sequence[NodeGroup], coming: Set[str]) -> None:
         """Remove a node that was unneeded, or unready, for long enough."""
         config, now = self._config, current_time()
-        nodes = {name_of(node): node for node in self._nodes.list() if not _goes(node)}
+        nodes = {name_of(node): node for node in self._nodes.list() if not _is_to_be_deleted(node)}
         spare = {group.name: len(group.instances) - group.least for group in groups}
         group_of = {name: group.name for group in groups for name in group.instances}
         candidates = [
@@ -288,7 +290,12 @@ class ClusterAutoscaler(Actor):
         ]
         takes_pods = [name for name, node in nodes.items() if is_true(node, "Ready")]
         unneeded = removable(
-            self._model, candidates, self._pods_of, takes_pods, config.utilization, self._context()
+            self._build_cluster_model,
+            candidates,
+            self._pods_of,
+            takes_pods,
+            config.utilization,
+            self._drain_context(),
         )
         self._unneeded = {name: self._unneeded.get(name, now) for name in unneeded}
         if now - self._grown_at < config.after_growth_seconds or now < self._paused_until:
@@ -297,7 +304,7 @@ class ClusterAutoscaler(Actor):
             ready = is_true(nodes[name], "Ready")
             if now - since < (config.unneeded_seconds if ready else config.unready_seconds):
                 continue
-            if pods_to_move(self._pods_of(name), self._context()).awaited:
+            if pods_to_move(self._pods_of(name), self._drain_context()).awaited:
                 continue
             if not await self._remove(nodes[name]):
                 self._paused_until = current_time() + AFTER_FAILURE_SECONDS
@@ -310,7 +317,7 @@ class ClusterAutoscaler(Actor):
         schedulable again.
         """
         name = name_of(node)
-        await self._taint(name, there=True)
+        await self._set_deletion_taint(name, there=True)
         gone = False
         try:
             if await self._drain(name):
@@ -318,7 +325,7 @@ class ClusterAutoscaler(Actor):
                 gone = True
         finally:
             if not gone:
-                await self._taint(name, there=False)
+                await self._set_deletion_taint(name, there=False)
         self._unneeded.pop(name, None)
         if gone:
             self._recorder.event(node, NORMAL, "ScaleDown", "node removed by cluster autoscaler")
@@ -326,7 +333,7 @@ class ClusterAutoscaler(Actor):
 
     async def _drain(self, node: str) -> bool:
         """Evict the pods of a node; return whether all have ended in time."""
-        move = pods_to_move(self._pods_of(node), self._context())
+        move = pods_to_move(self._pods_of(node), self._drain_context())
         if move.obstacle or move.awaited:
             return False
         leaving = {uid_of(pod) for pod in move.evicted}
@@ -340,17 +347,17 @@ class ClusterAutoscaler(Actor):
                 return False
             for pod in left:
                 if not is_being_deleted(pod):
-                    await self._evict(pod)
+                    await self._evict_pod(pod)
             await sleep(1.0)
         return True
 
-    async def _evict(self, pod: Object) -> None:
+    async def _evict_pod(self, pod: Object) -> None:
         try:
             await self._client.resource("pods").evict(name_of(pod), namespace_of(pod))
         except (NotFound, TooManyRequests):
             return  # gone, or its budget does not allow it yet
 
-    async def _taint(self, name: str, *, there: bool) -> None:
+    async def _set_deletion_taint(self, name: str, *, there: bool) -> None:
         nodes = self._client.resource("nodes")
         node = await nodes.get(name)
         taints = [taint for taint in field(node, "spec", "taints", default=()) or ()
@@ -360,7 +367,7 @@ class ClusterAutoscaler(Actor):
         await nodes.update({**node, "spec": {**node["spec"], "taints": taints}})
 
 
-def _goes(node: Object) -> bool:
+def _is_to_be_deleted(node: Object) -> bool:
     taints = field(node, "spec", "taints", default=()) or ()
     return any(taint["key"] == TO_BE_DELETED for taint in taints)
 

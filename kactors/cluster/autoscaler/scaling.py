@@ -80,7 +80,7 @@ class ClusterModel:
             return ""
         before = core.cache.remove_pod(info.uid)  # it must not be in its own way
         try:
-            node_name = self._find(framework, info, nodes)
+            node_name = self._first_fitting_node(framework, info, nodes)
         except CycleError:
             node_name = ""  # a plugin cannot tell yet, as while a claim is being bound
         if node_name:
@@ -89,7 +89,9 @@ class ClusterModel:
             core.cache.add_pod(before)
         return node_name
 
-    def _find(self, framework: Framework, info: PodInfo, nodes: Iterable[str] | None) -> str:
+    def _first_fitting_node(
+        self, framework: Framework, info: PodInfo, nodes: Iterable[str] | None
+    ) -> str:
         core = self._core
         snapshot, state = core.cache.snapshot(), CycleState()
         allowed = framework.run_pre_filter(state, info, snapshot.nodes)

@@ -57,11 +57,11 @@ class Comparison:
 def compare(shape: Shape, old: Object, new: Object) -> Comparison:
     """Return what differs between two objects of a shape."""
     comparison = Comparison()
-    _compare(shape, old, new, (), comparison)
+    _compare_values(shape, old, new, (), comparison)
     return comparison
 
 
-def _compare(shape: Shape, old: Any, new: Any, path: Path, comparison: Comparison) -> None:
+def _compare_values(shape: Shape, old: Any, new: Any, path: Path, comparison: Comparison) -> None:
     if old == new:
         return
     both_empty = _is_empty(old) and _is_empty(new)
@@ -69,7 +69,7 @@ def _compare(shape: Shape, old: Any, new: Any, path: Path, comparison: Compariso
         comparison.note(old, new, path)
         return
     if shape.keys:
-        _compare_items(shape, _list(old), _list(new), path, comparison)
+        _compare_items(shape, _list_or_empty(old), _list_or_empty(new), path, comparison)
     elif isinstance(old, list) or isinstance(new, list):
         comparison.note(old, new, path)  # a list without a schema
         if isinstance(old, dict) or isinstance(new, dict):
@@ -89,24 +89,24 @@ def _compare(shape: Shape, old: Any, new: Any, path: Path, comparison: Compariso
 
 
 def _compare_fields(shape: Shape, old: Any, new: Any, path: Path, comparison: Comparison) -> None:
-    before, after = _dict(old), _dict(new)
+    before, after = _dict_or_empty(old), _dict_or_empty(new)
     for name in (*before, *(added for added in after if added not in before)):
         left, right = before.get(name, _ABSENT), after.get(name, _ABSENT)
         if name in shape.present:
             # It is there, and empty, wherever the structure around it is there.
-            left = _embedded(left, old)
-            right = _embedded(right, new)
-        _compare(shape.child(name) or ATOMIC, left, right, (*path, f"f:{name}"), comparison)
+            left = _absent_as_empty(left, old)
+            right = _absent_as_empty(right, new)
+        _compare_values(shape.child(name) or ATOMIC, left, right, (*path, f"f:{name}"), comparison)
 
 
-def _embedded(value: Any, around: Any) -> Any:
+def _absent_as_empty(value: Any, around: Any) -> Any:
     return {} if value is _ABSENT and isinstance(around, dict) else value
 
 
 def _compare_items(
     shape: Shape, old: list[Any], new: list[Any], path: Path, comparison: Comparison
 ) -> None:
-    before, after = _by_element(shape, old), _by_element(shape, new)
+    before, after = _group_by_element(shape, old), _group_by_element(shape, new)
     for element in {**before, **after}:
         here = (*path, element)
         left, right = before.get(element, []), after.get(element, [])
@@ -118,14 +118,14 @@ def _compare_items(
         old_item = left[0] if len(left) == 1 else _ABSENT
         other = right[0] if len(right) == 1 else _ABSENT
         if old_item is not _ABSENT or other is not _ABSENT:
-            _compare(shape.item, old_item, other, here, comparison)
+            _compare_values(shape.item, old_item, other, here, comparison)
         if len(left) > 1:
             comparison.removed.add(here)
         elif len(right) > 1:
             comparison.added.add(here)
 
 
-def _by_element(shape: Shape, items: list[Any]) -> dict[str, list[Any]]:
+def _group_by_element(shape: Shape, items: list[Any]) -> dict[str, list[Any]]:
     groups: dict[str, list[Any]] = {}
     for item in items:
         groups.setdefault(element_of(shape, item), []).append(item)
@@ -145,22 +145,22 @@ def _has_parts(value: Any) -> bool:
     return isinstance(value, dict | list)
 
 
-def _dict(value: Any) -> Object:
+def _dict_or_empty(value: Any) -> Object:
     return value if isinstance(value, dict) else {}
 
 
-def _list(value: Any) -> list[Any]:
+def _list_or_empty(value: Any) -> list[Any]:
     return value if isinstance(value, list) else []
 
 
 def fields_in(shape: Shape, obj: Object) -> Fields:
     """Return the set of fields in an object."""
     paths: set[Path] = set()
-    _collect(shape, obj, (), paths)
+    _collect_paths(shape, obj, (), paths)
     return frozenset(paths)
 
 
-def _collect(shape: Shape, value: Any, path: Path, paths: set[Path]) -> None:
+def _collect_paths(shape: Shape, value: Any, path: Path, paths: set[Path]) -> None:
     if (
         shape.atomic
         or not isinstance(value, dict | list)
@@ -169,14 +169,14 @@ def _collect(shape: Shape, value: Any, path: Path, paths: set[Path]) -> None:
         paths.add(path)
         return
     if isinstance(value, list):
-        for element, items in _by_element(shape, value).items():
+        for element, items in _group_by_element(shape, value).items():
             here = (*path, element)
             if len(items) == 1:
-                _collect(shape.item, items[0], here, paths)
+                _collect_paths(shape.item, items[0], here, paths)
             paths.add(here)
         return
     for name, item in value.items():
         here = (*path, f"f:{name}")
-        _collect(shape.child(name) or ATOMIC, item, here, paths)
+        _collect_paths(shape.child(name) or ATOMIC, item, here, paths)
         if not shape.names(name) or item is None or item == {}:
             paths.add(here)

@@ -42,13 +42,13 @@ def fields_of(fields_v1: Mapping[str, Any]) -> Fields:
     known = _parsed.get(key)
     if known is None:
         paths: list[Path] = []
-        _collect(fields_v1, (), paths)
+        _collect_paths(fields_v1, (), paths)
         known = frozenset(paths)
         _parsed.put(key, known)
     return known
 
 
-def _collect(node: Mapping[str, Any], path: Path, paths: list[Path]) -> None:
+def _collect_paths(node: Mapping[str, Any], path: Path, paths: list[Path]) -> None:
     for name, below in node.items():
         if name == _SELF:
             paths.append(path)
@@ -58,7 +58,7 @@ def _collect(node: Mapping[str, Any], path: Path, paths: list[Path]) -> None:
             continue
         here = (*path, element)
         if below:
-            _collect(below, here, paths)
+            _collect_paths(below, here, paths)
         else:
             paths.append(here)
 
@@ -95,13 +95,16 @@ def to_fields_v1(fields: Fields) -> Object:
         for name in path:
             node = node.setdefault(name, {})
         node[_SELF] = {}
-    return {name: _trimmed(node) for name, node in root.items()}
+    return {name: _without_leaf_markers(node) for name, node in root.items()}
 
 
-def _trimmed(node: Object) -> Object:
+def _without_leaf_markers(node: Object) -> Object:
     if len(node) == 1 and _SELF in node:
         return {}
-    return {name: below if name == _SELF else _trimmed(below) for name, below in node.items()}
+    return {
+        name: below if name == _SELF else _without_leaf_markers(below)
+        for name, below in node.items()
+    }
 
 
 def element_of(shape: Shape, item: Any) -> str:
@@ -283,7 +286,10 @@ class Managers(dict[Manager, Owned]):
 
     def entries(self) -> list[Object]:
         """Return the entries for ``metadata.managedFields``, in upstream's order."""
-        return [_entry(manager, owned) for manager, owned in sorted(self.items(), key=_order)]
+        return [
+            _managed_fields_entry(manager, owned)
+            for manager, owned in sorted(self.items(), key=_manager_sort_key)
+        ]
 
     def own(self, path: Path) -> bool:
         """Return whether a field has an owner."""
@@ -306,12 +312,12 @@ class Managers(dict[Manager, Owned]):
                 yield manager, shared
 
 
-def _order(item: tuple[Manager, Owned]) -> tuple[Any, ...]:
+def _manager_sort_key(item: tuple[Manager, Owned]) -> tuple[Any, ...]:
     manager, owned = item
     return (manager.operation, owned.time, manager.name, owned.api_version, manager.subresource)
 
 
-def _entry(manager: Manager, owned: Owned) -> Object:
+def _managed_fields_entry(manager: Manager, owned: Owned) -> Object:
     entry: Object = {
         "manager": manager.name,
         "operation": manager.operation,

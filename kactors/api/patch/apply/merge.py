@@ -74,11 +74,11 @@ def without_fields(shape: Shape, obj: Object, fields: Iterable[Path]) -> Object:
         for element in path:
             node = node.setdefault(element, {})
         node["."] = None
-    remaining: Object = _without(shape, obj, root)
+    remaining: Object = _without_fields(shape, obj, root)
     return remaining
 
 
-def _without(shape: Shape, value: Any, gone: Mapping[str, Any]) -> Any:
+def _without_fields(shape: Shape, value: Any, gone: Mapping[str, Any]) -> Any:
     if shape.atomic:
         return value
     if isinstance(value, dict):
@@ -88,7 +88,7 @@ def _without(shape: Shape, value: Any, gone: Mapping[str, Any]) -> Any:
             if below is None:
                 remaining[name] = item
             elif "." not in below:
-                remaining[name] = _without(shape.child(name) or ATOMIC, item, below)
+                remaining[name] = _without_fields(shape.child(name) or ATOMIC, item, below)
         return remaining
     if isinstance(value, list) and shape.keys:
         items = []
@@ -97,7 +97,7 @@ def _without(shape: Shape, value: Any, gone: Mapping[str, Any]) -> Any:
             if below is None:
                 items.append(item)
             elif "." not in below:
-                items.append(_without(shape.item, item, below))
+                items.append(_without_fields(shape.item, item, below))
         return items
     return value
 
@@ -130,11 +130,11 @@ def described(config: Object) -> str:
 
 def find_fault(shape: Shape, config: Object) -> str:
     """Return the errors in a configuration, as upstream prints them; empty if there are none."""
-    faults = list(_faults(shape, config, ()))
+    faults = list(_shape_faults(shape, config, ()))
     return faults[0] if len(faults) == 1 else "\n  ".join(["errors:", *faults]) if faults else ""
 
 
-def _faults(shape: Shape, value: Any, path: Path) -> Iterator[str]:
+def _shape_faults(shape: Shape, value: Any, path: Path) -> Iterator[str]:
     if value is None or not shape.holds:
         return
     if problem := _mismatch(shape.holds, value):
@@ -148,7 +148,7 @@ def _faults(shape: Shape, value: Any, path: Path) -> Iterator[str]:
             if child is None:
                 yield f"{print_path(here)}: field not declared in schema"
                 return
-            yield from _faults(child, item, here)
+            yield from _shape_faults(child, item, here)
 
 
 def _mismatch(holds: str, value: Any) -> str:
@@ -172,7 +172,7 @@ def _faults_in_list(shape: Shape, items: list[Any], path: Path) -> Iterator[str]
     seen: set[str] = set()
     for index, item in enumerate(items):
         if not shape.keys:
-            yield from _faults(shape.item, item, (*path, f"i:{index}"))
+            yield from _shape_faults(shape.item, item, (*path, f"i:{index}"))
             continue
         if problem := _no_element(shape, item):
             yield f"{print_path(path)}: element {index}: {problem}"
@@ -181,7 +181,7 @@ def _faults_in_list(shape: Shape, items: list[Any], path: Path) -> Iterator[str]
         if element in seen:
             yield f"{print_path(path)}: duplicate entries for key {print_path((element,))}"
         seen.add(element)
-        yield from _faults(shape.item, item, (*path, element))
+        yield from _shape_faults(shape.item, item, (*path, element))
 
 
 def _no_element(shape: Shape, item: Any) -> str:

@@ -71,10 +71,10 @@ class ApplyConflict(ApiError):
             Cause("FieldManagerConflict", f"conflict with {manager}", print_path(path))
             for manager, path in conflicts
         )
-        super().__init__(_describe(conflicts), StatusDetails(causes=causes))
+        super().__init__(_conflict_message(conflicts), StatusDetails(causes=causes))
 
 
-def _describe(conflicts: Sequence[tuple[Manager, Path]]) -> str:
+def _conflict_message(conflicts: Sequence[tuple[Manager, Path]]) -> str:
     if len(conflicts) == 1:
         ((manager, path),) = conflicts
         return f"Apply failed with 1 conflict: conflict with {manager}: {print_path(path)}"
@@ -367,7 +367,7 @@ def reconciled(versions: Versions, managers: Managers) -> Managers:
     updated = Managers()
     for manager, owned in managers.items():
         with suppress(MissingVersion):
-            fields = _cut(versions.shape(owned.api_version), owned.fields)
+            fields = _truncate_at_atomic(versions.shape(owned.api_version), owned.fields)
             updated[manager] = (
                 owned if fields is owned.fields else attrs.evolve(owned, fields=fields)
             )
@@ -375,7 +375,7 @@ def reconciled(versions: Versions, managers: Managers) -> Managers:
 
 
 @lru_cache(maxsize=4096)
-def _cut(shape: Shape, fields: Fields) -> Fields:
+def _truncate_at_atomic(shape: Shape, fields: Fields) -> Fields:
     shortened = frozenset(path[: _depth(shape, path)] for path in fields)
     return fields if shortened == fields else shortened
 

@@ -80,8 +80,8 @@ class _Struct(Shape):
             return None
         if field.type[0] == "@":
             # A field can be granular though its definition is atomic elsewhere.
-            return _struct(field.type[1:], field.atomic)
-        return _of_type(field.type, field.keys, field.atomic)
+            return _struct_shape(field.type[1:], field.atomic)
+        return _shape_of_type(field.type, field.keys, field.atomic)
 
 
 @attrs.frozen(eq=False)
@@ -93,21 +93,21 @@ class _Items(Shape):
     def child(self, name: str) -> Shape:
         """Return the shape of the items."""
         del name
-        return _of_type(self.type)
+        return _shape_of_type(self.type)
 
     @property
     def item(self) -> Shape:
         """The shape of the items."""
-        return _of_type(self.type)
+        return _shape_of_type(self.type)
 
 
 def shape_of(name: str) -> Shape:
     """Return the shape of a definition such as ``core.v1.Pod``."""
-    return _struct(name, definition(name).atomic)
+    return _struct_shape(name, definition(name).atomic)
 
 
 @cache
-def _struct(name: str, atomic: bool) -> Shape:
+def _struct_shape(name: str, atomic: bool) -> Shape:
     structure = definition(name)
     present = {
         key
@@ -120,7 +120,7 @@ def _struct(name: str, atomic: bool) -> Shape:
 
 
 @cache
-def _of_type(text: str, keys: tuple[str, ...] = (), atomic: bool = False) -> Shape:
+def _shape_of_type(text: str, keys: tuple[str, ...] = (), atomic: bool = False) -> Shape:
     if text[0] == "@":
         return shape_of(text[1:])
     if text[0] == "{":

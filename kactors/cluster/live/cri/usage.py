@@ -123,7 +123,7 @@ def traffic_in(lines: str) -> tuple[InterfaceTraffic, ...]:
 
     Example:
         >>> lines = "Inter-| Receive\n face |bytes\n eth0: 10 1 2 0 0 0 0 0 30 3 4 0 0 0 0 0"
-        >>> [(each.name, each.received_bytes, each.sent_bytes) for each in traffic_in(lines)]
+        >>> [(link.name, link.received_bytes, link.sent_bytes) for link in traffic_in(lines)]
         [('eth0', 10, 30)]
     """
     interfaces = []
