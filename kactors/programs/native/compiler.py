@@ -39,7 +39,13 @@ def tracer() -> Path:
     version = sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()[:16]
     executable = _cache() / f"tracer-{version}"
     if not executable.exists():
-        _compile([str(file) for file in sources if file.suffix == ".c"], executable)
+        import fcntl
+
+        # Workers that start together wait for one compiler instead of each running its own.
+        with executable.with_name("compiler.lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if not executable.exists():
+                _compile([str(file) for file in sources if file.suffix == ".c"], executable)
     return executable
 
 

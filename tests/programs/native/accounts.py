@@ -73,9 +73,9 @@ def _outcome(
     try:
         for file in files:
             shutil.copy(file, folder)
-        tracer = Path(shutil.copy(compiler.tracer(), folder / "tracer"))
+        shutil.copy(compiler.tracer(), folder)  # or another user would compile it again
         compiler.tracer.cache_clear()
-        compiler.compiled = lambda *_: tracer  # type: ignore[assignment]
+        compiler._cache = lambda: folder
         if account.subordinate_users and not _give_subordinate_users(folder):
             return "skip", "root cannot mount here"
         if account.as_in_docker and not _mount_as_docker(folder):

@@ -1,5 +1,6 @@
 """Executables for the tests, compiled once, and a world to run them in."""
 
+import fcntl
 import os
 import shutil
 import subprocess
@@ -77,10 +78,12 @@ def go_program(tmp_path_factory: pytest.TempPathFactory) -> Compile:
         made = folder / source.stem
         if not made.exists():
             environment = {**os.environ, "CGO_ENABLED": "0", "GOTOOLCHAIN": "local"}
-            if "HOME" not in environment:  # else Go keeps its compiled library there, for all tests
-                environment.setdefault("GOCACHE", str(folder / "cache"))
-            command = [go, "build", "-o", str(made), str(source)]
-            subprocess.run(command, check=True, env=environment)
+            environment.setdefault("GOCACHE", str(Path.home() / ".cache" / "go-build"))
+            command = [go, "build", "-ldflags=-w", "-o", str(made), str(source)]
+            # The first build compiles Go's library, which is slow; other workers wait for it.
+            with (tmp_path_factory.getbasetemp().parent / "go.lock").open("w") as lock:
+                fcntl.flock(lock, fcntl.LOCK_EX)
+                subprocess.run(command, check=True, env=environment)
         return made
 
     return compiled

@@ -37,14 +37,12 @@ def replayed() -> tuple[int, str]:
 @pytest.fixture(scope="module")
 def servers(go_program: Compile, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]:
     """Return the server of the guide, and the same one as the guide mends it."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("GOCACHE", str(Path.home() / ".cache" / "go-build"))
-        source = (GUIDE / "main.go").read_text(encoding="utf-8")
-        wrong = 'if r.Method == "PUT" && !s.agree(each) {'
-        assert source.count(wrong) == 1
-        mended = tmp_path_factory.mktemp("mended") / "mended.go"
-        mended.write_text(source.replace(wrong, "if !s.agree(each) {"), encoding="utf-8")
-        return go_program(GUIDE / "main.go"), go_program(mended)
+    source = (GUIDE / "main.go").read_text(encoding="utf-8")
+    wrong = 'if r.Method == "PUT" && !s.agree(each) {'
+    assert source.count(wrong) == 1
+    mended = tmp_path_factory.mktemp("mended") / "mended.go"
+    mended.write_text(source.replace(wrong, "if !s.agree(each) {"), encoding="utf-8")
+    return go_program(GUIDE / "main.go"), go_program(mended)
 
 
 def test_the_guides_server_answers_stale_reads_until_it_is_mended(
