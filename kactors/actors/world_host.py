@@ -137,7 +137,7 @@ class WorldHost:
         if self.machine.incarnation > self.system.incarnation:
             self.system = self._new_system()
         try:
-            await self.system.run(self._begin)
+            await self.system.run(self._start_deployments)
         except BaseExceptionGroup as group:
             causes = tuple(leaves(group))
             others = [cause for cause in causes if not isinstance(cause, GaveUpError)]
@@ -145,7 +145,7 @@ class WorldHost:
                 raise others[0] from group
             self._gave_up(self, str(causes[0]))
 
-    def _begin(self, system: System) -> None:
+    def _start_deployments(self, system: System) -> None:
         for deployment in self._deployments:
             system.start(deployment.factory, deployment.name, policy=deployment.policy)
 

@@ -129,7 +129,7 @@ class Aggregator:
         service = self._serving(request.group, request.version)
         if service is None:
             return False
-        client = await self._client(service)
+        client = await self._client_for(service)
         try:
             async with client.open("GET", _target(request), headers=_identity(user)) as answer:
                 if answer.status != 200:
@@ -303,7 +303,7 @@ class Aggregator:
         body: bytes,
         seconds: float = _ANSWER_SECONDS,
     ) -> Response:
-        client = await self._client(service)
+        client = await self._client_for(service)
         try:
             return await client.request(method, target, headers=headers, body=body, timeout=seconds)
         except _TROUBLE as problem:
@@ -311,7 +311,7 @@ class Aggregator:
         finally:
             await client.aclose()
 
-    async def _client(self, service: Object) -> HttpClient:
+    async def _client_for(self, service: Object) -> HttpClient:
         spec = service["spec"]
         verify = not spec.get("insecureSkipTLSVerify")
         try:

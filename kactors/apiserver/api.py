@@ -393,6 +393,7 @@ class Api:
         requested: Resource | None = None,
         notes: Notes | None = None,
     ) -> ApiResponse:
+        """Pass a request to the handler of its verb and subresource."""
         verb, subresource = request.verb, request.subresource
         if resource.kind == "Pod" and subresource in CONNECTIONS and verb in {"get", "create"}:
             if subresource == "log" and verb == "create":

@@ -45,7 +45,8 @@ class Ticks:
             self._deleting = bool(self._there)
             return
         objects = [
-            self._make(index, template) for index, template in enumerate(self._objects_of_tick())
+            self._name_object(index, template)
+            for index, template in enumerate(self._objects_of_tick())
         ]
         self._tick += 1
         for obj in objects:
@@ -60,7 +61,7 @@ class Ticks:
         for template in self._churn.templates:
             yield template.object(self._tick, self._churn.number)
 
-    def _make(self, index: int, obj: Object) -> Object:
+    def _name_object(self, index: int, obj: Object) -> Object:
         number = f"{self._churn.index}-{index}-{self._tick:05}"
         space = "" if obj["kind"] in {"Node", "Namespace"} else self._churn.namespace
         return making.named(obj, number, prefix="churn-", namespace=space)

@@ -217,6 +217,7 @@ class EndToEndRun:
                 self._record_cpu_time()
 
     async def _create(self, client: Client, obj: Object) -> None:
+        """Create an object; for a pod, create its namespace first."""
         if obj["kind"] == "Pod":
             await self._ensure_namespace(client, namespace_of(obj))
             await self._create_pod(client, obj)
@@ -294,6 +295,7 @@ def _resource(client: Client, obj: Object) -> ResourceClient:
 
 
 async def _create(client: Client, obj: Object) -> None:
+    """Create an object; a namespace may exist already."""
     try:
         await _resource(client, obj).create(obj)
     except AlreadyExists:

@@ -159,7 +159,7 @@ def _shortest_cycle(edges: _Edges) -> list[Any]:
     for knot in _knots(edges):
         members = set(knot)
         for start in knot[:_STARTS_MAX]:
-            cycle = _way_round(edges, members, start)
+            cycle = _cycle_through(edges, members, start)
             if cycle and (not best or len(cycle) < len(best)):
                 best = cycle
             if len(best) == 2:
@@ -167,7 +167,7 @@ def _shortest_cycle(edges: _Edges) -> list[Any]:
     return best
 
 
-def _way_round(edges: _Edges, members: set[Hashable], start: Any) -> list[Any]:
+def _cycle_through(edges: _Edges, members: set[Hashable], start: Any) -> list[Any]:
     came_from: dict[Any, Any] = {start: None}
     waiting = deque([start])
     while waiting:

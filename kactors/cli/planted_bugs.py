@@ -146,12 +146,16 @@ class BugHunt(Generic[T, RowT]):
             problem = bug
         table_rows = rows()
         count = sum(map(self.is_found, table_rows))
-        self._write(hunting, table_rows, list(results.values()), f"{count} of {total} {label}")
+        self._write_results(
+            hunting, table_rows, list(results.values()), f"{count} of {total} {label}"
+        )
         if problem is not None:
             raise problem
         return hunting.complete and count == total
 
-    def _write(self, hunting: Hunting, rows: list[RowT], results: list[T], summary: str) -> None:
+    def _write_results(
+        self, hunting: Hunting, rows: list[RowT], results: list[T], summary: str
+    ) -> None:
         from rich.console import Console
 
         from kactors.testing.engine.campaign import Campaign

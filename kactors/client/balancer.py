@@ -311,7 +311,7 @@ class Balancer:
     def begin(self) -> Attempt:
         """Choose a replica for one request; the caller reports the outcome to the result."""
         now = current_time()
-        replica = self._choose(now)
+        replica = self._choose_replica(now)
         self._numbers += 1
         replica.pending[self._numbers] = now
         unheard = now - replica.heard_at > self.silence
@@ -342,7 +342,7 @@ class Balancer:
         now = current_time()
         return all(replica.suspected(now, self.silence) for replica in self._replicas)
 
-    def _choose(self, now: float) -> _Replica:
+    def _choose_replica(self, now: float) -> _Replica:
         replicas, current = self._replicas, self._current
         if replicas[current].failures or replicas[current].suspected(now, self.silence):
             replicas[current].liveness.doubt()

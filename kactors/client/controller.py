@@ -297,6 +297,7 @@ class Controller(Actor):
                 self.queue.done(key)
 
     async def _reconcile(self, key: str) -> None:
+        """Reconcile one key, and requeue it after an error or on request."""
         queue = self.queue
         try:
             seconds = await self.reconcile(key)

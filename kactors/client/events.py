@@ -219,7 +219,7 @@ class EventRecorder:
         self.unwritten += 1
         writers = len(self._waiting)
         writer = crc32(namespace_of(about).encode()) % writers if writers > 1 else 0
-        self._waiting[writer].append(self._make(about, type, reason, message))
+        self._waiting[writer].append(self._build_event(about, type, reason, message))
         self._more[writer].set()
 
     async def run(self) -> NoReturn:
@@ -258,7 +258,7 @@ class EventRecorder:
                 break  # it may be about one of those before it
         return batch
 
-    def _make(self, about: Object, kind: str, reason: str, message: str) -> Object:
+    def _build_event(self, about: Object, kind: str, reason: str, message: str) -> Object:
         wall_ns = current_host().clock.wall_ns()
         # The time makes the name unique, so no two may have the same.
         self._last_ns = max(wall_ns, self._last_ns + 1)
@@ -299,7 +299,7 @@ class EventRecorder:
                 share = self._random.random() if number == 1 else 1.0
                 await sleep(TRY_SECONDS * share)
             try:
-                await self._write(correlated)
+                await self._write_event(correlated)
             except AlreadyExists:
                 return  # written before, without an answer
             except ApiError:
@@ -310,7 +310,7 @@ class EventRecorder:
                 return
         self.dropped += 1
 
-    async def _write(self, correlated: Correlated) -> None:
+    async def _write_event(self, correlated: Correlated) -> None:
         event = correlated.event
         if correlated.patch is not None:
             try:

@@ -197,7 +197,7 @@ class SharedInformer:
                 self._remove(key)
         initial = not self.has_synced()
         for key, obj in by_key.items():
-            self._put(key, obj, initial=initial)
+            self._store_and_notify(key, obj, initial=initial)
         self._synced.set()
 
     def apply(self, event: WatchEvent) -> None:
@@ -206,9 +206,9 @@ class SharedInformer:
         if event.type == DELETED:
             self._remove(key, event.object)
         else:
-            self._put(key, event.object, initial=False)
+            self._store_and_notify(key, event.object, initial=False)
 
-    def _put(self, key: str, obj: Object, *, initial: bool) -> None:
+    def _store_and_notify(self, key: str, obj: Object, *, initial: bool) -> None:
         old = self.indexer.get(key)
         if old is not None:
             if resource_version_of(old) == resource_version_of(obj):

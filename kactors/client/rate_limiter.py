@@ -74,7 +74,7 @@ class BucketRateLimiter:
         self._tokens = float(burst)
         self._last: float | None = None
 
-    def _fill(self) -> None:
+    def _refill_tokens(self) -> None:
         now = current_time()
         if self._last is not None:
             self._tokens = min(self._burst, self._tokens + (now - self._last) * self._qps)
@@ -83,13 +83,13 @@ class BucketRateLimiter:
     def when(self, item: object) -> float:
         """Take a token, also one that is yet to come; return the seconds until it is there."""
         del item
-        self._fill()
+        self._refill_tokens()
         self._tokens -= 1.0
         return max(0.0, -self._tokens / self._qps)
 
     def try_accept(self) -> bool:
         """Take a token if one is there; return whether it was."""
-        self._fill()
+        self._refill_tokens()
         if self._tokens < 1.0:
             return False
         self._tokens -= 1.0

@@ -94,7 +94,7 @@ class ResourceClient:
             {} if revision is None else {"resourceVersion": str(self._minimum_revision(revision))}
         )
         response = await self._send_request("get", namespace, name, subresource, query=query)
-        return self._object(response)
+        return self._decode_response(response)
 
     async def get_scale(self, name: str, namespace: str) -> Object:
         """Return the ``Scale`` of an object."""
@@ -254,7 +254,7 @@ class ResourceClient:
         response = await self._send_request(
             "create", namespace_of(obj), name, subresource, query=query, body=obj
         )
-        return self._object(response)
+        return self._decode_response(response)
 
     async def create_all(
         self, objects: Sequence[Object], *, subresource: str = ""
@@ -316,7 +316,7 @@ class ResourceClient:
             query=_write_options(field_validation, field_manager),
             body=obj,
         )
-        return self._object(response)
+        return self._decode_response(response)
 
     async def update_status(self, obj: Object) -> Object:
         """Replace an object's status, and nothing else of it; as `update`."""
@@ -347,7 +347,7 @@ class ResourceClient:
             body=patch,
             content_type=content_type,
         )
-        return self._object(response)
+        return self._decode_response(response)
 
     async def apply(
         self, obj: Object, *, field_manager: str, force: bool = False, subresource: str = ""
@@ -369,7 +369,7 @@ class ResourceClient:
             body=obj,
             content_type=APPLY_PATCH,
         )
-        return self._object(response)
+        return self._decode_response(response)
 
     async def delete(
         self, name: str, namespace: str = "", *, options: Mapping[str, Any] | None = None
@@ -381,7 +381,7 @@ class ResourceClient:
                 ``propagationPolicy``.
         """
         body = delete_options(options)
-        return self._object(await self._send_request("delete", namespace, name, body=body))
+        return self._decode_response(await self._send_request("delete", namespace, name, body=body))
 
     async def delete_collection(
         self,
@@ -448,7 +448,7 @@ class ResourceClient:
             self._session.config.on_warning(warning)
         return response
 
-    def _object(self, response: ApiResponse) -> Object:
+    def _decode_response(self, response: ApiResponse) -> Object:
         self._record_revision(response.revision)
         return self._own(decode(response.body, response.revision))
 

@@ -147,6 +147,7 @@ class BalancerHealthChecks(Actor):
         )
 
     async def _ask(self, balancer: LoadBalancer, node: str) -> None:
+        """Run one health check of a node, and count consecutive failures."""
         port, key = balancer.ports[0], (balancer.name, node)
         check = CheckHealth(port.node_port, port.protocol)
         try:

@@ -76,6 +76,7 @@ class ControlPlaneProgram(Actor):
         self.start_soon(self._run, name=f"program {self.name}")
 
     async def _run(self) -> None:
+        """Run the program, and restart it whenever it ends."""
         while True:
             self._former = self._holder() or self._former
             await self.program.live()
@@ -144,7 +145,9 @@ def control_plane_programs(
             flags[flag] = f"{_FOLDER}/{file.name}"
             paths[flags[flag]] = str(file)
         words = shlex.split(line)
-        words += [f"--{flag}={value}" for flag, value in flags.items() if not _has(words, flag)]
+        words += [
+            f"--{flag}={value}" for flag, value in flags.items() if not _has_flag(words, flag)
+        ]
         program = make_program(
             host, shlex.join(words), name=name, environment={}, restart_after=None, files=paths
         )
@@ -154,7 +157,7 @@ def control_plane_programs(
         yield _volume_controllers(blueprint)
 
 
-def _has(words: list[str], flag: str) -> bool:
+def _has_flag(words: list[str], flag: str) -> bool:
     return any(word.partition("=")[0] in {f"--{flag}", f"-{flag}"} for word in words)
 
 

@@ -81,10 +81,12 @@ def scheduler_with(
         )
         for profile in config.profiles
     )
-    return attrs.evolve(config, profiles=profiles), partial(_core, registry)
+    return attrs.evolve(config, profiles=profiles), partial(_new_scheduler_core, registry)
 
 
-def _core(registry: Mapping[str, Any], config: SchedulerConfig, seed: int) -> SchedulerCore:
+def _new_scheduler_core(
+    registry: Mapping[str, Any], config: SchedulerConfig, seed: int
+) -> SchedulerCore:
     return SchedulerCore(config, seed=seed, registry=registry)
 
 

@@ -38,19 +38,19 @@ _COREFILE: Final = """.:53 {
 def dns_manifests(replicas: int, address: str = DNS_IP) -> tuple[Object, ...]:
     """Return the manifests for DNS, as kubeadm creates them."""
     return (
-        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _metadata(COREDNS_NAME)},
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": _coredns_metadata(COREDNS_NAME)},
         {
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": _metadata(COREDNS_NAME),
+            "metadata": _coredns_metadata(COREDNS_NAME),
             "data": {"Corefile": _COREFILE},
         },
         dns_service(address),
-        _deployment(replicas),
+        _coredns_deployment(replicas),
     )
 
 
-def _metadata(name: str, **more: Object) -> Object:
+def _coredns_metadata(name: str, **more: Object) -> Object:
     return {"name": name, "namespace": _NAMESPACE, **more}
 
 
@@ -59,7 +59,9 @@ def dns_service(address: str = DNS_IP) -> Object:
     return {
         "apiVersion": "v1",
         "kind": "Service",
-        "metadata": _metadata("kube-dns", labels={**_LABELS, "kubernetes.io/name": "CoreDNS"}),
+        "metadata": _coredns_metadata(
+            "kube-dns", labels={**_LABELS, "kubernetes.io/name": "CoreDNS"}
+        ),
         "spec": {
             "clusterIP": address,
             "selector": _LABELS,
@@ -72,11 +74,11 @@ def dns_service(address: str = DNS_IP) -> Object:
     }
 
 
-def _deployment(replicas: int) -> Object:
+def _coredns_deployment(replicas: int) -> Object:
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
-        "metadata": _metadata(COREDNS_NAME, labels=_LABELS),
+        "metadata": _coredns_metadata(COREDNS_NAME, labels=_LABELS),
         "spec": {
             "replicas": replicas,
             "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1}},
@@ -93,7 +95,7 @@ def _deployment(replicas: int) -> Object:
                     ],
                     "nodeSelector": {"kubernetes.io/os": "linux"},
                     "dnsPolicy": "Default",
-                    "containers": [_container()],
+                    "containers": [_coredns_container()],
                     "volumes": [_config_volume()],
                 },
             },
@@ -112,7 +114,7 @@ def _apart() -> Object:
     return {"preferredDuringSchedulingIgnoredDuringExecution": [weighted]}
 
 
-def _container() -> Object:
+def _coredns_container() -> Object:
     return {
         "name": COREDNS_NAME,
         "image": _IMAGE,

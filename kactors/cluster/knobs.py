@@ -50,15 +50,15 @@ class Knob:
     @property
     def default(self) -> Any:
         """The default value."""
-        return self._place[1]
+        return self._owner_and_default[1]
 
     @property
     def config(self) -> type[AttrsInstance]:
         """The configuration class that contains the setting."""
-        return self._place[0]
+        return self._owner_and_default[0]
 
     @property
-    def _place(self) -> tuple[type[AttrsInstance], Any]:
+    def _owner_and_default(self) -> tuple[type[AttrsInstance], Any]:
         component, *path = self.name.split(".")
         module, _, config = _CONFIGS[component].partition(":")
         owner: Any = getattr(import_module(module), config)

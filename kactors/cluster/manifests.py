@@ -63,7 +63,7 @@ async def apply_one(client: Client, manifest: Object) -> Object:
     objects, wanted = await _located(client, manifest)
     for _ in range(_ATTEMPTS):
         try:
-            return await _patch(objects, wanted)
+            return await _patch_object(objects, wanted)
         except OutcomeUnknown:
             continue  # the same patch again changes nothing, if the first was carried out
         except NotFound:
@@ -71,10 +71,10 @@ async def apply_one(client: Client, manifest: Object) -> Object:
                 return await objects.create(wanted, field_validation="Strict")
             except (AlreadyExists, OutcomeUnknown):
                 continue  # created by another client, or by a request whose response was lost
-    return await _patch(objects, wanted)
+    return await _patch_object(objects, wanted)
 
 
-async def _patch(objects: ResourceClient, wanted: Object) -> Object:
+async def _patch_object(objects: ResourceClient, wanted: Object) -> Object:
     return await objects.patch(
         name_of(wanted),
         wanted,
@@ -94,7 +94,7 @@ def _schema_of(manifest: Object) -> str:
     try:
         return REGISTRY.of_object(manifest).schema
     except UnknownKind:
-        removed = _removed(manifest)
+        removed = _find_removed_kind(manifest)
         return "" if removed is None else removed[0].schema
 
 
@@ -186,23 +186,23 @@ async def resource_of(client: Client, manifest: Object) -> tuple[GroupVersionRes
     try:
         resource = REGISTRY.of_object(manifest)
     except UnknownKind as unknown:
-        if (removed := _removed(manifest)) is not None:
+        if (removed := _find_removed_kind(manifest)) is not None:
             resource, advice = removed
-            if not await _served(client, GroupVersionResource.of(resource)):
+            if not await _is_served(client, GroupVersionResource.of(resource)):
                 raise UnknownKind(unknown.asked, advice) from None
             return GroupVersionResource.of(resource), resource.namespaced
         for _ in range(_TRIES):
-            defined = await _defined(client, manifest)
+            defined = await _find_custom_resource(client, manifest)
             if defined is None:
                 raise
-            if await _served(client, defined[0]):
+            if await _is_served(client, defined[0]):
                 return defined
             await sleep(_PAUSE_SECONDS)
         raise
     return GroupVersionResource.of(resource), resource.namespaced
 
 
-def _removed(manifest: Object) -> tuple[Resource, str] | None:
+def _find_removed_kind(manifest: Object) -> tuple[Resource, str] | None:
     return find_removed(str(manifest.get("apiVersion")), str(manifest.get("kind")))
 
 
@@ -228,7 +228,9 @@ async def custom_resource(client: Client, name: str) -> tuple[GroupVersionResour
     return names, spec.get("scope") == "Namespaced"
 
 
-async def _defined(client: Client, manifest: Object) -> tuple[GroupVersionResource, bool] | None:
+async def _find_custom_resource(
+    client: Client, manifest: Object
+) -> tuple[GroupVersionResource, bool] | None:
     group, _, version = (manifest.get("apiVersion") or "").rpartition("/")
     for definition in (await client.resource("customresourcedefinitions").list()).items:
         spec = definition["spec"]
@@ -248,7 +250,7 @@ def _new(definition: Object) -> bool:
     return not (definition.get("status") or {}).get("conditions")
 
 
-async def _served(client: Client, resource: GroupVersionResource) -> bool:
+async def _is_served(client: Client, resource: GroupVersionResource) -> bool:
     try:
         await client.resource(resource).list()
     except NotFound:
@@ -345,6 +347,7 @@ class AddonManager(Actor):
         self.start_soon(self._keep, name="addons")
 
     async def _keep(self) -> None:
+        """Apply the add-ons' manifests, and repeat it periodically."""
         chance = self.random("addons")
         await sleep(_START_SECONDS + chance.random())  # not all replicas at once
         await self._until_nodes_take_pods()

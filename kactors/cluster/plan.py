@@ -109,7 +109,7 @@ class Blueprint:
     tokens: dict[str, str] = attrs.field(factory=dict, eq=False, kw_only=True)
 
     @underlay.default
-    def _underlay(self) -> Underlay:
+    def _underlying_network(self) -> Underlay:
         return self.cloud or wires(self.topology)
 
     def client_of(self, user: User, limit: RequestLimit | None = None) -> ClientConfig:

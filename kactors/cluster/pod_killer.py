@@ -67,6 +67,7 @@ class PodKiller:
         return owner in self._felt
 
     async def _delete(self, owner: str, pods: list[Object], grace: float | None) -> None:
+        """Delete pods through the API."""
         options = None if grace is None else {"gracePeriodSeconds": round(grace)}
         client = self._connect()
         for pod in pods:
@@ -77,6 +78,7 @@ class PodKiller:
                 self._felt[owner] = None
 
     async def _kill(self, owner: str, uids: set[str], container: str) -> None:
+        """Kill the pods' containers again and again while the fault is active."""
         while owner in self._active:
             for runtime, container_id in self._running(uids, container):
                 runtime.kill_container(container_id)

@@ -32,7 +32,7 @@ _FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
 }  # fmt: skip
 
 
-def _words(text: str) -> tuple[str, ...]:
+def _split_at_commas(text: str) -> tuple[str, ...]:
     return tuple(word for word in text.split(",") if word)
 
 
@@ -80,16 +80,16 @@ class PodQuery:
         """
         namespaces, _, rest = text.partition("/")
         pods, _, conditions = rest.partition("?")
-        fields: dict[str, Any] = {"namespaces": _words(namespaces) or ("default",)}
+        fields: dict[str, Any] = {"namespaces": _split_at_commas(namespaces) or ("default",)}
         for name, value in parse_qsl(conditions, keep_blank_values=True):
             if name == "annotations":
                 fields[name] = (*fields.get(name, ()), value)
             elif name in _CONDITIONS:
-                fields[name] = _words(value) if name in _LISTS else value
+                fields[name] = _split_at_commas(value) if name in _LISTS else value
         if any(sign in pods for sign in _SIGNS):
             fields["labels"] = pods
         elif pods:
-            fields["names"] = _words(pods)
+            fields["names"] = _split_at_commas(pods)
         LabelSelector.parse(fields.get("labels", ""))
         return cls(**fields)
 
@@ -148,8 +148,10 @@ class PodQuery:
             (self.namespaces == ("*",) or namespace_of(pod) in self.namespaces)
             and (not self.names or name_of(pod) in self.names)
             and LabelSelector.parse(self.labels).matches(labels)
-            and (not self.any_labels or any(map(_pairs(labels).__contains__, self.any_labels)))
-            and all(map(_pairs(annotations_of(pod)).__contains__, self.annotations))
+            and (
+                not self.any_labels or any(map(_label_pairs(labels).__contains__, self.any_labels))
+            )
+            and all(map(_label_pairs(annotations_of(pod)).__contains__, self.annotations))
             and FieldSelector.parse(self.fields).matches(
                 {name: str(field(pod, *path, default="")) for name, path in _FIELDS.items()}
             )
@@ -178,7 +180,7 @@ def _node_of(pod: Object) -> str:
     return str(field(pod, "spec", "nodeName", default=""))
 
 
-def _pairs(labels: Mapping[str, str]) -> set[str]:
+def _label_pairs(labels: Mapping[str, str]) -> set[str]:
     return {f"{key}={value}" for key, value in labels.items()}
 
 

@@ -72,7 +72,7 @@ class OldCaches:
         except NotReady:
             return
         if not self._caches:
-            self._world.network.on_deliver.append(self._look)
+            self._world.network.on_deliver.append(self._intercept_request)
         self._caches[owner] = _Cache(fault.host, fault.resource, revision)
 
     def end_fault(self, owner: str) -> None:
@@ -81,7 +81,7 @@ class OldCaches:
         if cache is None:
             return
         if not self._caches:
-            network.on_deliver.remove(self._look)
+            network.on_deliver.remove(self._intercept_request)
         for message in network.held:
             if any(message.envelope is watch for watch in cache.watches):
                 network.release(message)
@@ -90,7 +90,7 @@ class OldCaches:
         """Return whether a list was answered from the past."""
         return owner in self._felt
 
-    def _look(self, envelope: Envelope) -> Verdict:
+    def _intercept_request(self, envelope: Envelope) -> Verdict:
         if envelope.target.name != APISERVER or tag_of(envelope.payload) not in _TAGS:
             return Verdict.PASS
         request = wire.decode(envelope.payload)

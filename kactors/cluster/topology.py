@@ -24,17 +24,17 @@ OPTIONAL: Final = ("kube-controller-manager", "kube-scheduler")
 NODES_MAX: Final = 50_000
 
 
-def _positive(instance: object, attribute: "attrs.Attribute[int]", value: int) -> None:
+def _require_positive(instance: object, attribute: "attrs.Attribute[int]", value: int) -> None:
     del instance
     if value < 1:
         raise InvalidTopology(f"{attribute.name} is {value!r}: give at least 1")
 
 
-def _frozen(settings: Mapping[str, Any]) -> tuple[tuple[str, Any], ...]:
+def _as_sorted_pairs(settings: Mapping[str, Any]) -> tuple[tuple[str, Any], ...]:
     return tuple(sorted(dict(settings).items()))
 
 
-def _size(least: float) -> Any:
+def _minimum_validator(least: float) -> Any:
     def check(instance: object, attribute: "attrs.Attribute[float]", value: object) -> None:
         del instance
         if (
@@ -57,10 +57,10 @@ class Machine:
         speed: the speed of a core, relative to the one on which the costs were measured.
     """
 
-    cores: float = attrs.field(default=8, validator=_size(0.05))
+    cores: float = attrs.field(default=8, validator=_minimum_validator(0.05))
     # The components of a master need half a GiB when they have started.
-    memory_gib: float = attrs.field(default=32, validator=_size(0.6))
-    speed: float = attrs.field(default=1.0, validator=_size(0.05))
+    memory_gib: float = attrs.field(default=32, validator=_minimum_validator(0.6))
+    speed: float = attrs.field(default=1.0, validator=_minimum_validator(0.05))
 
 
 @attrs.frozen(kw_only=True)
@@ -80,9 +80,11 @@ class NodePool:
     """
 
     name: str = "default"
-    count: int = attrs.field(default=10, validator=_positive)
-    capacity: tuple[tuple[str, str], ...] = attrs.field(default=DEFAULT_CAPACITY, converter=_frozen)
-    labels: tuple[tuple[str, str], ...] = attrs.field(factory=dict, converter=_frozen)
+    count: int = attrs.field(default=10, validator=_require_positive)
+    capacity: tuple[tuple[str, str], ...] = attrs.field(
+        default=DEFAULT_CAPACITY, converter=_as_sorted_pairs
+    )
+    labels: tuple[tuple[str, str], ...] = attrs.field(factory=dict, converter=_as_sorted_pairs)
     taints: tuple[tuple[str, str, str], ...] = ()
     most: int = 0
     least: int = 1
@@ -110,7 +112,7 @@ class CloudOptions:
             raise InvalidTopology(f"ip_mode is {self.ip_mode!r}: give VIP or Proxy")
 
 
-def _cloud(cloud: "CloudOptions | bool | None") -> CloudOptions | None:
+def _to_cloud_options(cloud: "CloudOptions | bool | None") -> CloudOptions | None:
     if isinstance(cloud, bool):
         return CloudOptions() if cloud else None
     return cloud
@@ -123,7 +125,7 @@ def _newest_release() -> str:
     return DEFAULT_RELEASE
 
 
-def _families(families: Iterable[str]) -> tuple[str, ...]:
+def _to_ip_families(families: Iterable[str]) -> tuple[str, ...]:
     return tuple(families.split(",") if isinstance(families, str) else families)
 
 
@@ -163,16 +165,16 @@ class Topology:
     pools: tuple[NodePool, ...] = (NodePool(),)
     zones: tuple[str, ...] = ("zone-a", "zone-b", "zone-c")
     dns_replicas: int = 2
-    cloud: CloudOptions | None = attrs.field(default=None, converter=_cloud)
-    knobs: tuple[tuple[str, Any], ...] = attrs.field(factory=dict, converter=_frozen)
+    cloud: CloudOptions | None = attrs.field(default=None, converter=_to_cloud_options)
+    knobs: tuple[tuple[str, Any], ...] = attrs.field(factory=dict, converter=_as_sorted_pairs)
     without: tuple[str, ...] = ()
     controller_manager: str = ""
     scheduler: str = ""
     etcd_clients: bool | tuple[str, ...] = False
-    ip_families: tuple[str, ...] = attrs.field(default=FAMILIES[:1], converter=_families)
+    ip_families: tuple[str, ...] = attrs.field(default=FAMILIES[:1], converter=_to_ip_families)
     kubernetes: str = attrs.Factory(_newest_release)
     master_machine: Machine = attrs.field(default=Machine())
-    stands_for: tuple[tuple[str, int], ...] = attrs.field(factory=dict, converter=_frozen)
+    stands_for: tuple[tuple[str, int], ...] = attrs.field(factory=dict, converter=_as_sorted_pairs)
 
     @master_machine.validator
     def _check_machine(self, _: object, machine: object) -> None:

@@ -337,6 +337,7 @@ class TrafficClient(Actor):
         return callers[self._turn % len(callers)] if callers else None
 
     async def _call(self, source: str, ip: str) -> None:
+        """Call the target once, and record the outcome."""
         traffic, target = self._traffic, self._traffic.target
         began, began_s = current_time(), traffic.now()
         outcome, connection = CallOutcome.TIMED_OUT, None
@@ -344,7 +345,7 @@ class TrafficClient(Actor):
         ticket = traffic.begin()
         try:
             with move_on_after(target.timeout_seconds):
-                outcome, connection = await self._dial(dialer, target)
+                outcome, connection = await self._connect_once(dialer, target)
         finally:
             traffic.end(ticket)
         attempt = None if outcome is CallOutcome.SERVED else dialer.attempt
@@ -361,7 +362,9 @@ class TrafficClient(Actor):
             )
         traffic.record(call)
 
-    async def _dial(self, dialer: Dialer, target: Target) -> tuple[CallOutcome, Connection | None]:
+    async def _connect_once(
+        self, dialer: Dialer, target: Target
+    ) -> tuple[CallOutcome, Connection | None]:
         try:
             connection = await dialer.connect(
                 target.name, target.port, protocol=target.protocol, seconds=target.timeout_seconds

@@ -26,24 +26,28 @@ _SIGNATURE: Final = "jws-kubeconfig-"
 _NAME: Final = re.compile(r"bootstrap-token-([a-z0-9]{6})")
 
 
-def _text(secret: Object, name: str) -> str:
+def _decoded_field(secret: Object, name: str) -> str:
     return b64decode(field(secret, "data", name, default="")).decode("utf-8", "replace")
 
 
 def detached_signature(content: str, token_id: str, token_secret: str) -> str:
     """Return the signature of a text by a token, as a JWS with detached content."""
-    header = _encoded(json.dumps({"alg": "HS256", "kid": token_id}, separators=(",", ":")).encode())
-    signed = f"{header}.{_encoded(content.encode())}".encode()
-    return f"{header}..{_encoded(hmac.new(token_secret.encode(), signed, hashlib.sha256).digest())}"
+    header = _base64url(
+        json.dumps({"alg": "HS256", "kid": token_id}, separators=(",", ":")).encode()
+    )
+    signed = f"{header}.{_base64url(content.encode())}".encode()
+    return (
+        f"{header}..{_base64url(hmac.new(token_secret.encode(), signed, hashlib.sha256).digest())}"
+    )
 
 
-def _encoded(data: bytes) -> str:
+def _base64url(data: bytes) -> str:
     return urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
 def expires_at(secret: Object) -> int | None:
     """Return the expiry time of a token, in nanoseconds since 1970; ``None`` for never."""
-    text = _text(secret, "expiration")
+    text = _decoded_field(secret, "expiration")
     try:
         return parse_time(text) if text else None
     except MalformedTime:
@@ -56,20 +60,23 @@ def signing_token(secret: Object, now_ns: int) -> tuple[str, str] | None:
     Source: ``validateSecretForSigning``.
     """
     name = _NAME.fullmatch(name_of(secret))
-    token_id, token_secret = _text(secret, "token-id"), _text(secret, "token-secret")
+    token_id, token_secret = (
+        _decoded_field(secret, "token-id"),
+        _decoded_field(secret, "token-secret"),
+    )
     end = expires_at(secret)
     if (
         name is None
         or name[1] != token_id
         or not token_secret
         or (end is not None and end <= now_ns)
-        or _text(secret, "usage-bootstrap-signing") != "true"
+        or _decoded_field(secret, "usage-bootstrap-signing") != "true"
     ):
         return None
     return token_id, token_secret
 
 
-def _if_token(secret: Object) -> bool:
+def _is_bootstrap_token(secret: Object) -> bool:
     return secret.get("type") == TOKEN and namespace_of(secret) == SYSTEM
 
 
@@ -79,7 +86,7 @@ class BootstrapSigner(ObjectController):
     def setup(self) -> None:
         """Watch bootstrap tokens and the ConfigMap."""
         self.secrets = self.observes(
-            "secrets", lambda secret: (PUBLIC,) if _if_token(secret) else ()
+            "secrets", lambda secret: (PUBLIC,) if _is_bootstrap_token(secret) else ()
         )
         self.config_maps = self.observes(
             "configmaps",
@@ -97,7 +104,7 @@ class BootstrapSigner(ObjectController):
         data = {name: text for name, text in config_map["data"].items()
                 if not name.startswith(_SIGNATURE)}  # fmt: skip
         now_ns = self.now_ns()
-        for secret in filter(_if_token, self.secrets.lister.list(SYSTEM)):
+        for secret in filter(_is_bootstrap_token, self.secrets.lister.list(SYSTEM)):
             if token := signing_token(secret, now_ns):
                 data[_SIGNATURE + token[0]] = detached_signature(content, *token)
         if data != config_map["data"]:
@@ -111,7 +118,7 @@ class TokenCleaner(ObjectController):
     def setup(self) -> None:
         """Watch bootstrap tokens."""
         self.secrets = self.observes(
-            "secrets", lambda secret: (key_of(secret),) if _if_token(secret) else ()
+            "secrets", lambda secret: (key_of(secret),) if _is_bootstrap_token(secret) else ()
         ).lister
 
     async def reconcile(self, key: str) -> float | None:

@@ -33,9 +33,9 @@ class ClusterRoleAggregationController(ObjectController):
 
     def setup(self) -> None:
         """Watch ClusterRoles; each may contribute to any aggregated one."""
-        self.roles = self.observes("clusterroles", self._affected).lister
+        self.roles = self.observes("clusterroles", self._aggregating_role_keys).lister
 
-    def _affected(self, _: Object) -> list[str]:
+    def _aggregating_role_keys(self, _: Object) -> list[str]:
         return [key_of(role) for role in self.roles.list() if role.get("aggregationRule")]
 
     async def reconcile(self, key: str) -> float | None:

@@ -273,11 +273,13 @@ class ControllerManager(Actor):
         self._led_by_another |= leader not in {"", self._elector.identity}
 
     async def _run(self) -> None:
+        """Stand for election again and again, and run the controllers while leading."""
         while True:
             await self._elector.run(self._lead)
             await self._until_stopped()
 
     async def _lead(self) -> None:
+        """Run the controllers for one term of leadership."""
         sometimes(_TAKEN_OVER, self._led_by_another)
         self._terms += 1
         self.leading = True

@@ -89,9 +89,9 @@ def pod_evicted_at(
         users = field(claim or {}, "status", "reservedFor", default=())
         if claim is None or uid_of(pod) not in {user["uid"] for user in users}:
             continue
-        for result in _results(claim):
+        for result in _allocation_results(claim):
             taints = device_taints(
-                find_slices(_pool_of(result["driver"], result["pool"])), result["device"]
+                find_slices(_pool_key(result["driver"], result["pool"])), result["device"]
             )
             end = evicted_at(taints, result.get("tolerations") or ())
             if end is not None:
@@ -99,15 +99,15 @@ def pod_evicted_at(
     return min(ends, default=None)
 
 
-def _pool_of(driver: str, pool: str) -> str:
+def _pool_key(driver: str, pool: str) -> str:
     return f"{driver}/{pool}"
 
 
 def _index_by_pool(resource_slice: Object) -> tuple[str, ...]:
-    return (_pool_of(resource_slice["spec"]["driver"], resource_slice["spec"]["pool"]["name"]),)
+    return (_pool_key(resource_slice["spec"]["driver"], resource_slice["spec"]["pool"]["name"]),)
 
 
-def _results(claim: Object) -> list[Object]:
+def _allocation_results(claim: Object) -> list[Object]:
     results: list[Object] = field(claim, "status", "allocation", "devices", "results", default=[])
     return results
 
@@ -120,7 +120,7 @@ class DeviceTaintEvictionController(ObjectController):
     def setup(self) -> None:
         """Watch pods with ResourceClaims, the claims, and ResourceSlices."""
         self._waiting: dict[str, str] = {}
-        self.pods = self.observes("pods", _user).lister
+        self.pods = self.observes("pods", _keys_if_using_claims).lister
         self.claims = self.observes(CLAIMS, _users).lister
         self.slices = self.observes(
             "resourceslices",
@@ -141,7 +141,9 @@ class DeviceTaintEvictionController(ObjectController):
             return
         pool = (resource_slice["spec"]["driver"], resource_slice["spec"]["pool"]["name"])
         for claim in self.claims.list():
-            if any((result["driver"], result["pool"]) == pool for result in _results(claim)):
+            if any(
+                (result["driver"], result["pool"]) == pool for result in _allocation_results(claim)
+            ):
                 yield from _users(claim)
 
     async def reconcile(self, key: str) -> float | None:
@@ -150,15 +152,15 @@ class DeviceTaintEvictionController(ObjectController):
         if pod is None or is_being_deleted(pod):
             self._waiting.pop(key, None)
             return None
-        end = self._end_of(pod)
+        end = self._eviction_time_of(pod)
         if end is None:
             if self._waiting.pop(key, None) == uid_of(pod):
-                self._announce(pod, "Cancelling deletion")
+                self._record_eviction_event(pod, "Cancelling deletion")
             return None
         self._waiting[key] = uid_of(pod)
         if (wait := (end - self.now_ns()) / SECOND) > 0:
             return wait
-        self._announce(pod, "Marking for deletion")
+        self._record_eviction_event(pod, "Marking for deletion")
         why = "Device Taint manager: deleting due to NoExecute taint"
         with suppress(NotFound):
             await add_condition_and_delete(
@@ -167,18 +169,18 @@ class DeviceTaintEvictionController(ObjectController):
         self._waiting.pop(key, None)
         return None
 
-    def _end_of(self, pod: Object) -> int | None:
+    def _eviction_time_of(self, pod: Object) -> int | None:
         return pod_evicted_at(
             pod,
             lambda name: self.claims.get(name, namespace_of(pod)),
             lambda pool: self.slices.by_index(_BY_POOL, pool),
         )
 
-    def _announce(self, pod: Object, message: str) -> None:
+    def _record_eviction_event(self, pod: Object, message: str) -> None:
         self.recorder.event(pod, NORMAL, "DeviceTaintManagerEviction", message)
 
 
-def _user(pod: Object) -> tuple[str, ...]:
+def _keys_if_using_claims(pod: Object) -> tuple[str, ...]:
     return (key_of(pod),) if node_of(pod) and field(pod, "spec", "resourceClaims") else ()
 
 

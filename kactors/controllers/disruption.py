@@ -221,7 +221,7 @@ class DisruptionController(ObjectController):
     def _covering(self, pod: Object) -> list[str]:
         """Return the budgets that select a pod, and the pod if it has ``DisruptionTarget``."""
         keys = [key_of(pdb) for pdb in self.budgets.list(namespace_of(pod))
-                 if _selector(pdb).matches(labels_of(pod))]  # fmt: skip
+                 if _selector_of(pdb).matches(labels_of(pod))]  # fmt: skip
         return keys if stale_in(pod, self.now_ns()) is None else [*keys, _POD + key_of(pod)]
 
     def _all_in_namespace(self, owner: Object) -> Iterable[str]:
@@ -229,7 +229,7 @@ class DisruptionController(ObjectController):
             return ()
         labels = labels_of(field(owner, "spec", "template", default={}))
         return [key_of(pdb) for pdb in self.budgets.list(namespace_of(owner))
-                if _selector(pdb).matches(labels)]  # fmt: skip
+                if _selector_of(pdb).matches(labels)]  # fmt: skip
 
     async def reconcile(self, key: str) -> float | None:
         """Update the status of a budget."""
@@ -238,7 +238,7 @@ class DisruptionController(ObjectController):
         pdb = self.budgets.get_by_key(key)
         if pdb is None:
             return None
-        pods = self.pods.list(namespace_of(pdb), _selector(pdb))
+        pods = self.pods.list(namespace_of(pdb), _selector_of(pdb))
         scales = await self._scales(pods) if _is_relative(pdb) else {}
         computed = budget(pdb, pods, lambda pod: scales[_controller_uid(pod)], self.now_ns())
         if not pods:
@@ -265,7 +265,7 @@ class DisruptionController(ObjectController):
         others = [other for other in self.budgets.list(namespace_of(pdb)) if name_of(other) != mine]
         for pod in pods if others else ():
             further = [
-                name_of(other) for other in others if _selector(other).matches(labels_of(pod))
+                name_of(other) for other in others if _selector_of(other).matches(labels_of(pod))
             ]
             if further and mine < min(further):
                 message = (
@@ -340,7 +340,7 @@ def _controller_uid(pod: Object) -> str:
     return reference["uid"] if reference else ""
 
 
-def _selector(pdb: Object) -> LabelSelector:
+def _selector_of(pdb: Object) -> LabelSelector:
     return LabelSelector.from_object(field(pdb, "spec", "selector"))
 
 

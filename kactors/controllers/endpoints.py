@@ -136,13 +136,15 @@ class EndpointsController(ObjectController):
         self.triggers = TriggerTimes()
         self._memos: dict[str, PodMemo[ServicePod | None]] = {}
         self.services = self.reconciles("services").lister
-        self.pods = self.observes("pods", self._selecting, batch_seconds=BATCH_SECONDS).lister
+        self.pods = self.observes(
+            "pods", self._selecting_service_keys, batch_seconds=BATCH_SECONDS
+        ).lister
         endpoints = self.observes("endpoints", lambda _: ())
         self.listen(endpoints, _Missing(self.queue))
         self.endpoints = endpoints.lister
         self.own_writes = OwnWrites(endpoints)
 
-    def _selecting(self, pod: Object) -> list[str]:
+    def _selecting_service_keys(self, pod: Object) -> list[str]:
         services = self.services.list(namespace_of(pod))
         return [key_of(service) for service in services_of_pod(pod, services)]
 
@@ -169,10 +171,10 @@ class EndpointsController(ObjectController):
         wanted = endpoints_of(service, pods, self._memos.setdefault(key, PodMemo()))
         changed = wanted if known is None else _changed(known, wanted)
         if changed is not None:
-            await self._write(key, with_trigger_time(changed, time), new=known is None)
+            await self._write_endpoints(key, with_trigger_time(changed, time), new=known is None)
         return None
 
-    async def _write(self, key: str, endpoints: Object, *, new: bool) -> None:
+    async def _write_endpoints(self, key: str, endpoints: Object, *, new: bool) -> None:
         client = self.client.resource("endpoints")
         try:
             written = await (client.create(endpoints) if new else client.update(endpoints))
@@ -259,24 +261,24 @@ def pack(backends: Iterable[ServicePod]) -> list[Object]:
         if port is not None:
             ports.append(port)
     subsets = [
-        _subset([ordered[index] for index in indexes], sorted(ports))
+        _endpoint_subset([ordered[index] for index in indexes], sorted(ports))
         for indexes, ports in ports_of.items()
     ]
     return sorted(subsets, key=lambda subset: str(subset.get("ports")))
 
 
-def _subset(backends: Sequence[ServicePod], ports: Iterable[PortKey]) -> Object:
+def _endpoint_subset(backends: Sequence[ServicePod], ports: Iterable[PortKey]) -> Object:
     subset: Object = {}
     if ready := [backend.address for backend in backends if backend.ready]:
         subset["addresses"] = ready
     if unready := [backend.address for backend in backends if not backend.ready]:
         subset["notReadyAddresses"] = unready
-    if described := [_port(port) for port in ports]:
+    if described := [_endpoint_port(port) for port in ports]:
         subset["ports"] = described
     return subset
 
 
-def _port(key: PortKey) -> Object:
+def _endpoint_port(key: PortKey) -> Object:
     name, protocol, number, application = key
     port: Object = {"port": number, "protocol": protocol}
     if name:
@@ -300,11 +302,13 @@ def truncate(subsets: Sequence[Object]) -> list[Object] | None:
         return None
     if ready > ADDRESSES_MAX:
         subsets = [{**subset, "notReadyAddresses": []} for subset in subsets]
-        return _share(subsets, "addresses", ready, ADDRESSES_MAX)
-    return _share(subsets, "notReadyAddresses", unready, ADDRESSES_MAX - ready)
+        return _truncate_proportionally(subsets, "addresses", ready, ADDRESSES_MAX)
+    return _truncate_proportionally(subsets, "notReadyAddresses", unready, ADDRESSES_MAX - ready)
 
 
-def _share(subsets: Iterable[Object], key: str, total: int, room: int) -> list[Object]:
+def _truncate_proportionally(
+    subsets: Iterable[Object], key: str, total: int, room: int
+) -> list[Object]:
     left, shortened = room, []
     for subset in subsets:
         addresses = subset.get(key, ())

@@ -67,14 +67,14 @@ def conditions_of(namespace: Object, content: Content, now_ns: int) -> list[Obje
     138209 corrects; here the pods are listed.
     """
     conditions: list[Object] = list(field(namespace, "status", "conditions", default=()))
-    for condition in _present(content, format_time(now_ns)):
+    for condition in _deletion_conditions(content, format_time(now_ns)):
         conditions = with_condition(conditions, condition)
     return conditions
 
 
-def _present(content: Content, now: str) -> list[Object]:
-    remaining = _counted(content.remaining, "has {} resource instances")
-    waiting = _counted(content.finalizers, "in {} resource instances")
+def _deletion_conditions(content: Content, now: str) -> list[Object]:
+    remaining = _format_counts(content.remaining, "has {} resource instances")
+    waiting = _format_counts(content.finalizers, "in {} resource instances")
     undiscovered = ", ".join(content.undiscovered)
     unknown = f"unable to retrieve the complete list of server APIs: {undiscovered}"
     failures = ", ".join(sorted(content.failures))
@@ -106,7 +106,7 @@ def _present(content: Content, now: str) -> list[Object]:
     ]
 
 
-def _counted(counts: Mapping[str, int], text: str) -> str:
+def _format_counts(counts: Mapping[str, int], text: str) -> str:
     return ", ".join(sorted(f"{name} {text.format(count)}" for name, count in counts.items()
                             if count))  # fmt: skip
 

@@ -158,11 +158,13 @@ class ObjectController(Controller):
         client = self.client.resource(resource)
         if claims.adopt and await self._may_adopt(self.client.resource(owner_resource), owner):
             for obj in claims.adopt:
-                adopted = await _patch(client, obj, adoption_patch(obj, owner, finalizer))
+                adopted = await _patch_if_present(
+                    client, obj, adoption_patch(obj, owner, finalizer)
+                )
                 if adopted is not None:
                     owned.append(adopted)
         for obj in claims.release:
-            await _patch(client, obj, release_patch(obj, owner))
+            await _patch_if_present(client, obj, release_patch(obj, owner))
         return owned
 
     async def _may_adopt(self, client: ResourceClient, owner: Object) -> bool:
@@ -174,7 +176,7 @@ class ObjectController(Controller):
         return uid_of(latest) == uid_of(owner) and not is_being_deleted(latest)
 
 
-async def _patch(client: ResourceClient, obj: Object, patch: Object) -> Object | None:
+async def _patch_if_present(client: ResourceClient, obj: Object, patch: Object) -> Object | None:
     try:
         return await client.patch(name_of(obj), patch, namespace_of(obj), content_type=MERGE_PATCH)
     except NotFound:

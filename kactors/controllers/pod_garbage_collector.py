@@ -106,18 +106,19 @@ class PodGarbageCollector(ObjectController):
         self.nodes = self.observes("nodes", lambda _: ()).lister
 
     async def _work(self) -> None:
+        """Run the workers, and collect pods periodically."""
         self._missed: dict[str, float] = {}
         async with open_nursery() as nursery:
             nursery.start_soon(super()._work, name="workers")
             while True:
                 await sleep(PERIOD_SECONDS)
-                await self._collect()
+                await self._collect_garbage()
 
-    async def _collect(self) -> None:
+    async def _collect_garbage(self) -> None:
         gone = await self._gone_nodes()
         for waste in find_waste(self.pods.list(), self.nodes.list(), gone, self.threshold):
             try:
-                await self._remove(waste)
+                await self._force_delete_pod(waste)
             except NotFound:
                 continue
             except (ApiError, ClientError) as problem:
@@ -143,7 +144,7 @@ class PodGarbageCollector(ObjectController):
                 continue
         return gone
 
-    async def _remove(self, waste: Waste) -> None:
+    async def _force_delete_pod(self, waste: Waste) -> None:
         pods = self.client.resource("pods")
         pod = waste.pod
         if not is_terminal(pod):

@@ -276,7 +276,7 @@ class PodExpectations:
     def on_add(self, obj: Object, *, is_in_initial_list: bool) -> None:
         """Record an expected creation."""
         del is_in_initial_list
-        key = self._key(obj)
+        key = self._owner_key(obj)
         if key is None:
             return
         if is_being_deleted(obj):
@@ -286,18 +286,18 @@ class PodExpectations:
 
     def on_update(self, old: Object, new: Object) -> None:
         """Record an expected deletion, when the pod begins to terminate."""
-        key = self._key(new)
+        key = self._owner_key(new)
         if key is not None and is_being_deleted(new) and not is_being_deleted(old):
             self.expectations().deletion_observed_of(key, uid_of(new))
 
     def on_delete(self, obj: Object, *, final_state_unknown: bool) -> None:
         """Record an expected deletion."""
         del final_state_unknown
-        key = self._key(obj)
+        key = self._owner_key(obj)
         if key is not None:
             self.expectations().deletion_observed_of(key, uid_of(obj))
 
-    def _key(self, pod: Object) -> str | None:
+    def _owner_key(self, pod: Object) -> str | None:
         owner = owner_of_controller(pod)
         if owner is None or owner["kind"] != self.owner_kind:
             return None

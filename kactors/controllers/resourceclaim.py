@@ -73,13 +73,13 @@ class ResourceClaimController(ObjectController):
 
     def setup(self) -> None:
         """Watch pods with claims, ResourceClaims and their templates."""
-        self.pods_informer = self.observes("pods", self._of_pod)
+        self.pods_informer = self.observes("pods", self._keys_of_pod)
         self.pods = self.pods_informer.lister
-        claims = self.observes(CLAIMS, self._of_claim)
+        claims = self.observes(CLAIMS, self._keys_of_claim)
         self.claims, self.own_writes = claims.lister, OwnWrites(claims)
         self.templates = self.observes("resourceclaimtemplates", lambda _: ()).lister
 
-    def _of_pod(self, pod: Object) -> list[str]:
+    def _keys_of_pod(self, pod: Object) -> list[str]:
         if not field(pod, "spec", "resourceClaims"):
             return []
         return [
@@ -87,7 +87,7 @@ class ResourceClaimController(ObjectController):
             *(f"{namespace_of(pod)}/{name}" for _, name in claim_names(pod)),
         ]
 
-    def _of_claim(self, claim: Object) -> list[str]:
+    def _keys_of_claim(self, claim: Object) -> list[str]:
         owner = owner_of_controller(claim)
         if owner is None or owner["kind"] != "Pod":
             return [key_of(claim)]
@@ -113,7 +113,7 @@ class ResourceClaimController(ObjectController):
             name, template_name = pod_claim["name"], pod_claim.get("resourceClaimTemplateName")
             if template_name is None or not self._is_missing(pod, generated.get(name)):
                 continue
-            claim = self._claim_for(pod, name)
+            claim = self._find_generated_claim(pod, name)
             if claim is None:
                 template = self.templates.get(template_name, namespace_of(pod))
                 if template is None:
@@ -156,7 +156,7 @@ class ResourceClaimController(ObjectController):
                 reserved = replaced(claim, [*users, me], "status", "reservedFor")
                 await self.client.resource(CLAIMS).update_status(reserved)
 
-    def _claim_for(self, pod: Object, name: str) -> Object | None:
+    def _find_generated_claim(self, pod: Object, name: str) -> Object | None:
         for claim in self.claims.list(namespace_of(pod)):
             owner = owner_of_controller(claim)
             mine = owner is not None and owner["uid"] == uid_of(pod)

@@ -45,18 +45,18 @@ class TokensController(ObjectController):
     def setup(self) -> None:
         """Watch such Secrets, and service accounts."""
         secrets = self.observes(
-            "secrets", _if_token, indexes={ACCOUNT_NAME: _account_of}
+            "secrets", _keys_if_token, indexes={ACCOUNT_NAME: _account_keys_of}
         )  # fmt: skip
         self.secrets = secrets.indexer
-        self.accounts = self.observes("serviceaccounts", self._of_account).lister
+        self.accounts = self.observes("serviceaccounts", self._secret_keys_of_account).lister
 
-    def _of_account(self, account: Object) -> Sequence[str]:
+    def _secret_keys_of_account(self, account: Object) -> Sequence[str]:
         return self.secrets.index_keys(ACCOUNT_NAME, key_of(account))
 
     async def reconcile(self, key: str) -> float | None:
         """Add a token to one Secret, or delete the Secret if its account is gone."""
         secret = self.secrets.get(key)
-        if secret is None or is_being_deleted(secret) or not _if_token(secret):
+        if secret is None or is_being_deleted(secret) or not _keys_if_token(secret):
             return None
         annotations = annotations_of(secret)
         name, namespace = annotations.get(ACCOUNT_NAME, ""), namespace_of(secret)
@@ -68,21 +68,21 @@ class TokensController(ObjectController):
                 # The cache may be behind: nothing is deleted without a read from the apiserver.
                 account = await self.client.resource("serviceaccounts").get(name, namespace)
         except NotFound:
-            await self._delete(secret)
+            await self._delete_secret(secret)
             return None
         if annotations.get(ACCOUNT_UID, uid_of(account)) != uid_of(account):
-            await self._delete(secret)
-        elif self._lacks_something(secret) or ACCOUNT_UID not in annotations:
-            await self._fill(secret, account)
+            await self._delete_secret(secret)
+        elif self._is_incomplete(secret) or ACCOUNT_UID not in annotations:
+            await self._populate_secret(secret, account)
         return None
 
-    def _lacks_something(self, secret: Object) -> bool:
+    def _is_incomplete(self, secret: Object) -> bool:
         data: Object = secret.get("data") or {}
         certificates = b64encode(self.root_ca.encode()).decode()
         current = not certificates or data.get("ca.crt") == certificates
         return not (current and data.get("token") and data.get("namespace"))
 
-    async def _delete(self, secret: Object) -> None:
+    async def _delete_secret(self, secret: Object) -> None:
         options = {"preconditions": {"uid": uid_of(secret)}}
         secrets = self.client.resource("secrets")
         try:
@@ -90,7 +90,7 @@ class TokensController(ObjectController):
         except NotFound:
             return
 
-    async def _fill(self, secret: Object, account: Object) -> None:
+    async def _populate_secret(self, secret: Object, account: Object) -> None:
         namespace = namespace_of(secret)
         reference = {"apiVersion": "v1", "kind": "Secret", "name": name_of(secret),
                      "uid": uid_of(secret)}  # fmt: skip
@@ -115,10 +115,10 @@ class TokensController(ObjectController):
         await self.client.resource("secrets").update(filled)
 
 
-def _if_token(secret: Object) -> tuple[str, ...]:
+def _keys_if_token(secret: Object) -> tuple[str, ...]:
     return (key_of(secret),) if secret.get("type") == OF_ACCOUNT else ()
 
 
-def _account_of(secret: Object) -> tuple[str, ...]:
+def _account_keys_of(secret: Object) -> tuple[str, ...]:
     name = annotations_of(secret).get(ACCOUNT_NAME)
-    return (f"{namespace_of(secret)}/{name}",) if name and _if_token(secret) else ()
+    return (f"{namespace_of(secret)}/{name}",) if name and _keys_if_token(secret) else ()

@@ -217,7 +217,7 @@ class _Seen:
     memo: PodMemo[tuple[str, int]]
 
 
-def _time_of(_service: Object, pod: Object, _node: Object | None) -> tuple[str, int]:
+def _pod_trigger_time(_service: Object, pod: Object, _node: Object | None) -> tuple[str, int]:
     return name_of(pod), ready_changed(pod)
 
 
@@ -236,7 +236,7 @@ class TriggerTimes:
         before = self._seen.get(key)
         created_ns = creation_time_of(service)
         memo = PodMemo[tuple[str, int]]() if before is None else before.memo
-        times = memo.results(service, [(pod, None) for pod in pods], _time_of)
+        times = memo.results(service, [(pod, None) for pod in pods], _pod_trigger_time)
         pods_ns = {name: at for name, at in times if at}
         self._seen[key] = _Seen(created_ns, pods_ns, memo)
         if before is None:

@@ -34,10 +34,10 @@ class ServiceAccountController(ObjectController):
             return None
         for name in self.accounts:
             if self.existing.get(name, key) is None:
-                await self._create(key, name)
+                await self._create_account(key, name)
         return None
 
-    async def _create(self, namespace: str, name: str) -> None:
+    async def _create_account(self, namespace: str, name: str) -> None:
         account: Object = {
             "apiVersion": "v1",
             "kind": "ServiceAccount",

@@ -48,9 +48,9 @@ class ServiceCIDRController(ObjectController):
     def setup(self) -> None:
         """Watch ServiceCIDRs and IPAddresses."""
         self.ranges = self.reconciles(RANGES).lister
-        self.addresses = self.observes("ipaddresses", self._going).lister
+        self.addresses = self.observes("ipaddresses", self._keys_of_terminating).lister
 
-    def _going(self, _: Object) -> list[str]:
+    def _keys_of_terminating(self, _: Object) -> list[str]:
         return [
             key_of(service_cidr)
             for service_cidr in self.ranges.list()
@@ -68,17 +68,21 @@ class ServiceCIDRController(ObjectController):
             if FINALIZER not in finalizers:
                 changed = replaced(service_cidr, [*finalizers, FINALIZER], "metadata", "finalizers")
                 service_cidr = await client.update(changed)
-            await self._say(service_cidr, "True", "", "Kubernetes Service CIDR is ready")
+            await self._write_ready_condition(
+                service_cidr, "True", "", "Kubernetes Service CIDR is ready"
+            )
             return None
         used = orphaned(service_cidr, self.ranges.list(), map(name_of, self.addresses.list()))
         if used:
-            await self._say(service_cidr, "False", "Terminating", _IN_USE)
+            await self._write_ready_condition(service_cidr, "False", "Terminating", _IN_USE)
         elif FINALIZER in finalizers:
             finalizers.remove(FINALIZER)
             await client.update(replaced(service_cidr, finalizers, "metadata", "finalizers"))
         return None
 
-    async def _say(self, service_cidr: Object, status: str, reason: str, message: str) -> None:
+    async def _write_ready_condition(
+        self, service_cidr: Object, status: str, reason: str, message: str
+    ) -> None:
         condition = {"type": "Ready", "status": status, "reason": reason, "message": message,
                 "lastTransitionTime": format_time(self.now_ns())}  # fmt: skip
         conditions = set_condition(

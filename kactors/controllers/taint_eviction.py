@@ -138,7 +138,7 @@ class TaintEvictionController(ObjectController):
             self._decide(new)
 
     def _pod_gone(self, pod: Object) -> None:
-        self._cancel(pod)
+        self._cancel_eviction(pod)
 
     def _node_changed(self, old: Object, new: Object) -> None:
         if no_execute_taints(old) != no_execute_taints(new):
@@ -167,12 +167,12 @@ class TaintEvictionController(ObjectController):
         eviction = reschedule(before, seconds, now)
         if eviction is not None and eviction == before:
             return
-        self._cancel(pod)
+        self._cancel_eviction(pod)
         if eviction is not None:
             self._pending[key] = _Pending(uid_of(pod), eviction)
             self.queue.add_after(key, max(0.0, eviction.due - now))
 
-    def _cancel(self, pod: Object) -> None:
+    def _cancel_eviction(self, pod: Object) -> None:
         known = self._pending.pop(key_of(pod), None)
         if known is not None and not known.done:
             message = f"Cancelling deletion of Pod {key_of(pod)}"

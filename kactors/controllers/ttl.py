@@ -44,26 +44,31 @@ class TTLController(ObjectController):
     def setup(self) -> None:
         """Watch nodes."""
         self._step = 0
-        nodes = self.observes("nodes", self._if_outdated)
+        nodes = self.observes("nodes", self._keys_if_outdated)
         self.nodes = nodes.lister
-        self.listen(nodes, ResourceEventHandlerFuncs(add=self._count, delete=self._count))
+        self.listen(
+            nodes,
+            ResourceEventHandlerFuncs(
+                add=self._on_node_count_changed, delete=self._on_node_count_changed
+            ),
+        )
 
-    def _count(self, _: Object) -> None:
+    def _on_node_count_changed(self, _: Object) -> None:
         self._step = next_step(self._step, len(self.nodes.indexer))
 
-    def _if_outdated(self, node: Object) -> tuple[str, ...]:
-        return () if annotations_of(node).get(TTL) == self._wanted else (name_of(node),)
+    def _keys_if_outdated(self, node: Object) -> tuple[str, ...]:
+        return () if annotations_of(node).get(TTL) == self._wanted_ttl else (name_of(node),)
 
     @property
-    def _wanted(self) -> str:
+    def _wanted_ttl(self) -> str:
         return str(STEPS[self._step][2])
 
     async def reconcile(self, key: str) -> float | None:
         """Update the annotation of one node."""
         node = self.nodes.get(key)
-        if node is None or annotations_of(node).get(TTL) == self._wanted:
+        if node is None or annotations_of(node).get(TTL) == self._wanted_ttl:
             return None
-        patch = {"metadata": {"annotations": {TTL: self._wanted}}}
+        patch = {"metadata": {"annotations": {TTL: self._wanted_ttl}}}
         try:
             await self.client.resource("nodes").patch(key, patch)
         except NotFound:

@@ -42,12 +42,12 @@ class TTLAfterFinishedController(ObjectController):
         job = self.jobs.get_by_key(key)
         if job is None:
             return None
-        if (wait := self._wait(job)) is None or wait > 0:
+        if (wait := self._seconds_until_expiry(job)) is None or wait > 0:
             return wait
         jobs = self.client.resource("jobs")
         try:  # the cache may not show a longer lifetime yet
             latest = await jobs.get(name_of(job), namespace_of(job))
-            if (wait := self._wait(latest)) is None or wait > 0:
+            if (wait := self._seconds_until_expiry(latest)) is None or wait > 0:
                 return wait
             options = {
                 "propagationPolicy": "Foreground",
@@ -58,6 +58,6 @@ class TTLAfterFinishedController(ObjectController):
             pass
         return None
 
-    def _wait(self, job: Object) -> float | None:
+    def _seconds_until_expiry(self, job: Object) -> float | None:
         expires = expires_at(job)
         return None if expires is None else max(0.0, (expires - self.now_ns()) / SECOND)

@@ -84,14 +84,14 @@ async def read_range(request: Range, read: Read) -> RangeResponse:
             raise
     for _ in range(_TRIES - 1):
         try:
-            return await _in_pages(request, read)
+            return await _read_in_pages(request, read)
         except Compacted:
             if request.revision > 0:
                 raise
-    return await _in_pages(request, read)
+    return await _read_in_pages(request, read)
 
 
-async def _in_pages(request: Range, read: Read) -> RangeResponse:
+async def _read_in_pages(request: Range, read: Read) -> RangeResponse:
     kvs: list[KeyValue] = []
     first: RangeResponse | None = None
     async for page in pages(request, read):

@@ -45,12 +45,12 @@ class ChromeTrace:
     def events(self, records: Iterable[Record]) -> Iterator[dict[str, Any]]:
         """Yield the events of a trace; spans without an end last until the final record."""
         for record in records:
-            yield from self._event(record)
+            yield from self._trace_events(record)
         for event in self._open.values():
             yield {**event, "dur": self._last_us - event["ts"]}
         self._open.clear()
 
-    def _event(self, record: Record) -> Iterator[dict[str, Any]]:
+    def _trace_events(self, record: Record) -> Iterator[dict[str, Any]]:
         microseconds = self._last_us = record.true_ns / 1000
         process, thread, names = self._place(record)
         yield from names
@@ -104,20 +104,22 @@ class ChromeTrace:
         names: list[dict[str, Any]] = []
         if not self._processes:
             self._processes[""] = 1
-            names.append(_name("process_name", 1, 0, "the world"))
+            names.append(_metadata_event("process_name", 1, 0, "the world"))
         process = self._processes.get(record.host)
         if process is None:
             process = self._processes[record.host] = len(self._processes) + 1
-            names.append(_name("process_name", process, 0, record.host))
+            names.append(_metadata_event("process_name", process, 0, record.host))
         key = (record.host, record.actor)
         thread = self._threads.get(key)
         if thread is None:
             thread = self._threads[key] = len(self._threads) + 1
-            names.append(_name("thread_name", process, thread, record.actor or "the host itself"))
+            names.append(
+                _metadata_event("thread_name", process, thread, record.actor or "the host itself")
+            )
         return process, thread, names
 
 
-def _name(kind: str, process: int, thread: int, name: str) -> dict[str, Any]:
+def _metadata_event(kind: str, process: int, thread: int, name: str) -> dict[str, Any]:
     return {"ph": "M", "name": kind, "pid": process, "tid": thread, "args": {"name": name}}
 
 

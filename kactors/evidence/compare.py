@@ -59,7 +59,7 @@ def describe(event: DigestEvent | Record) -> str:
         source, target = "/".join(event.source), "/".join(event.target)
         return (
             f"{event.time_ns / _NS:.9f} s, sequence {event.sequence}: {source} -> {target}, "
-            f"{_shown(event.payload)}"
+            f"{_payload_text(event.payload)}"
         )
     host = f"{event.host}#{event.incarnation}" if event.host else "the world"
     origin = f"{host}/{event.actor}" if event.actor else host
@@ -69,7 +69,7 @@ def describe(event: DigestEvent | Record) -> str:
     return f"{time}, record {event.sequence}: {origin} {event.what}{fields}"
 
 
-def _shown(payload: bytes) -> str:
+def _payload_text(payload: bytes) -> str:
     if payload.startswith(TEXT):
         return payload[len(TEXT) :].partition(b"\n")[0].decode(errors="replace")
     text = payload[:_SHOWN_BYTES].hex()
@@ -97,7 +97,7 @@ def first_difference(left: Iterable[E], right: Iterable[E], *, first: int = 0) -
                 index,
                 None if left_event is None else describe(left_event),
                 None if other is None else describe(other),
-                _differing(left_event, other),
+                _differing_fields(left_event, other),
                 tuple(map(describe, before)),
             )
         if left_event is None:
@@ -119,7 +119,7 @@ def _differing_lines(first: E | None, other: E | None) -> tuple[E | None, E | No
     return first._replace(payload=TEXT + left), other._replace(payload=TEXT + right)
 
 
-def _differing(
+def _differing_fields(
     first: DigestEvent | Record | None, other: DigestEvent | Record | None
 ) -> tuple[str, ...]:
     if first is None or other is None:

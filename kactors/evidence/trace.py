@@ -121,13 +121,13 @@ class Recorder:
     ) -> None:
         """Record an event of an actor, at the current time."""
         local_ns = host.clock.monotonic_ns()
-        self._note(local_ns, host.name, host.incarnation, actor, kind, level, fields)
+        self._append_record(local_ns, host.name, host.incarnation, actor, kind, level, fields)
 
     def record_world(self, kind: str, level: int = Level.EVENT, **fields: Value) -> None:
         """Record an event of the whole world; its local time is the true time."""
-        self._note(self._now_ns(), "", 0, "", kind, level, fields)
+        self._append_record(self._now_ns(), "", 0, "", kind, level, fields)
 
-    def _note(
+    def _append_record(
         self,
         local_ns: int,
         host: str,
@@ -164,7 +164,7 @@ def read_lines(file: Iterable[str]) -> Iterator[Record]:
     """
     for number, line in enumerate(file, start=1):
         if line.strip():
-            yield _parse(number, line)
+            yield _parse_record(number, line)
 
 
 _TYPES: Mapping[str, type] = {
@@ -180,7 +180,7 @@ _TYPES: Mapping[str, type] = {
 }
 
 
-def _parse(number: int, line: str) -> Record:
+def _parse_record(number: int, line: str) -> Record:
     try:
         record: Any = json.loads(line)
     except ValueError as exc:

@@ -156,12 +156,12 @@ def leave_copy(address: str, about: Any, function: Callable[[Any], Any]) -> None
         return
     try:
         leave_signals_to_parent()
-        _serve(pipe, function)
+        _serve_calls(pipe, function)
     finally:
         os._exit(0)
 
 
-def _serve(pipe: Connection, function: Callable[[Any], Any]) -> None:
+def _serve_calls(pipe: Connection, function: Callable[[Any], Any]) -> None:
     with suppress(EOFError, OSError):
         while True:
             argument = pipe.recv()

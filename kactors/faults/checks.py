@@ -146,13 +146,13 @@ def as_call(value: Any) -> str:
         field_value = getattr(value, field.name)
         if field.kw_only or field.default is not attrs.NOTHING:
             if field_value != field.default:
-                by_name.append(f"{field.name}={_shown(field, field_value)}")
+                by_name.append(f"{field.name}={_field_repr(field, field_value)}")
         else:
-            by_place.append(_shown(field, field_value))
+            by_place.append(_field_repr(field, field_value))
     # The fields of base classes come first in attrs; a reader wants what before when.
     by_name.sort(key=lambda text: text.startswith(_TIMING))
     return f"{type(value).__name__}({', '.join(by_place + by_name)})"
 
 
-def _shown(field: "attrs.Attribute[Any]", value: Any) -> str:
+def _field_repr(field: "attrs.Attribute[Any]", value: Any) -> str:
     return repr(dict(value)) if field.metadata.get("mapping") else repr(value)

@@ -27,14 +27,14 @@ class _Misbehaving(Effect["DiskFault"]):
     ) -> None:
         super().__init__(target, fault, owner, overlaps)
         self._faults: Overlap[tuple[DiskFault, int], dict[str, Any]] = overlaps.of(
-            _Misbehaving, lambda host: _disk(target, host, fault).faults.settings()
+            _Misbehaving, lambda host: _require_disk(target, host, fault).faults.settings()
         )
         self._count_before = 0
         self._active = False
 
     def begin(self) -> bool:
         """Let the disk fail."""
-        disk = _disk(self._target, self._fault.host, self._fault)
+        disk = _require_disk(self._target, self._fault.host, self._fault)
         self._count_before = disk.felt[self._fault.counter]
         self._active = True
         self._faults.add(self._fault.host, self._owner, (self._fault, disk.used_bytes))
@@ -56,7 +56,7 @@ class _Misbehaving(Effect["DiskFault"]):
     def felt(self) -> bool:
         """Return whether an operation of the disk has met the fault."""
         if self._active:
-            disk = _disk(self._target, self._fault.host, self._fault)
+            disk = _require_disk(self._target, self._fault.host, self._fault)
             self._felt = disk.felt[self._fault.counter] > self._count_before
         return self._felt
 
@@ -66,10 +66,10 @@ class _Misbehaving(Effect["DiskFault"]):
         wanted = DiskFaults(**self._faults.baseline(host))
         for fault, used_bytes in self._faults.values(host):
             fault.change(wanted, used_bytes)
-        _disk(self._target, host, self._fault).faults.become(wanted)
+        _require_disk(self._target, host, self._fault).faults.become(wanted)
 
 
-def _disk(target: FaultTarget, host: str, fault: "DiskFault") -> FaultyDisk:
+def _require_disk(target: FaultTarget, host: str, fault: "DiskFault") -> FaultyDisk:
     disk = target.disk(host)
     if disk is None:
         raise UnsupportedFaultError(

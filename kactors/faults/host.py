@@ -267,7 +267,7 @@ class _Drifting(_WrongClock):
         """Add the drift."""
         self._before = self._progress()
         self._drifts.add(self._fault.host, self._owner, self._ppm)
-        self._apply()
+        self._apply_drift()
         return True
 
     def end(self) -> None:
@@ -275,14 +275,14 @@ class _Drifting(_WrongClock):
         if self._drifts.remove(self._fault.host, self._owner):
             self.felt()
             self._before = None
-            self._apply()
+            self._apply_drift()
 
     def heal(self, core: Collection[str] | None) -> None:
         """Remove the drift if the host is to be healed."""
         if core is None or self._fault.host in core:
             self.end()
 
-    def _apply(self) -> None:
+    def _apply_drift(self) -> None:
         host = self._fault.host
         drift_ppm = self._drifts.baseline(host) + sum(self._drifts.values(host))
         self._target.set_drift(host, max(_SLOWEST_PPM, drift_ppm))

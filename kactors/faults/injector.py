@@ -127,7 +127,7 @@ class ActionSchedule:
         """Schedule an action; actions of the same instant run in the order of ``order``."""
         if true_ns not in self._due:
             self._due[true_ns] = []
-            self._call_at(true_ns, self._run, true_ns)
+            self._call_at(true_ns, self._run_due_actions, true_ns)
         self._due[true_ns].append((order, action))
 
     @property
@@ -140,7 +140,7 @@ class ActionSchedule:
         for actions in self._due.values():
             actions.clear()
 
-    def _run(self, true_ns: int) -> None:
+    def _run_due_actions(self, true_ns: int) -> None:
         # It stays on the agenda meanwhile: an action may add to this instant, or clear it.
         due = self._due[true_ns]
         while due:
@@ -195,7 +195,7 @@ class Injector:
             if isinstance(start, At):
                 at_ns = self._started_ns + start.ns
                 order = (_THEN_STARTS, course.order)
-                self._schedule.add(at_ns, order, partial(self._begin, course))
+                self._schedule.add(at_ns, order, partial(self._begin_fault, course))
             else:
                 self._wait(course, start, _THEN_STARTS)
 
@@ -239,7 +239,7 @@ class Injector:
             if course.effect is not None:
                 course.effect.heal(core)
                 if course.active and core is None:
-                    self._ended(course)
+                    self._mark_ended(course)
 
     def heal_begun(self) -> None:
         """End the faults that have begun; those that wait for a time or a trigger still do."""
@@ -248,7 +248,7 @@ class Injector:
                 course.healed = True
                 course.effect.heal(None)
                 if course.active:
-                    self._ended(course)
+                    self._mark_ended(course)
 
     @property
     def next_ns(self) -> int | None:
@@ -299,7 +299,7 @@ class Injector:
         """Return the faults that have begun and not ended, in the order of the plan."""
         return tuple(course.fault for course in self._courses if course.active)
 
-    def _begin(self, course: _Course) -> None:
+    def _begin_fault(self, course: _Course) -> None:
         course.watch = None
         course.due = True
         fault = self._resolved(course.fault)
@@ -316,32 +316,32 @@ class Injector:
         course.began_ns = now_ns
         course.ended_ns = None if fault.lasting else now_ns
         course.active = fault.lasting
-        self._record("fault begins" if fault.lasting else "fault", course)
+        self._record_event("fault begins" if fault.lasting else "fault", course)
         match fault.end:
             case For(ns=ns):
-                self._end_at(course, now_ns + ns)
+                self._schedule_end(course, now_ns + ns)
             case Until(ns=ns):
-                self._end_at(course, self._started_ns + ns)
+                self._schedule_end(course, self._started_ns + ns)
             case When() as when:
                 self._wait(course, when, _ENDS_FIRST)
 
-    def _end(self, course: _Course) -> None:
+    def _end_fault(self, course: _Course) -> None:
         course.watch = None
         if not self._closed and course.effect is not None and course.active:
             course.effect.end()
-            self._ended(course)
+            self._mark_ended(course)
 
-    def _ended(self, course: _Course) -> None:
+    def _mark_ended(self, course: _Course) -> None:
         course.active = False
         course.ended_ns = self._target.now_ns()
-        self._record("fault ends", course)
+        self._record_event("fault ends", course)
 
-    def _end_at(self, course: _Course, at_ns: int) -> None:
-        self._schedule.add(at_ns, (_ENDS_FIRST, course.order), partial(self._end, course))
+    def _schedule_end(self, course: _Course, at_ns: int) -> None:
+        self._schedule.add(at_ns, (_ENDS_FIRST, course.order), partial(self._end_fault, course))
 
     def _wait(self, course: _Course, when: When, phase: int) -> None:
         """Begin or end a fault when its trigger has fired, and a while later."""
-        step = self._end if phase == _ENDS_FIRST else self._begin
+        step = self._end_fault if phase == _ENDS_FIRST else self._begin_fault
 
         def fired() -> None:
             if when.delay_ns:
@@ -361,7 +361,7 @@ class Injector:
             return None
         return fault.resolved(lambda name: by_name.get(name) or name) if by_name else fault
 
-    def _record(self, event: str, course: _Course) -> None:
+    def _record_event(self, event: str, course: _Course) -> None:
         if self._recorder is not None:
             self._recorder.record_world(
                 event,

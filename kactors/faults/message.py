@@ -32,8 +32,8 @@ class _Intercepted(Effect["Drop | Hold"]):
 
     def end(self) -> None:
         """Stop, and deliver the held messages in their order."""
-        self._stop()
-        self._release(self._held)
+        self._remove_hook()
+        self._release_held(self._held)
         self._held = []
 
     def heal(self, core: Collection[str] | None) -> None:
@@ -42,9 +42,10 @@ class _Intercepted(Effect["Drop | Hold"]):
             self.end()
             return
         self._spared = frozenset(core)
-        self._release([envelope for envelope in self._held if self._is_spared(envelope)])
+        self._release_held([envelope for envelope in self._held if self._is_spared(envelope)])
 
     def _inspect(self, envelope: Envelope) -> Verdict:
+        """Return the fault's verdict for a matching message, and count it."""
         if self._is_spared(envelope) or not matches_envelope(self._fault.messages, envelope):
             return Verdict.PASS
         self._felt = True
@@ -53,19 +54,19 @@ class _Intercepted(Effect["Drop | Hold"]):
         if self._left is not None:
             self._left -= 1
             if not self._left:
-                self._stop()
+                self._remove_hook()
         return self._verdict
 
     def _is_spared(self, envelope: Envelope) -> bool:
         return envelope.source.host in self._spared and envelope.target.host in self._spared
 
-    def _release(self, envelopes: list[Envelope]) -> None:
+    def _release_held(self, envelopes: list[Envelope]) -> None:
         wanted = {id(envelope) for envelope in envelopes}
         for message in self._hooks.held:
             if id(message.envelope) in wanted and message.reason == "arrived":
                 self._hooks.release(message)
 
-    def _stop(self) -> None:
+    def _remove_hook(self) -> None:
         if self._inspect in self._hooks.on_deliver:
             self._hooks.on_deliver.remove(self._inspect)
 

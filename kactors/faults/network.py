@@ -248,7 +248,7 @@ def _check_direction(instance: object, field: Field, value: object) -> None:
         raise refuse(instance, field, value, "give 'both', 'in' or 'out'")
 
 
-def _direction(value: object) -> object:
+def _to_direction(value: object) -> object:
     values = {direction.value: direction for direction in Direction}
     return values.get(value, value) if isinstance(value, str) else value
 
@@ -263,7 +263,7 @@ class Isolate(NetworkFault):
 
     host: str = attrs.field(validator=check_host, metadata=HOST)
     direction: Direction = attrs.field(
-        default=Direction.BOTH, converter=_direction, validator=_check_direction
+        default=Direction.BOTH, converter=_to_direction, validator=_check_direction
     )
 
     @property

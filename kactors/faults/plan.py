@@ -33,7 +33,7 @@ def sort_key(fault: Fault) -> tuple[int, str]:
     return (fault.start.ns if isinstance(fault.start, At) else _LATER, repr(fault))
 
 
-def _canonical(faults: Any) -> Any:
+def _sorted_faults(faults: Any) -> Any:
     listed = tuple(faults)
     for fault in listed:
         if not isinstance(fault, Fault):
@@ -54,7 +54,7 @@ class FaultPlan:
         ('b',)
     """
 
-    faults: tuple[Fault, ...] = attrs.field(default=(), converter=_canonical)
+    faults: tuple[Fault, ...] = attrs.field(default=(), converter=_sorted_faults)
 
     def __repr__(self) -> str:
         return f"FaultPlan({self.faults!r})" if self.faults else "FaultPlan()"
@@ -133,10 +133,10 @@ class FaultPlan:
         for index, fault in enumerate(self.faults):
             for name in fault.hosts():
                 if not name.startswith(SYMBOL) and name not in known:
-                    raise _unknown(index, fault, name, known)
+                    raise _unknown_host_error(index, fault, name, known)
             for pattern in _patterns(fault):
                 if not any(matches(pattern.partition("/")[0], host) for host in known):
-                    raise _unknown(index, fault, pattern, known)
+                    raise _unknown_host_error(index, fault, pattern, known)
 
     def to_python(self) -> str:
         """Return the plan as source code, one fault a line."""
@@ -157,7 +157,9 @@ def _patterns(fault: Fault) -> Iterator[str]:
             yield part.address
 
 
-def _unknown(index: int, fault: Fault, name: str, known: tuple[str, ...]) -> UnknownHostError:
+def _unknown_host_error(
+    index: int, fault: Fault, name: str, known: tuple[str, ...]
+) -> UnknownHostError:
     near = get_close_matches(name.partition("/")[0], known, n=3, cutoff=0.5) or known[:10]
     return UnknownHostError(
         f"fault {index}, {fault!r}, names {name!r}, and there is no such host: "

@@ -93,7 +93,7 @@ def _build(value: Any, path: str) -> Any:
     if "kind" in value:
         return _build_kind(value, path)
     if len(value) == 1 and (cls := _TIMES.get(next(iter(value)))) is not None:
-        return _construct(cls, {"seconds": next(iter(value.values()))}, path)
+        return _construct_checked(cls, {"seconds": next(iter(value.values()))}, path)
     keys = ", ".join(map(repr, value)) or "nothing"
     raise SchemaError(
         f"found a mapping with {keys}: give a 'kind', or one of {', '.join(map(repr, _TIMES))}",
@@ -105,7 +105,7 @@ def _build_kind(value: Mapping[Any, Any], path: str) -> Any:
     kind = value["kind"]
     cls = _KINDS.get(kind) if isinstance(kind, str) else None
     if cls is None:
-        remedy = _nearest(str(kind), _KINDS)
+        remedy = _suggestion(str(kind), _KINDS)
         raise SchemaError(f"there is no kind {kind!r}: {remedy}", path=path)
     fields = {field.name: field for field in attrs.fields(cls)}
     _check_names(value, ["kind", *fields], f"a {kind}", path)
@@ -124,10 +124,10 @@ def _build_kind(value: Mapping[Any, Any], path: str) -> Any:
     ]
     if missing:
         raise SchemaError(f"a {kind} needs {' and '.join(map(repr, missing))}: add it", path=path)
-    return _construct(cls, arguments, path)
+    return _construct_checked(cls, arguments, path)
 
 
-def _construct(cls: type, arguments: Mapping[str, Any], path: str) -> Any:
+def _construct_checked(cls: type, arguments: Mapping[str, Any], path: str) -> Any:
     try:
         return cls(**arguments)
     except InvalidFaultError as exc:
@@ -141,10 +141,12 @@ def _check_names(value: Mapping[Any, Any], known: list[str], subject: str, path:
     for name in value:
         if name not in known:
             here = f"{path}.{name}" if path else str(name)
-            raise SchemaError(f"{subject} has no {name!r}: {_nearest(str(name), known)}", path=here)
+            raise SchemaError(
+                f"{subject} has no {name!r}: {_suggestion(str(name), known)}", path=here
+            )
 
 
-def _nearest(name: str, known: Iterable[str]) -> str:
+def _suggestion(name: str, known: Iterable[str]) -> str:
     names = list(known)
     near = get_close_matches(name, names, n=3, cutoff=0.5)
     if near:
@@ -167,7 +169,7 @@ def from_yaml(text: str) -> FaultPlan:
     Raises:
         SchemaError: the text is not a valid plan; the message contains the line and the field.
     """
-    return _read(text, _load_yaml)
+    return _load_plan(text, _load_yaml)
 
 
 def to_json(plan: FaultPlan) -> str:
@@ -181,10 +183,10 @@ def from_json(text: str) -> FaultPlan:
     Raises:
         SchemaError: the text is not a valid plan; the message contains the line and the field.
     """
-    return _read(text, _load_json)
+    return _load_plan(text, _load_json)
 
 
-def _read(text: str, load: Callable[[str], Any]) -> FaultPlan:
+def _load_plan(text: str, load: Callable[[str], Any]) -> FaultPlan:
     try:
         return from_plain(load(text))
     except SchemaError as exc:
@@ -245,14 +247,14 @@ def _line_of(text: str, path: str) -> int | None:
         return None
     line = node.start_mark.line + 1
     for step in re.findall(r"[^.\[\]]+", path):
-        child = _child(node, step)
+        child = _yaml_child(node, step)
         if child is None:
             break
         node, line = child
     return int(line)
 
 
-def _child(node: yaml.Node, step: str) -> tuple[yaml.Node, int] | None:
+def _yaml_child(node: yaml.Node, step: str) -> tuple[yaml.Node, int] | None:
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
             if key.value == step:

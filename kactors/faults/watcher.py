@@ -91,14 +91,14 @@ class TriggerWatcher:
     def watch(self, trigger: Trigger, occurrence: int, fire: Callable[[], None]) -> AwaitedTrigger:
         """Call ``fire`` when ``trigger`` happens for the n-th time from now on."""
         watch = AwaitedTrigger(trigger, occurrence, fire)
-        self._point(trigger).add(watch)
+        self._hook_point_for(trigger).add(watch)
         return watch
 
     def forget(self, watch: AwaitedTrigger) -> None:
         """Stop waiting for a trigger; no effect if it has fired."""
-        self._point(watch.trigger).remove(watch)
+        self._hook_point_for(watch.trigger).remove(watch)
 
-    def _point(self, trigger: Trigger) -> _Point:
+    def _hook_point_for(self, trigger: Trigger) -> _Point:
         match trigger:
             case Sent():
                 return self._sent
@@ -147,7 +147,7 @@ def matches_envelope(messages: Messages, envelope: Envelope) -> bool:
         matches_address(messages.source, *envelope.source)
         and matches_address(messages.target, *envelope.target)
         and (messages.tag == "*" or matches(messages.tag, tag_of(envelope.payload)))
-        and (not messages.where or has_fields(_decoded(envelope.payload), messages.where))
+        and (not messages.where or has_fields(_decode_or_none(envelope.payload), messages.where))
     )
 
 
@@ -162,7 +162,7 @@ def tag_of(payload: bytes) -> str:
     return tag if isinstance(tag, str) else ""
 
 
-def _decoded(payload: bytes) -> object:
+def _decode_or_none(payload: bytes) -> object:
     try:
         return wire.decode(payload)
     except wire.WireError:

@@ -130,13 +130,13 @@ TRIGGERS = (Sent, Delivered, ProbeHit, ActorStarted, ActorDied)
 
 
 @lru_cache(maxsize=4096)
-def _compiled(pattern: str) -> re.Pattern[str]:
+def _compile_glob(pattern: str) -> re.Pattern[str]:
     return re.compile(translate(pattern))
 
 
 def matches(pattern: str, text: str) -> bool:
     """Return whether a text matches a pattern as file names do, case included."""
-    return pattern == "*" or _compiled(pattern).match(text) is not None
+    return pattern == "*" or _compile_glob(pattern).match(text) is not None
 
 
 def matches_address(pattern: str, host: str, name: str) -> bool:
@@ -148,13 +148,13 @@ def matches_address(pattern: str, host: str, name: str) -> bool:
 
 def has_fields(message: object, fields: tuple[tuple[str, FieldValue], ...]) -> bool:
     """Return whether a message's fields have the values that are asked for."""
-    return all(_equal(_read(message, name), wanted) for name, wanted in fields)
+    return all(_field_equals(_read_field_path(message, name), wanted) for name, wanted in fields)
 
 
 _NOTHING = object()
 
 
-def _read(message: object, name: str) -> object:
+def _read_field_path(message: object, name: str) -> object:
     value: Any = message
     for part in name.split("."):
         if isinstance(value, Mapping):
@@ -164,7 +164,7 @@ def _read(message: object, name: str) -> object:
     return value
 
 
-def _equal(actual: object, wanted: FieldValue) -> bool:
+def _field_equals(actual: object, wanted: FieldValue) -> bool:
     if isinstance(actual, bytes) and isinstance(wanted, str):
         return actual == wanted.encode()
     return actual == wanted and isinstance(actual, bool) == isinstance(wanted, bool)

@@ -94,39 +94,43 @@ class Archive:
 
     def images(self) -> list[PackedImage]:
         """Return all images for this machine. Raises: `ImageError`, `OSError`."""
-        if self.has("manifest.json") and isinstance(listed := self._json("manifest.json"), list):
+        if self.has("manifest.json") and isinstance(
+            listed := self._read_json("manifest.json"), list
+        ):
             images = [self._saved(_typed(entry, dict, "a manifest")) for entry in listed]
             return self._with_digests(images) if self.has("index.json") else images
         if self.has("index.json"):
             return list(self._indexed())
         if self.has("manifest.json"):  # skopeo's "dir:" has one manifest, and blobs beside it
-            return list(self._described(self._json("manifest.json"), (), (), 0))
+            return list(self._described(self._read_json("manifest.json"), (), (), 0))
         raise ImageError("it has neither manifest.json nor index.json")
 
-    def _bytes(self, name: str) -> bytes:
+    def _read_bytes(self, name: str) -> bytes:
         with self.open(name) as file:
             data = file.read(_DOCUMENT_BYTES + 1)
         if len(data) > _DOCUMENT_BYTES:
             raise ImageError(f"{name} is larger than {_DOCUMENT_BYTES >> 20} MiB")
         return data
 
-    def _json(self, name: str) -> Any:
+    def _read_json(self, name: str) -> Any:
         try:
-            return json.loads(self._bytes(name))
+            return json.loads(self._read_bytes(name))
         except (ValueError, RecursionError) as problem:
             raise ImageError(f"{name} is not JSON ({problem})") from problem
 
     def _blob(self, descriptor: Any) -> str:
         """Return the path of the file that a descriptor refers to."""
-        kind, _, digits = _digest(_typed(descriptor, dict, "a descriptor").get("digest")).partition(
-            ":"
-        )
+        kind, _, digits = _require_digest(
+            _typed(descriptor, dict, "a descriptor").get("digest")
+        ).partition(":")
         return digits if self.has(digits) else f"blobs/{kind}/{digits}"
 
     def _saved(self, entry: dict[str, Any]) -> PackedImage:
         """Return the image of an entry in the manifest of ``docker save``."""
         config = _typed(entry.get("Config"), str, "Config")
-        return self._packed(config, _texts(entry, "Layers"), _texts(entry, "RepoTags"), ())
+        return self._packed_image(
+            config, _string_list(entry, "Layers"), _string_list(entry, "RepoTags"), ()
+        )
 
     def _with_digests(self, images: list[PackedImage]) -> list[PackedImage]:
         """Add the digests of the index, which Docker 25 and later write beside their manifest."""
@@ -143,14 +147,14 @@ class Archive:
 
     def _indexed(self) -> Iterator[PackedImage]:
         """Yield the images of the OCI layout."""
-        index = _typed(self._json("index.json"), dict, "index.json")
+        index = _typed(self._read_json("index.json"), dict, "index.json")
         descriptors = _typed(index.get("manifests"), list, "manifests")
         for descriptor in _for_this_machine(descriptors):
             notes = _typed(descriptor.get("annotations"), dict, "annotations")
             name = _typed(notes.get(_FULL_NAME) or notes.get(_NAME_OR_TAG), str, "a name")
             if name and _FULL_NAME not in notes and not {":", "/"} & {*name}:
-                name = f"{self._stem}:{name}"
-            manifest = self._json(self._blob(descriptor))
+                name = f"{self._name_without_suffix}:{name}"
+            manifest = self._read_json(self._blob(descriptor))
             yield from self._described(
                 manifest, (name,) if name else (), (descriptor["digest"],), 0
             )
@@ -162,7 +166,7 @@ class Archive:
         manifest = _typed(manifest, dict, "a manifest")
         if "manifests" not in manifest:
             layers = [self._blob(layer) for layer in _typed(manifest.get("layers"), list, "layers")]
-            yield self._packed(self._blob(manifest.get("config")), layers, names, digests)
+            yield self._packed_image(self._blob(manifest.get("config")), layers, names, digests)
             return
         if depth == _DEPTH:
             raise ImageError(f"its indexes are nested more than {_DEPTH} deep")
@@ -171,18 +175,18 @@ class Archive:
         present = [descriptor for descriptor in descriptors if self.has(self._blob(descriptor))]
         if not present:
             raise ImageError(f"it has no files for {_PLATFORM}: pull with --platform {_PLATFORM}")
-        inner = self._json(self._blob(present[0]))
+        inner = self._read_json(self._blob(present[0]))
         yield from self._described(inner, names, (*digests, present[0]["digest"]), depth + 1)
 
     @property
-    def _stem(self) -> str:
+    def _name_without_suffix(self) -> str:
         return re.sub(r"(\.tar)?(\.(t?gz|bz2|xz|zst))?$", "", self._path.name).lower()
 
-    def _packed(
+    def _packed_image(
         self, config_file: str, files: Any, names: tuple[str, ...], digests: tuple[str, ...]
     ) -> PackedImage:
-        config = _typed(self._json(config_file), dict, "a configuration")
-        identifier = f"sha256:{hashlib.sha256(self._bytes(config_file)).hexdigest()}"
+        config = _typed(self._read_json(config_file), dict, "a configuration")
+        identifier = f"sha256:{hashlib.sha256(self._read_bytes(config_file)).hexdigest()}"
         claimed = posixpath.basename(config_file).removesuffix(".json")
         if _DIGEST.fullmatch(f"sha256:{claimed}") and f"sha256:{claimed}" != identifier:
             raise ImageError(f"{config_file} does not have the digest in its name")
@@ -195,27 +199,27 @@ class Archive:
         for name in names:
             if problem := invalid_reference(name):
                 raise ImageError(f"{name!r} is not the name of an image ({problem})")
-        unpacked = _texts(_typed(config.get("rootfs"), dict, "rootfs"), "diff_ids")
+        unpacked = _string_list(_typed(config.get("rootfs"), dict, "rootfs"), "diff_ids")
         if len(unpacked) != len(files):
             raise ImageError(f"{config_file} has {len(unpacked)} layers, its manifest {len(files)}")
         settings = _typed(config.get("config"), dict, "config")
-        variables = (variable.partition("=") for variable in _texts(settings, "Env"))
+        variables = (variable.partition("=") for variable in _string_list(settings, "Env"))
         image = Image(
-            names=tuple(map(full_reference, names)) or (self._stem,),
+            names=tuple(map(full_reference, names)) or (self._name_without_suffix,),
             root="",
-            entrypoint=_texts(settings, "Entrypoint"),
-            command=_texts(settings, "Cmd"),
+            entrypoint=_string_list(settings, "Entrypoint"),
+            command=_string_list(settings, "Cmd"),
             environment={name: text for name, _, text in variables},
             directory=_typed(settings.get("WorkingDir"), str, "WorkingDir"),
             user=_typed(settings.get("User"), str, "User"),
             stop_signal=_typed(settings.get("StopSignal"), str, "StopSignal"),
             volumes=tuple(sorted(_typed(settings.get("Volumes"), dict, "Volumes"))),
             digests=(identifier, *digests),
-            size=sum(map(self._size, files)),
+            size=sum(map(self._member_size, files)),
         )
-        return PackedImage(image, tuple(map(Layer, files, map(_digest, unpacked))))
+        return PackedImage(image, tuple(map(Layer, files, map(_require_digest, unpacked))))
 
-    def _size(self, name: str) -> int:
+    def _member_size(self, name: str) -> int:
         with self.open(name) as file:
             return file.seek(0, 2)
 
@@ -244,11 +248,11 @@ def _typed(value: Any, kind: type[_T], name: str) -> _T:
     return value
 
 
-def _texts(document: dict[str, Any], key: str) -> tuple[str, ...]:
+def _string_list(document: dict[str, Any], key: str) -> tuple[str, ...]:
     return tuple(_typed(text, str, key) for text in _typed(document.get(key), list, key))
 
 
-def _digest(value: Any) -> str:
+def _require_digest(value: Any) -> str:
     if not isinstance(value, str) or not _DIGEST.fullmatch(value):
         raise ImageError(f"{json.dumps(value)[:80]} is not a digest")
     return value

@@ -52,25 +52,30 @@ def read_commands(path: Path) -> Mapping[str, ImageCommand]:
         raise ImageError(f"cannot read {path}: {problem}") from problem
     images = documents[0].get("images") if documents and isinstance(documents[0], dict) else None
     if not isinstance(images, dict):
-        raise _malformed(path, "", "a table 'images', with an image's name before each entry")
-    return {str(name): _entry(path, str(name), settings) for name, settings in images.items()}
+        raise _malformed_error(path, "", "a table 'images', with an image's name before each entry")
+    return {
+        str(name): _parse_image_command(path, str(name), settings)
+        for name, settings in images.items()
+    }
 
 
-def _entry(path: Path, name: str, settings: Any) -> ImageCommand:
+def _parse_image_command(path: Path, name: str, settings: Any) -> ImageCommand:
     if not isinstance(settings, dict):
-        raise _malformed(path, name, "a table with at least 'command'")
+        raise _malformed_error(path, name, "a table with at least 'command'")
     if unknown := [str(key) for key in settings if key not in _FIELDS]:
-        raise _malformed(path, name, f"{', '.join(_FIELDS)}, and not {', '.join(unknown)}")
+        raise _malformed_error(path, name, f"{', '.join(_FIELDS)}, and not {', '.join(unknown)}")
     command, args = (settings.get(key) or [] for key in ("command", "args"))
     for key, words in (("command", command), ("args", args)):
         if not isinstance(words, list) or any(isinstance(word, dict | list) for word in words):
-            raise _malformed(path, name, f"'{key}' as a list of words, such as [python3, app.py]")
+            raise _malformed_error(
+                path, name, f"'{key}' as a list of words, such as [python3, app.py]"
+            )
     port = settings.get("port") or 0
     if port and (not isinstance(port, int) or port not in _PORTS):
-        raise _malformed(path, name, "'port' as a number from 1 to 65535")
+        raise _malformed_error(path, name, "'port' as a number from 1 to 65535")
     environment = settings.get("environment") or {}
     if not isinstance(environment, dict):
-        raise _malformed(path, name, "'environment' as a table of variables")
+        raise _malformed_error(path, name, "'environment' as a table of variables")
     directory = settings.get("directory") or ""
     return ImageCommand(
         tuple(map(str, command)),
@@ -81,6 +86,6 @@ def _entry(path: Path, name: str, settings: Any) -> ImageCommand:
     )
 
 
-def _malformed(path: Path, image: str, wanted: str) -> ImageError:
+def _malformed_error(path: Path, image: str, wanted: str) -> ImageError:
     subject = f"image {image!r} of {path}" if image else str(path)
     return ImageError(f"{subject} is malformed: it needs {wanted}")

@@ -128,9 +128,9 @@ class Unpacker:
         elif name.startswith(_DELETED):
             deleted = name.removeprefix(_DELETED)
             if deleted not in {"", ".", ".."} and parent / deleted not in self._written:
-                self._delete(parent / deleted)
+                self._delete_path(parent / deleted)
         else:
-            self._create(layer, member, parent / name)
+            self._create_entry(layer, member, parent / name)
 
     def _parent(self, folder: str) -> Path:
         """Return the real path of a folder in the image, which is created if it is missing."""
@@ -143,11 +143,11 @@ class Unpacker:
             self._written.update((real, *real.parents))
         return real
 
-    def _create(self, layer: tarfile.TarFile, member: tarfile.TarInfo, path: Path) -> None:
+    def _create_entry(self, layer: tarfile.TarFile, member: tarfile.TarInfo, path: Path) -> None:
         self._written.add(path)
         if member.isdir():
             if not _is_folder(path):
-                self._delete(path)
+                self._delete_path(path)
                 path.mkdir()
             self._folders[path] = member
             return
@@ -155,10 +155,10 @@ class Unpacker:
             folder, name = posixpath.split(posixpath.normpath(f"/{member.linkname.lstrip('/')}"))
             original = inside(self._root, folder) / name
             if original != path:
-                self._delete(path)
+                self._delete_path(path)
                 os.link(original, path, follow_symlinks=False)
             return
-        self._delete(path)
+        self._delete_path(path)
         if member.issym():
             path.symlink_to(member.linkname)
             self._parents.clear()
@@ -181,7 +181,7 @@ class Unpacker:
             path.chmod(member.mode & 0o7777)
         os.utime(path, (int(member.mtime),) * 2, follow_symlinks=False)
 
-    def _delete(self, path: Path) -> None:
+    def _delete_path(self, path: Path) -> None:
         if not os.path.lexists(path):
             return
         self._parents.clear()
@@ -196,7 +196,7 @@ class Unpacker:
         """Delete what lower layers have put into a folder."""
         for path in list(folder.iterdir()):
             if path not in self._written:
-                self._delete(path)
+                self._delete_path(path)
             elif _is_folder(path):
                 self._delete_lower(path)
 

@@ -80,7 +80,7 @@ def _images_at(path: Path, progress: Progress | None) -> list[Image]:
     if path.is_dir() and not is_layout(path):
         return [_root_folder(path.resolve())]
     if path.suffix in {".yaml", ".yml", ".json"}:
-        return list(_commands(path))
+        return list(_images_of_commands(path))
     try:
         images = _archived(path.absolute(), progress)
     except _DAMAGE as problem:
@@ -112,7 +112,7 @@ def _root_folder(root: Path) -> Image:
     return Image(names=(root.name.lower(),), root=str(root), size=size)
 
 
-def _commands(path: Path) -> Iterator[Image]:
+def _images_of_commands(path: Path) -> Iterator[Image]:
     for name, entry in read_commands(path).items():
         yield Image(
             names=(name,),
@@ -153,7 +153,7 @@ def _archived(path: Path, progress: Progress | None) -> list[Image]:
 
     def unpack() -> None:
         try:
-            with _opened(path, note.parent) as archive:
+            with _open_archive(path, note.parent) as archive:
                 roots = [
                     _unpacked(archive, note.parent, packed, progress) for packed in archive.images()
                 ]
@@ -187,7 +187,7 @@ def _has_all_users() -> bool:
 
 
 @contextmanager
-def _opened(path: Path, cache: Path) -> Iterator[Archive]:
+def _open_archive(path: Path, cache: Path) -> Iterator[Archive]:
     if path.is_dir():
         yield Archive(path, None)
         return

@@ -33,20 +33,20 @@ def write_archive(archive: str | os.PathLike[str], images: Iterable[Image]) -> N
                 if image.root not in layers:
                     layers[image.root] = _add_layer(whole, image.root)
                 digest = layers[image.root]
-                config = json.dumps(_configuration(image, digest)).encode()
+                config = json.dumps(_image_configuration(image, digest)).encode()
                 config_file = f"{hashlib.sha256(config).hexdigest()}.json"
-                _add(whole, config_file, io.BytesIO(config))
+                _add_tar_member(whole, config_file, io.BytesIO(config))
                 names = list(map(full_reference, image.names))
                 manifest.append(
                     {"Config": config_file, "RepoTags": names, "Layers": [f"{digest}/layer.tar"]}
                 )
-            _add(whole, "manifest.json", io.BytesIO(json.dumps(manifest).encode()))
+            _add_tar_member(whole, "manifest.json", io.BytesIO(json.dumps(manifest).encode()))
         fresh.replace(archive)
     finally:
         fresh.unlink(missing_ok=True)
 
 
-def _add(whole: tarfile.TarFile, name: str, file: IO[bytes]) -> None:
+def _add_tar_member(whole: tarfile.TarFile, name: str, file: IO[bytes]) -> None:
     member = tarfile.TarInfo(name)
     member.size = file.seek(0, os.SEEK_END)
     file.seek(0)
@@ -63,7 +63,7 @@ def _add_layer(whole: tarfile.TarFile, root: str) -> str:
                 layer.add(path, path.name, filter=_portable)
         file.seek(0)
         digest = hashlib.file_digest(file, "sha256").hexdigest()
-        _add(whole, f"{digest}/layer.tar", file)
+        _add_tar_member(whole, f"{digest}/layer.tar", file)
     return digest
 
 
@@ -76,7 +76,7 @@ def _portable(member: tarfile.TarInfo) -> tarfile.TarInfo:
     return member
 
 
-def _configuration(image: Image, layer: str) -> dict[str, Any]:
+def _image_configuration(image: Image, layer: str) -> dict[str, Any]:
     variables = {
         "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
         **image.environment,

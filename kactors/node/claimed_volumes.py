@@ -52,11 +52,11 @@ class VolumeStore:
         self._troubles: dict[str, _Trouble] = {}
         self._felt: dict[str, None] = {}  # owners of faults that are over
 
-    def _matching(self, pattern: str) -> list[_Stored]:
+    def _volumes_matching(self, pattern: str) -> list[_Stored]:
         return [stored for stored in self._volumes.values() if fnmatchcase(stored.claim, pattern)]
 
-    def _refused(self, pattern: str) -> int:
-        return sum(stored.directory.refused for stored in self._matching(pattern))
+    def _refused_count(self, pattern: str) -> int:
+        return sum(stored.directory.refused for stored in self._volumes_matching(pattern))
 
     def directory(self, volume: str, claim: str) -> VolumeDir:
         """Return the directory of a volume, which is created if necessary.
@@ -78,13 +78,13 @@ class VolumeStore:
 
     def is_lost(self, claim: str) -> bool:
         """Return whether a fault makes the volume of a claim unavailable."""
-        return self._meets(claim, VolumeLost)
+        return self._is_affected_by(claim, VolumeLost)
 
     def is_stuck(self, claim: str) -> bool:
         """Return whether a fault prevents unmounting the volume of a claim."""
-        return self._meets(claim, VolumeStuck)
+        return self._is_affected_by(claim, VolumeStuck)
 
-    def _meets(self, claim: str, kind: type[VolumeFault]) -> bool:
+    def _is_affected_by(self, claim: str, kind: type[VolumeFault]) -> bool:
         met = [
             trouble
             for trouble in self._troubles.values()
@@ -98,7 +98,7 @@ class VolumeStore:
 
     def begin_fault(self, owner: str, fault: Any) -> None:
         """Activate a fault."""
-        self._troubles[owner] = _Trouble(fault, self._refused(fault.claim))
+        self._troubles[owner] = _Trouble(fault, self._refused_count(fault.claim))
         self._apply(fault.claim)
 
     def end_fault(self, owner: str) -> None:
@@ -114,12 +114,12 @@ class VolumeStore:
         trouble = self._troubles.get(owner)
         if trouble is None:
             return owner in self._felt
-        return trouble.felt or self._refused(trouble.fault.claim) > trouble.refused
+        return trouble.felt or self._refused_count(trouble.fault.claim) > trouble.refused
 
     def _apply(self, pattern: str) -> None:
         """Apply the active faults to the mounted directories of the matching claims."""
         faults = [trouble.fault for trouble in self._troubles.values()]
-        for stored in self._matching(pattern):
+        for stored in self._volumes_matching(pattern):
             kinds = {type(fault) for fault in faults if fnmatchcase(stored.claim, fault.claim)}
             stored.directory.lost = VolumeLost in kinds
             stored.directory.read_only = VolumeReadOnly in kinds
@@ -187,7 +187,7 @@ class ClaimedVolumes:
         mounts = {}
         for name, claim in claims_of(pod):
             try:
-                mounts[name] = await self._mount(pod, claim)
+                mounts[name] = await self._mount_claim(pod, claim)
             except NotFound as error:
                 raise VolumeNotReady(str(error)) from error
             except (ApiError, ClientError) as error:
@@ -198,7 +198,7 @@ class ClaimedVolumes:
                 mounts[name] = self._store.directory(mine.volume, key)
         return mounts
 
-    async def _mount(self, pod: Object, name: str) -> VolumeDir:
+    async def _mount_claim(self, pod: Object, name: str) -> VolumeDir:
         namespace, uid = namespace_of(pod), uid_of(pod)
         key = f"{namespace}/{name}"
         claim = await self._client.resource("persistentvolumeclaims").get(name, namespace)

@@ -93,7 +93,7 @@ class ContainerStarter:
         ended = 0.0 if last is None else (last.finished_ns or 0) / NANOSECONDS
         now = node.host.clock.wall_ns() / NANOSECONDS
         if ended and (left := node.restarts.left(key, ended, now)) > 0:
-            self._back_off(pod, name, node.restarts.seconds(key))
+            self._record_back_off(pod, name, node.restarts.seconds(key))
             return self._sync_in(uid, left)
         for needed in (*_with_images_of_volumes(pod, container), container):
             pause = await self._pull(pod, needed)
@@ -123,7 +123,7 @@ class ContainerStarter:
             return CONFIG_RETRY_SECONDS
         self.waiting.pop(name, None)
         self._remove_older(uid, name, attempt - 1)
-        self._detail(pod, "Created", "Container created")
+        self._record_detailed_event(pod, "Created", "Container created")
         node.tell(pod, NORMAL, "Started", "Container started")
         hook = field(container, "lifecycle", "postStart", default=None)
         if hook and not await node.runtime.run_hook(started.id, hook):
@@ -138,7 +138,7 @@ class ContainerStarter:
             self._random = self._node.host.random("pod sync", uid)
         return seconds_to_sync(left, self._random, interval)
 
-    def _detail(self, pod: Object, reason: str, message: str) -> None:
+    def _record_detailed_event(self, pod: Object, reason: str, message: str) -> None:
         if self._node.config.detailed_events:
             self._node.tell(pod, NORMAL, reason, message)
 
@@ -169,7 +169,7 @@ class ContainerStarter:
                 self._node.runtime.remove_container(status.id)
         return 0.0
 
-    def _back_off(self, pod: Object, name: str, seconds: float) -> None:
+    def _record_back_off(self, pod: Object, name: str, seconds: float) -> None:
         pod_text = f"{name_of(pod)}_{namespace_of(pod)}({uid_of(pod)})"
         pause = format_duration(round(seconds * NANOSECONDS))
         message = f"back-off {pause} restarting failed container={name} pod={pod_text}"
@@ -235,7 +235,7 @@ class ContainerStarter:
         if image in node.runtime.images() and policy != "Always":
             present = f'Container image "{image}" already present on machine'
             present = f"{present} and can be accessed by the pod"
-            self._detail(pod, "Pulled", present)
+            self._record_detailed_event(pod, "Pulled", present)
             return 0.0
         began = current_time()
         key = f"{uid_of(pod)}/{image}"
@@ -271,7 +271,9 @@ class ContainerStarter:
             node.tell(pod, WARNING, "Failed", "Error: ErrImagePull")
             return _SOON
         took = current_time() - began
-        self._detail(pod, "Pulled", f'Successfully pulled image "{image}" in {took:.3f}s')
+        self._record_detailed_event(
+            pod, "Pulled", f'Successfully pulled image "{image}" in {took:.3f}s'
+        )
         return 0.0
 
 

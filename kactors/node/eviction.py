@@ -81,7 +81,7 @@ class EvictionManager:
         Pods above their own storage limits are evicted first, and all at once. If several resources
         are short, only the first is reclaimed: memory before disk space.
         """
-        shortages = map(self._shortage, _UNITS) if self._short_at_most() else ()
+        shortages = map(self._shortage_of, _UNITS) if self._short_at_most() else ()
         short = [shortage for shortage in shortages if shortage is not None]
         for shortage in short:
             self._observed[CONDITIONS[shortage.resource]] = current_time()
@@ -90,7 +90,7 @@ class EvictionManager:
         self._warn("EvictionThresholdMet", f"Attempting to reclaim {short[0].resource}")
         if short[0].resource == DISK:
             self.images.remove_unused()
-            if not any(map(self._shortage, _UNITS)):
+            if not any(map(self._shortage_of, _UNITS)):
                 return
         self._reclaim(short[0])
 
@@ -104,7 +104,7 @@ class EvictionManager:
             uid = pod["metadata"]["uid"]
             written = self._runtime.volume_sizes(uid, self._volumes.get(uid, {}))
             message = over_volume_limit(pod, written) or over_limit(
-                pod, self._usage(pod, DISK), on_disk(pod, written)
+                pod, self._usage_by_container(pod, DISK), on_disk(pod, written)
             )
             if message and not is_critical(pod):
                 self._evict(pod, Failure(EVICTED, message), GRACE_SECONDS)
@@ -120,31 +120,37 @@ class EvictionManager:
             for name, used in short
         )
 
-    def _shortage(self, resource: str) -> Shortage | None:
+    def _shortage_of(self, resource: str) -> Shortage | None:
         if resource == DISK:
             used = used_disk(self._runtime)
         else:
             used = sum(
-                self._amount(container.id, resource) for container in self._runtime.containers()
+                self._container_usage(container.id, resource)
+                for container in self._runtime.containers()
             )
         thresholds = self._config.eviction_hard
         return shortage_of(resource, thresholds, self._capacity[resource], used)
 
-    def _amount(self, container_id: str, resource: str) -> int:
+    def _container_usage(self, container_id: str, resource: str) -> int:
         if resource == DISK:
             return self._runtime.written(container_id)
         return self._runtime.usage(container_id)[1]
 
-    def _usage(self, pod: Object, resource: str) -> Usage:
+    def _usage_by_container(self, pod: Object, resource: str) -> Usage:
         containers = self._runtime.containers(pod["metadata"]["uid"])
-        return {container.name: self._amount(container.id, resource) for container in containers}
+        return {
+            container.name: self._container_usage(container.id, resource)
+            for container in containers
+        }
 
     def _reclaim(self, shortage: Shortage) -> None:
         """Evict the first pod in the order of eviction that may be evicted."""
         resource = shortage.resource
-        for pod in rank(self._active(), resource, lambda pod: self._usage(pod, resource)):
+        for pod in rank(
+            self._active(), resource, lambda pod: self._usage_by_container(pod, resource)
+        ):
             if not is_critical(pod):
-                message = message_of(shortage, pod, self._usage(pod, resource))
+                message = message_of(shortage, pod, self._usage_by_container(pod, resource))
                 self._evict(pod, Failure(EVICTED, message, disruption=True), GRACE_SECONDS)
                 return
 

@@ -74,13 +74,14 @@ class KubeProxy(Actor):
         self.start_soon(self._begin, self.informers)
 
     async def _begin(self, informers: SharedInformerFactory) -> None:
+        """Watch Services, EndpointSlices and the Node, and write the first rules."""
         tracker = self._tracker
         services = informers.informer("services", label_selector=PROXIED)
         slices = informers.informer("endpointslices", label_selector=PROXIED)
         nodes = informers.informer("nodes", field_selector=f"metadata.name={self._config.node}")
-        self._follow(services, tracker.set_service, tracker.remove_service)
-        self._follow(slices, tracker.set_slice, tracker.remove_slice)
-        self._follow(nodes, self._node_changed, lambda _: None)
+        self._sync_on_changes(services, tracker.set_service, tracker.remove_service)
+        self._sync_on_changes(slices, tracker.set_slice, tracker.remove_slice)
+        self._sync_on_changes(nodes, self._node_changed, lambda _: None)
         await informers.wait_for_cache_sync()
         # Only now: a table of half of the Services would cut off the other half.
         tracker.sync_all(self._life.services)
@@ -88,14 +89,14 @@ class KubeProxy(Actor):
         self._synced_at = current_time()
         self._complete = True
 
-    def _follow(self, informer: SharedInformer, put: Handler, remove: Handler) -> None:
+    def _sync_on_changes(self, informer: SharedInformer, put: Handler, remove: Handler) -> None:
         def changed(obj: Object) -> None:
             put(obj)
-            self._schedule()
+            self._schedule_sync()
 
         def removed(obj: Object) -> None:
             remove(obj)
-            self._schedule()
+            self._schedule_sync()
 
         informer.add_handler(
             ResourceEventHandlerFuncs(
@@ -109,9 +110,9 @@ class KubeProxy(Actor):
         self._life.services.node_leaves = is_being_deleted(node) or any(
             taint["key"] == TO_BE_DELETED for taint in taints
         )
-        self._schedule()
+        self._schedule_sync()
 
-    def _schedule(self) -> None:
+    def _schedule_sync(self) -> None:
         if self._pending or not self._complete or not self._tracker.dirty:
             return
         self._pending = True
@@ -119,6 +120,7 @@ class KubeProxy(Actor):
         self.after(max(0.0, due - current_time()), self._sync)
 
     def _sync(self) -> None:
+        """Write the rules of the Services that have changed."""
         self._pending = False
         self._synced_at = current_time()
         self.syncs += 1
@@ -193,7 +195,7 @@ class ServiceTracker:
         """Write pending changes to a table; return the number of changed Services."""
         dirty, self._dirty = self._dirty, {}
         for key in dirty:
-            table.replace(key, self._rules(key))
+            table.replace(key, self._rules_of_service(key))
         return len(dirty)
 
     def sync_all(self, table: ServiceTable) -> None:
@@ -204,17 +206,17 @@ class ServiceTracker:
         self._dirty = dict.fromkeys(self._services)
         self.sync(table)
 
-    def _rules(self, key: str) -> list[Rule]:
+    def _rules_of_service(self, key: str) -> list[Rule]:
         service = self._services.get(key)
         if service is None:
             return []
-        slices = self._sorted(self._slices.get(key, {}))
+        slices = self._sorted_by_key(self._slices.get(key, {}))
         return [
             Rule(port, slices_of_family(slices, port.family), self.node, self.zone)
             for port in service_ports(service)
         ]
 
     @staticmethod
-    def _sorted(slices: dict[str, Object]) -> tuple[Object, ...]:
+    def _sorted_by_key(slices: dict[str, Object]) -> tuple[Object, ...]:
         keys: Iterable[str] = sorted(slices)
         return tuple(slices[key] for key in keys)

@@ -132,14 +132,14 @@ class Kubelet(Actor):
             recorder=recorder,
             start_soon=self.start_soon,
             admit=self._admit,
-            resize=self._resize,
-            finished=self._finished,
+            resize=self._pending_resize_of,
+            finished=self._on_worker_finished,
         )
         self._eviction = EvictionManager(
-            config, life.runtime, self._context, self._active, self._evict, self._node,
+            config, life.runtime, self._context, self._active_pods, self._evict_pod, self._node,
             life.volumes,
         )  # fmt: skip
-        self._shutdown = Shutdown(self._running, self._shutdown_changed)
+        self._shutdown = Shutdown(self._running_workers, self._shutdown_changed)
         self._agent = NodeAgent(
             config, client, life.runtime, self.host, self._node, self._look,
             lambda: self._claimed.in_use,
@@ -173,11 +173,11 @@ class Kubelet(Actor):
         self._pods = informers.informer("pods", field_selector=f"spec.nodeName={name}")
         await self._pods.wait_for_sync()
         # The oldest first: pods that ran before a restart keep their resources.
-        for pod in sorted(self._pods.indexer.list(), key=_age):
+        for pod in sorted(self._pods.indexer.list(), key=_creation_order):
             self._take(pod)
         self._pods.add_handler(
             ResourceEventHandlerFuncs(
-                add=self._take, update=_newer(self._take), delete=self._deleted
+                add=self._take, update=_newer(self._take), delete=self._on_pod_deleted
             )
         )
         self._end_orphans()
@@ -267,15 +267,15 @@ class Kubelet(Actor):
     def _shutdown_changed(self) -> None:
         self._agent.look()
 
-    def _running(self) -> list[PodWorker]:
+    def _running_workers(self) -> list[PodWorker]:
         return [
             worker for worker in self.workers.values() if worker.admitted and not worker.finished
         ]
 
-    def _active(self) -> list[Object]:
-        return [worker.pod for worker in self._running() if worker.runs_on]
+    def _active_pods(self) -> list[Object]:
+        return [worker.pod for worker in self._running_workers() if worker.runs_on]
 
-    def _evict(self, pod: Object, failure: Failure, grace: float) -> None:
+    def _evict_pod(self, pod: Object, failure: Failure, grace: float) -> None:
         self._context.tell(pod, WARNING, failure.reason, failure.message)
         self.workers[uid_of(pod)].fail(failure, grace)
 
@@ -321,7 +321,7 @@ class Kubelet(Actor):
         self.workers[worker.uid] = worker
         self.start_soon(worker.run, name=f"pod {key_of(worker.pod)}")
 
-    def _deleted(self, pod: Object) -> None:
+    def _on_pod_deleted(self, pod: Object) -> None:
         if self._static.removed(pod):
             return
         uid = uid_of(pod)
@@ -330,22 +330,22 @@ class Kubelet(Actor):
         if worker is None:
             return
         if worker.finished:
-            self._forget(uid)
+            self._forget_pod(uid)
         else:
             worker.gone()
 
-    def _finished(self, uid: str) -> None:
+    def _on_worker_finished(self, uid: str) -> None:
         if SOURCE in annotations_of(self.workers[uid].pod):
             return  # a static pod that has ended stays so
         there = self._pods.indexer.get(key_of(self.workers[uid].pod))
         if there is None or uid_of(there) != uid:  # gone, or a namesake has its place
-            self._forget(uid)
+            self._forget_pod(uid)
         if self._eviction.conditions:
             self._agent.look()
         for worker in self.workers.values():
             worker.room()
 
-    def _forget(self, uid: str) -> None:
+    def _forget_pod(self, uid: str) -> None:
         del self.workers[uid]
         self._life.runtime.remove_logs(uid)
 
@@ -370,38 +370,38 @@ class Kubelet(Actor):
 
     def _others(self, pod: Object) -> list[Object]:
         """Return the other pods of the node with their allocated resources."""
-        return [other.allocated for other in self._running() if other.uid != uid_of(pod)]
+        return [other.allocated for other in self._running_workers() if other.uid != uid_of(pod)]
 
     async def _admit(self, pod: Object) -> Rejection | None:
         rejection = self._shutdown.rejection or admit_under(self._eviction.conditions, pod)
         if rejection is not None:
             return rejection
         node = self._node() or {"metadata": {"name": self.config.node}}
-        rejection = self._check(pod, node)
+        rejection = self._admission_rejection(pod, node)
         if rejection is not None and rejection.reason == "NodeAffinity":
             # A label may be newer than what has been seen of the node.
             with suppress(ApiError, ClientError):
                 node = await self._client.resource("nodes").get(self.config.node)
-            rejection = self._check(pod, node)
+            rejection = self._admission_rejection(pod, node)
         if rejection is None or not rejection.reason.startswith("OutOf") or not is_critical(pod):
             return rejection
         return None if self._make_room(pod) else rejection
 
-    def _check(self, pod: Object, node: Object) -> Rejection | None:
+    def _admission_rejection(self, pod: Object, node: Object) -> Rejection | None:
         others, allocatable = self._others(pod), allocatable_of(self.config)
         return admit(pod, node, others, allocatable, self._life.runtime.features)
 
     def _make_room(self, pod: Object) -> bool:
         """Preempt less important pods for a critical one; return whether that makes enough room."""
-        others = [other.allocated for other in self._running() if other.runs_on]
+        others = [other.allocated for other in self._running_workers() if other.runs_on]
         missing = missing_for(pod, others, allocatable_of(self.config))
         victims = pods_to_preempt(pod, others, missing)
         for victim in victims:
             grace = field(victim, "spec", "terminationGracePeriodSeconds", default=30)
-            self._evict(victim, PREEMPTED, float(grace))
+            self._evict_pod(victim, PREEMPTED, float(grace))
         return bool(victims) or not missing
 
-    def _resize(self, pod: Object) -> Pending | None:
+    def _pending_resize_of(self, pod: Object) -> Pending | None:
         return pending_resize(pod, self._others(pod), allocatable_of(self.config))
 
     def _container_ended(self, pod_uid: str) -> None:
@@ -415,5 +415,5 @@ def _newer(function: Callable[[Object], None]) -> Callable[[Object, Object], Non
     return lambda _, new: function(new)
 
 
-def _age(pod: Object) -> tuple[int, str]:
+def _creation_order(pod: Object) -> tuple[int, str]:
     return creation_time_of(pod), key_of(pod)

@@ -195,7 +195,7 @@ class _Parser:
     def _next_token(self) -> Token:
         return self._tokens[self._at]
 
-    def _take(self) -> Token:
+    def _take_token(self) -> Token:
         token = self._tokens[self._at]
         self._at += 1
         return token
@@ -213,12 +213,12 @@ class _Parser:
     def _expect(self, text: str) -> Token:
         if not self._next_is(text):
             raise self._unexpected_token_error(f"'{text}'")
-        return self._take()
+        return self._take_token()
 
-    def _name(self) -> str:
+    def _take_name(self) -> str:
         if self._next_token.kind != "word":
             raise self._unexpected_token_error("IDENTIFIER")
-        return self._take().text
+        return self._take_token().text
 
     def _unexpected_token_error(self, wanted: str) -> CompilationError:
         token = self._next_token
@@ -245,7 +245,7 @@ class _Parser:
             raise self._error_at(0, f"expression recursion limit exceeded: {_DEPTH_MAX}")
         node = self._logical("||")
         if self._next_is("?"):
-            sign = self._take()
+            sign = self._take_token()
             yes = self._logical("||")
             self._expect(":")
             node = Call("_?_:_", [node, yes, self._parse_expression()], offset=sign.offset)
@@ -257,14 +257,14 @@ class _Parser:
         below = self._parse_relation if sign == "&&" else lambda: self._logical("&&")
         terms, places = [below()], []
         while self._next_is(sign):
-            places.append(self._take().offset)
+            places.append(self._take_token().offset)
             terms.append(below())
         return _balanced_tree(f"_{sign}_", terms, places)
 
     def _parse_relation(self) -> Node:
         node = self._parse_sum()
         while self._next_is(*_RELATIONS):
-            sign = self._take()
+            sign = self._take_token()
             name = "@in" if sign.text == "in" else f"_{sign.text}_"
             node = Call(name, [node, self._parse_sum()], offset=sign.offset)
         return node
@@ -272,27 +272,27 @@ class _Parser:
     def _parse_sum(self) -> Node:
         node = self._parse_product()
         while self._next_is("+", "-"):
-            sign = self._take()
+            sign = self._take_token()
             node = Call(f"_{sign.text}_", [node, self._parse_product()], offset=sign.offset)
         return node
 
     def _parse_product(self) -> Node:
         node = self._parse_unary()
         while self._next_is("*", "/", "%"):
-            sign = self._take()
+            sign = self._take_token()
             node = Call(f"_{sign.text}_", [node, self._parse_unary()], offset=sign.offset)
         return node
 
     def _parse_unary(self) -> Node:
         if not self._next_is("!", "-"):
             return self._parse_member(self._parse_primary())
-        sign, count = self._take(), 1
+        sign, count = self._take_token(), 1
         while self._next_is(sign.text):
-            self._take()
+            self._take_token()
             count += 1
         token = self._next_token
         if sign.text == "-" and token.kind == "value" and type(token.value) in {int, float}:
-            self._take()
+            self._take_token()
             negative = Literal(-token.value, offset=sign.offset)
             node, count = self._parse_member(negative), count - 1
         else:
@@ -304,7 +304,7 @@ class _Parser:
 
     def _parse_member(self, node: Node) -> Node:
         while self._next_is(".", "["):
-            sign = self._take()
+            sign = self._take_token()
             optional = self._accept("?")
             if sign.text == "[":
                 index = self._parse_expression()
@@ -315,7 +315,7 @@ class _Parser:
             offset = self._next_token.offset
             if self._next_token.kind != "word":
                 raise self._error_at(offset, "Syntax error: no viable alternative at input '.'")
-            name = self._take().text
+            name = self._take_token().text
             if optional:
                 field = Literal(name, offset=offset)
                 node = Call("_?._", [node, field], offset=sign.offset)
@@ -350,7 +350,7 @@ class _Parser:
     def _parse_primary(self) -> Node:
         token = self._next_token
         if token.kind == "value":
-            self._take()
+            self._take_token()
             if type(token.value) is int and token.value > INT_MAX:
                 raise self._error_at(token, "invalid int literal")
             return Literal(token.value, offset=token.offset)
@@ -379,7 +379,7 @@ class _Parser:
             name = "".join(token.text for token in self._tokens[self._at : self._at + ahead])
             self._at += ahead
             return self._structure(name)
-        token = self._take()
+        token = self._take_token()
         if token.text in RESERVED:
             raise self._error_at(token, f"reserved identifier: {token.text}")
         if self._next_is("("):
@@ -423,7 +423,7 @@ class _Parser:
         return self._next_is(opened[-2]) if len(opened) > 1 else self._next_token.kind == "end"
 
     def _parse_list(self) -> Node:
-        sign = self._take()
+        sign = self._take_token()
         items: list[Node] = []
         optional = set()
         for _ in self._items("]"):
@@ -433,7 +433,7 @@ class _Parser:
         return CreateList(items, frozenset(optional), offset=sign.offset)
 
     def _parse_map(self) -> Node:
-        sign = self._take()
+        sign = self._take_token()
         entries: list[MapEntry] = []
         for _ in self._items("}"):
             optional = self._accept("?")
@@ -443,11 +443,11 @@ class _Parser:
         return CreateMap(entries, offset=sign.offset)
 
     def _structure(self, name: str) -> Node:
-        sign = self._take()
+        sign = self._take_token()
         entries: list[MapEntry] = []
         for _ in self._items("}"):
             optional = self._accept("?")
-            field = self._name()
+            field = self._take_name()
             colon = self._expect(":")
             entries.append(MapEntry(colon.offset, field, self._parse_expression(), optional))
         return CreateStruct(name, entries, offset=sign.offset)

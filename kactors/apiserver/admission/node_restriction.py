@@ -82,7 +82,7 @@ class NodeRestriction(Plugin):
             return
         checks: dict[tuple[str, str], Check] = {
             ("", "pods"): self._admit_pod,
-            ("", "nodes"): self._node,
+            ("", "nodes"): self._admit_node,
             ("", "persistentvolumeclaims"): self._admit_claim,
             ("", "serviceaccounts"): self._admit_token,
             ("coordination.k8s.io", "leases"): _admit_lease,
@@ -171,7 +171,7 @@ class NodeRestriction(Plugin):
 
     # Nodes ------------------------------------------------------------------------------------
 
-    async def _node(self, request: AdmissionRequest, node: str) -> None:
+    async def _admit_node(self, request: AdmissionRequest, node: str) -> None:
         if request.name != node:
             raise request.refusal(f'node "{node}" is not allowed to modify node "{request.name}"')
         if request.object is None:

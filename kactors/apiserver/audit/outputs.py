@@ -146,7 +146,7 @@ class Output(ABC):
         if fitting is None:
             return True
         if self._batches is not None:
-            self._put(self._batches, fitting)
+            self._enqueue_event(self._batches, fitting)
             return True
         return await self.send([fitting]) or self.config.mode != BLOCKING_STRICT
 
@@ -155,7 +155,7 @@ class Output(ABC):
         if (fitting := self._fitting(event)) is None:
             return
         if self._batches is not None:
-            self._put(self._batches, fitting)
+            self._enqueue_event(self._batches, fitting)
         else:
             self._start_soon(self.send, [fitting], name=f"audit {self.name}")
 
@@ -171,7 +171,7 @@ class Output(ABC):
     async def _send_batch(self, events: Sequence[bytes]) -> None:
         await self.send(events)
 
-    def _put(self, batches: Batches, event: bytes) -> None:
+    def _enqueue_event(self, batches: Batches, event: bytes) -> None:
         if not batches.put(event):
             self.report("buffered", 1, "audit buffer queue blocked")
 
@@ -210,16 +210,16 @@ class LogOutput(Output):
 
     async def send(self, events: Sequence[bytes]) -> bool:
         """Write events."""
-        return self._write(events)
+        return self._write_events(events)
 
     def hand_over(self, event: bytes) -> None:
         """Write or buffer an event without waiting for the result."""
         if self._batches is not None:
             super().hand_over(event)
         elif (fitting := self._fitting(event)) is not None:
-            self._write([fitting])
+            self._write_events([fitting])
 
-    def _write(self, events: Sequence[bytes]) -> bool:
+    def _write_events(self, events: Sequence[bytes]) -> bool:
         for index, event in enumerate(events):
             try:
                 self._write_line(event)
@@ -302,9 +302,9 @@ class AuditLogFile:
         self._max_bytes = max_bytes
         self._backups = backups
         path.parent.mkdir(parents=True, exist_ok=True)
-        self._file = self._open()
+        self._file = self._open_file()
 
-    def _open(self) -> int:
+    def _open_file(self) -> int:
         return os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
 
     def write(self, line: bytes) -> None:
@@ -326,7 +326,7 @@ class AuditLogFile:
                     younger.replace(self._backup_path(number))
             self._path.replace(self._backup_path(1))
         os.close(self._file)
-        self._file = self._open()
+        self._file = self._open_file()
 
     def _backup_path(self, number: int) -> Path:
         return self._path.with_name(f"{self._path.name}.{number}")

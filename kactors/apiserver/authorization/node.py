@@ -79,7 +79,7 @@ class NodeAuthorizer:
             ("", "persistentvolumeclaims"): self._authorize_claim,
             ("", "persistentvolumes"): self._authorize_volume,
             ("", "serviceaccounts"): self._authorize_service_account,
-            ("", "nodes"): self._node,
+            ("", "nodes"): self._authorize_node,
             ("", "pods"): self._authorize_pod,
             ("coordination.k8s.io", "leases"): _authorize_lease,
             ("storage.k8s.io", "csinodes"): _authorize_csi_node,
@@ -206,7 +206,7 @@ class NodeAuthorizer:
             "update, patch, delete, deletecollection"
         )
 
-    def _node(self, node: str, asked: Attributes) -> str:
+    def _authorize_node(self, node: str, asked: Attributes) -> str:
         match asked.subresource, asked.verb:
             case ("", "create" | "update" | "patch") | ("status", "update" | "patch"):
                 return ""  # NodeRestriction narrows it to the node itself

@@ -121,6 +121,7 @@ class Containers:
     async def _logs(
         self, exchange: Exchange, query: Mapping[str, list[str]], target: Object
     ) -> Response | None:
+        """Stream a container's log from its kubelet."""
         asked = _log_options(query, target, self.actor.host.clock.wall_ns())
         kubelet = Address(target["node"], KUBELET)
         async with self.actor.open_stream(kubelet, asked) as events:

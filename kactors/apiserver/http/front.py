@@ -108,6 +108,7 @@ class HttpFront(Actor):
             self.start_soon(accept_all, listener, self._connected, name="accept")
 
     def _connected(self, stream: ByteStream) -> None:
+        """Start a task that serves a new connection."""
         self.start_soon(self._serve, stream, name="connection")
 
     async def _serve(self, stream: ByteStream) -> None:

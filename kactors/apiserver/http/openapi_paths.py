@@ -183,7 +183,7 @@ class _Writer:
             operation |= {"consumes": [*consumed], "produces": [*_TYPES], "schemes": ["https"]}
         if action.sent:
             required = {"required": True} if action.sent != "options" else {}
-            sent = self._schema(action.sent, subresource)
+            sent = self._schema_named(action.sent, subresource)
             if old:
                 body = {"name": "body", "in": "body", **required, "schema": sent}
                 parameters.insert(0, body)
@@ -196,7 +196,7 @@ class _Writer:
             answer = "status"
         elif action.verb == "list":
             answer = "list"
-        shown = self._schema(answer, subresource)
+        shown = self._schema_named(answer, subresource)
         operation["responses"] = {
             str(code): {
                 "description": _CODES[code],
@@ -207,7 +207,7 @@ class _Writer:
         operation["responses"]["401"] = {"description": "Unauthorized"}
         return operation
 
-    def _schema(self, name: str, subresource: str) -> Object:
+    def _schema_named(self, name: str, subresource: str) -> Object:
         schema: Object = getattr(self._schemas, name)
         return self._schemas.scale if name == "object" and subresource == "scale" else schema
 

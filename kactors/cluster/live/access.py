@@ -121,6 +121,7 @@ class _Checks:
     ready: list[str] = attrs.field(factory=list)
 
     async def apiserver(self, replica: Address) -> None:
+        """Record whether an apiserver is ready."""
         health = await _or_none(
             self._access.requester.request(replica, Health(), timeout=_ASK_SECONDS)
         )
@@ -128,6 +129,7 @@ class _Checks:
             self.serving.append(replica.host)
 
     async def member(self, member: Address) -> None:
+        """Record whether an etcd member is the leader."""
         status = await _or_none(
             self._access.requester.request(member, Status(), timeout=_ASK_SECONDS)
         )

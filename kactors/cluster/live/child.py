@@ -83,7 +83,7 @@ class Child:
             self._disk_lost = False
             await trio.to_thread.run_sync(shutil.rmtree, self._data.disk_of(self.name))
         log = self._data.log_of(self.name)
-        _make_room(log)
+        _rotate_log(log)
         command = await self._command()
         here, there = socket.socketpair()
         with log.open("ab") as file, there:
@@ -175,7 +175,7 @@ def pause_after(deaths: int) -> float:
     return float(min(_PAUSE_LONGEST, _PAUSE_FIRST * 2.0 ** min(deaths - 1, 16)))
 
 
-def _make_room(log: Path) -> None:
+def _rotate_log(log: Path) -> None:
     log.parent.mkdir(parents=True, exist_ok=True)
     if log.exists() and log.stat().st_size > _LOG_BYTES:
         log.replace(log.with_name(f"{log.name}.1"))

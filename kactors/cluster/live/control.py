@@ -76,7 +76,7 @@ class HostControl:
             self.desired.down.add(host)
             self._crashes[host] = self._crashes.get(host, 0) + 1
             self.desired.changed()
-        self._tell(host, "crash")
+        self._notify_listeners(host, "crash")
 
     def lose_disk(self, host: str) -> None:
         """Delete the disk of a stopped host."""
@@ -91,21 +91,21 @@ class HostControl:
         else:
             self.desired.down.discard(host)
             self.desired.changed()
-        self._tell(host, "restart")
+        self._notify_listeners(host, "restart")
 
     def pause(self, host: str) -> None:
         """Pause all processes of a host."""
         if host not in self._paused:
             self._paused.add(host)
-            self._freeze(host, frozen=True)
-            self._tell(host, "pause")
+            self._set_frozen(host, frozen=True)
+            self._notify_listeners(host, "pause")
 
     def resume(self, host: str) -> None:
         """Resume the processes of a host."""
         if host in self._paused:
             self._paused.discard(host)
-            self._freeze(host, frozen=False)
-            self._tell(host, "resume")
+            self._set_frozen(host, frozen=False)
+            self._notify_listeners(host, "resume")
 
     def heal(self) -> None:
         """Start all stopped hosts, and resume all paused ones."""
@@ -113,7 +113,7 @@ class HostControl:
             self.resume(host)
             self.restart(host)
 
-    def _freeze(self, host: str, *, frozen: bool) -> None:
+    def _set_frozen(self, host: str, *, frozen: bool) -> None:
         if host not in self.children:
             (self.desired.paused.add if frozen else self.desired.paused.discard)(host)
             self.desired.changed()
@@ -124,6 +124,6 @@ class HostControl:
             number = signal.SIGSTOP if frozen else signal.SIGCONT
             os.kill(self.children[host].pid, number)
 
-    def _tell(self, host: str, event: str) -> None:
+    def _notify_listeners(self, host: str, event: str) -> None:
         for listener in self.on_change:
             listener(host, event)

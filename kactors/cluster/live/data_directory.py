@@ -41,7 +41,7 @@ SUPERVISOR: Final = "supervisor"
 _MODE: Final = 0o600
 
 
-def _absolute(path: Path | str) -> Path:
+def _absolute_path(path: Path | str) -> Path:
     return Path(path).absolute()
 
 
@@ -53,7 +53,7 @@ class DataDirectory:
         root: the directory; absolute, as processes in other directories are told about it.
     """
 
-    root: Path = attrs.field(converter=_absolute)
+    root: Path = attrs.field(converter=_absolute_path)
 
     @property
     def pki(self) -> Path:
@@ -97,7 +97,7 @@ class DataDirectory:
         return self.root / "logs" / f"{process}.log"
 
     @property
-    def _settings(self) -> Path:
+    def _settings_path(self) -> Path:
         return self.root / "cluster.json"
 
     def settings(self) -> LiveSettings:
@@ -108,14 +108,14 @@ class DataDirectory:
             DataDirectoryBroken: the version of the files is unknown.
         """
         try:
-            return LiveSettings.from_json(self._settings.read_text(encoding="utf-8"))
+            return LiveSettings.from_json(self._settings_path.read_text(encoding="utf-8"))
         except FileNotFoundError as problem:
             raise NoCluster(
                 f"there is no cluster in {str(self.root)!r}: make one with `kactors up`, or say "
                 "where it is with --data"
             ) from problem
         except (OSError, UnicodeDecodeError, DataDirectoryBroken) as problem:
-            raise DataDirectoryBroken(f"cannot read {self._settings}: {problem}") from problem
+            raise DataDirectoryBroken(f"cannot read {self._settings_path}: {problem}") from problem
 
     def prepare(
         self,
@@ -160,7 +160,7 @@ class DataDirectory:
         except NoCluster:
             usual = REAL_SIZE if runtime else (DEFAULT_MASTERS, DEFAULT_NODES)
             usual = (1, 1) if cri_socket else usual
-            settings = self._new(
+            settings = self._new_settings(
                 masters=usual[0] if masters is None else masters,
                 nodes=usual[1] if nodes is None else nodes,
                 runtime=runtime or "",
@@ -194,9 +194,9 @@ class DataDirectory:
         if images is not None:
             complete = attrs.evolve(complete, images=images)
         complete = self._with_audit(complete, audit_policy_file, audit_log_path)
-        if not self._settings.exists():
+        if not self._settings_path.exists():
             self._check(complete)
-        if complete != settings or not self._settings.exists():
+        if complete != settings or not self._settings_path.exists():
             self.write_settings(complete)
         self._write_kubeconfig(complete)
         return complete
@@ -204,7 +204,7 @@ class DataDirectory:
     def write_settings(self, settings: LiveSettings) -> None:
         """Save settings for later starts."""
         self.root.mkdir(parents=True, exist_ok=True)
-        write_file(self._settings, settings.to_json().encode(), mode=_MODE)
+        write_file(self._settings_path, settings.to_json().encode(), mode=_MODE)
 
     def add_nodes(self, count: int, address: str) -> tuple[str, ...]:
         """Add nodes on another machine; return their names.
@@ -271,15 +271,19 @@ class DataDirectory:
         if not settings.https:
             raise NoCluster(f"the cluster in {str(self.root)!r} speaks no HTTPS yet: start it once")
         token = identities.token_authority(self.pki).for_user(user)
-        return self._kubeconfig(settings, token, user.name, namespace)
+        return self._build_kubeconfig(settings, token, user.name, namespace)
 
-    def _kubeconfig(self, settings: LiveSettings, token: str, user: str, namespace: str) -> str:
+    def _build_kubeconfig(
+        self, settings: LiveSettings, token: str, user: str, namespace: str
+    ) -> str:
         authority = (self.pki / CA_CERTIFICATE).read_bytes()
         return kubeconfig(settings.https, authority, token, user=user, namespace=namespace)
 
     def _write_kubeconfig(self, settings: LiveSettings) -> None:
         """Write the kubeconfig of an administrator."""
-        text = self._kubeconfig(settings, identities.admin_token(self.pki), admin_user().name, "")
+        text = self._build_kubeconfig(
+            settings, identities.admin_token(self.pki), admin_user().name, ""
+        )
         if not self.kubeconfig.exists() or self.kubeconfig.read_text(encoding="utf-8") != text:
             write_file(self.kubeconfig, text.encode(), mode=_MODE)
 
@@ -294,7 +298,7 @@ class DataDirectory:
         for plan in (*masters(blueprint), *nodes(blueprint)):
             assert plan.actors, f"nothing runs on {plan.name}"
 
-    def _new(self, **wanted: Any) -> LiveSettings:
+    def _new_settings(self, **wanted: Any) -> LiveSettings:
         settings = LiveSettings(**wanted)
         self.root.mkdir(parents=True, exist_ok=True)
         endpoints = free_endpoints(len(settings.hosts), str(self.root.resolve()))

@@ -104,7 +104,7 @@ def token_authority(pki: Path) -> TokenAuthority:
     Raises:
         BadServerConfig, DataDirectoryBroken: the key cannot be read.
     """
-    return TokenAuthority.from_pem(_read(pki / _TOKEN_KEY))
+    return TokenAuthority.from_pem(_read_pki_file(pki / _TOKEN_KEY))
 
 
 def signing_authority(pki: Path) -> SigningAuthority:
@@ -125,10 +125,10 @@ def admin_token(pki: Path) -> str:
     Raises:
         DataDirectoryBroken: the file cannot be read.
     """
-    return _read(pki / _ADMIN_TOKEN).decode()
+    return _read_pki_file(pki / _ADMIN_TOKEN).decode()
 
 
-def _read(path: Path) -> bytes:
+def _read_pki_file(path: Path) -> bytes:
     try:
         return path.read_bytes()
     except OSError as problem:

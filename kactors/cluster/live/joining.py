@@ -153,17 +153,18 @@ class JoinServer:
         await trio.serve_listeners(self._serve, listeners)
 
     async def _serve(self, stream: trio.SSLStream[trio.SocketStream]) -> None:
+        """Answer one request to join, and close the connection."""
         with suppress(OSError, ssl.SSLError, trio.BrokenResourceError, trio.TooSlowError):
             with trio.fail_after(_PATIENCE_SECONDS):
                 asked = await read_line(stream)
                 try:
-                    answer = await self._answer(json.loads(asked))
+                    answer = await self._answer_join_request(json.loads(asked))
                 except (KactorsError, OSError, ValueError, KeyError, TypeError) as problem:
                     answer = {"problem": f"{type(problem).__name__}: {problem}"}
                 await stream.send_all(json.dumps(answer).encode() + b"\n")
                 await stream.aclose()
 
-    async def _answer(self, asked: dict[str, Any]) -> dict[str, Any]:
+    async def _answer_join_request(self, asked: dict[str, Any]) -> dict[str, Any]:
         pki = self._data.pki
         if asked == {"authority": True}:
             return {"authority": (pki / CA_CERTIFICATE).read_text("ascii")}
@@ -248,7 +249,7 @@ async def join(
     write_file(data.pki / CA_CERTIFICATE, authority.encode(), mode=0o644)
     for name, key in keys.items():
         write_file(data.pki / f"{name}.crt", signed["certificates"][name].encode(), mode=0o644)
-        write_file(data.pki / f"{name}.key", _pem(key), mode=_MODE)
+        write_file(data.pki / f"{name}.key", _private_key_pem(key), mode=_MODE)
     IssuedTokens.save(data.pki, joined["tokens"])
     settings = attrs.evolve(
         LiveSettings.from_json(joined["settings"]),
@@ -292,7 +293,7 @@ def _request(name: str, key: ec.EllipticCurvePrivateKey) -> str:
     return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
 
-def _pem(key: ec.EllipticCurvePrivateKey) -> bytes:
+def _private_key_pem(key: ec.EllipticCurvePrivateKey) -> bytes:
     return key.private_bytes(
         serialization.Encoding.PEM,
         serialization.PrivateFormat.PKCS8,

@@ -208,7 +208,7 @@ class Hosts:
     _kept_down: set[str] = attrs.field(factory=set)
 
     def __attrs_post_init__(self) -> None:
-        self._world.lives.on_died.append(self._died)
+        self._world.lives.on_died.append(self._on_actor_died)
 
     def add(
         self,
@@ -228,7 +228,7 @@ class Hosts:
             host.deploy(actor.factory, actor.name, policy=actor.policy)
         host.machine.on_crash.append(lambda: self._ended[0].send_nowait(plan.name))
 
-    def _died(self, address: Address) -> None:
+    def _on_actor_died(self, address: Address) -> None:
         cell = self._world.hosts[address.host].system.cells.get(address.name)
         if cell is not None and cell.last_failure:
             self._log(f"{address} failed: {cell.last_failure}{_places(cell.error)}")
@@ -267,6 +267,7 @@ class Hosts:
         self._world.hosts[name].machine.restart()
 
     async def _start_again(self, host: WorldHost, pause: float) -> None:
+        """Restart a host after a pause."""
         await trio.sleep(pause)
         host.machine.restart()
 

@@ -44,11 +44,11 @@ _ADDRESS: Final = "127.0.0.1"
 _PORTS: Final = range(20_000, 32_000)
 
 
-def _sorted(knobs: Mapping[str, Any]) -> dict[str, Any]:
+def _sorted_by_name(knobs: Mapping[str, Any]) -> dict[str, Any]:
     return dict(sorted(knobs.items()))
 
 
-def _in_order(names: Iterable[str]) -> tuple[str, ...]:
+def _sorted_tuple(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted(names))
 
 
@@ -90,10 +90,10 @@ class LiveSettings:
 
     masters: int = DEFAULT_MASTERS
     nodes: int = DEFAULT_NODES
-    knobs: dict[str, Any] = attrs.field(factory=dict, converter=_sorted)
+    knobs: dict[str, Any] = attrs.field(factory=dict, converter=_sorted_by_name)
     endpoints: dict[str, str] = attrs.field(factory=dict)
     https: dict[str, str] = attrs.field(factory=dict)
-    without: tuple[str, ...] = attrs.field(default=(), converter=_in_order)
+    without: tuple[str, ...] = attrs.field(default=(), converter=_sorted_tuple)
     etcd_port: int = 0
     images: str = ""
     audit_policy_file: str = ""
@@ -190,7 +190,7 @@ class LiveSettings:
             "masters": masters,
             "nodes": None if nodes is not None and nodes > self.nodes else nodes,
             "knobs": dict(knobs) or None,
-            "without": _in_order(without) or None,
+            "without": _sorted_tuple(without) or None,
             "ip_families": tuple(ip_families) or None,
             "runtime": runtime,
             "cri_socket": cri_socket,
@@ -199,7 +199,8 @@ class LiveSettings:
         for name, value in asked.items():
             if value is not None and value != (had := getattr(self, name)):
                 raise ContradictingSettings(
-                    f"the cluster there was made with {name} {_shown(had)}, not {_shown(value)}: "
+                    f"the cluster there was made with {name} {_as_json_text(had)}, not "
+                    f"{_as_json_text(value)}: "
                     "leave the option out, or use another directory"
                 )
 
@@ -239,7 +240,7 @@ def machine_capacity() -> dict[str, str]:
     }
 
 
-def _shown(value: Any) -> str:
+def _as_json_text(value: Any) -> str:
     return json.dumps(value, sort_keys=True)
 
 

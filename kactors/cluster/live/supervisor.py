@@ -121,6 +121,7 @@ class Supervisor:
             await self._run([*self.hosts.children.values()], until)
 
     async def _run(self, children: list[Child], until: Callable[[], Awaitable[str]]) -> None:
+        """Run the child processes until the cluster stops, then stop them."""
         async with trio.open_nursery() as nursery:
             for child in children:
                 nursery.start_soon(child.run)
@@ -153,12 +154,12 @@ class Supervisor:
                 if seen != before:
                     self._on_event(seen)
                     before = seen
-                if not ready and self._complete(seen):
+                if not ready and self._is_cluster_complete(seen):
                     ready = True
                     self._on_event(Ready(round(trio.current_time() - began, 3)))
                 await trio.sleep(_LOOK_SECONDS_READY if ready else _LOOK_SECONDS)
 
-    def _complete(self, seen: Seen) -> bool:
+    def _is_cluster_complete(self, seen: Seen) -> bool:
         everybody = len(seen.apiservers), len(seen.nodes)
         return everybody == (self._settings.masters, self._settings.nodes)
 

@@ -83,6 +83,7 @@ class NodePresence(Actor):
         self.start_soon(self._run)
 
     async def _run(self) -> None:
+        """Contact every apiserver periodically."""
         while True:
             async with open_nursery() as nursery:
                 for apiserver in self._apiservers:
@@ -90,6 +91,7 @@ class NodePresence(Actor):
             await sleep(_PERIOD)
 
     async def _ask(self, apiserver: Address) -> None:
+        """Send a health request, and ignore its outcome."""
         with suppress(RequestError):
             await self.request(apiserver, Health(), timeout=_PERIOD)
 

@@ -38,15 +38,17 @@ _CLIENT: Final = frozenset({"digital signature", "key encipherment", "client aut
 _SERVER: Final = frozenset({"digital signature", "key encipherment", "server auth"})
 
 
-def _texts(request: x509.CertificateSigningRequest, kind: x509.ObjectIdentifier) -> list[str]:
+def _subject_values(
+    request: x509.CertificateSigningRequest, kind: x509.ObjectIdentifier
+) -> list[str]:
     return [str(attribute.value) for attribute in request.subject.get_attributes_for_oid(kind)]
 
 
 def _common_name(request: x509.CertificateSigningRequest) -> str:
-    return next(iter(_texts(request, NameOID.COMMON_NAME)), "")
+    return next(iter(_subject_values(request, NameOID.COMMON_NAME)), "")
 
 
-def _names(request: x509.CertificateSigningRequest) -> Sequence[x509.GeneralName]:
+def _alternative_names(request: x509.CertificateSigningRequest) -> Sequence[x509.GeneralName]:
     try:
         return list(request.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
     except x509.ExtensionNotFound:
@@ -59,7 +61,7 @@ def _has_exactly(usages: Sequence[str], wanted: frozenset[str]) -> bool:
 
 
 def _fault_of_node(request: x509.CertificateSigningRequest) -> str:
-    if _texts(request, NameOID.ORGANIZATION_NAME) != [_NODES]:
+    if _subject_values(request, NameOID.ORGANIZATION_NAME) != [_NODES]:
         return f"subject organization is not {_NODES}"
     if not _common_name(request).startswith(_NODE):
         return f"subject common name does not begin with {_NODE}"
@@ -73,7 +75,7 @@ def _fault_of_kubelet_client(request: x509.CertificateSigningRequest, usages: Se
         (x509.DNSName, "DNS"), (x509.RFC822Name, "Email"), (x509.IPAddress, "IP"),
         (x509.UniformResourceIdentifier, "URI"),
     ):  # fmt: skip
-        if any(isinstance(name, kind) for name in _names(request)):
+        if any(isinstance(name, kind) for name in _alternative_names(request)):
             return f"{name} subjectAltNames are not allowed"
     return "" if _has_exactly(usages, _CLIENT) else "usages did not match [client auth]"
 
@@ -83,7 +85,7 @@ def _fault_of_kubelet_serving(
 ) -> str:
     if fault := _fault_of_node(request):
         return fault
-    names = _names(request)
+    names = _alternative_names(request)
     if not any(isinstance(name, x509.DNSName | x509.IPAddress) for name in names):
         return "DNS or IP subjectAltName is required"
     if any(isinstance(name, x509.RFC822Name) for name in names):
@@ -137,14 +139,14 @@ _RECOGNIZED: Final[
 )
 
 
-def _request_in(signing: Object) -> x509.CertificateSigningRequest:
+def _parse_request(signing: Object) -> x509.CertificateSigningRequest:
     try:
         return parse_certificate_request(signing)
     except MalformedCertificateRequest as problem:
         raise TerminalError(f"spec.request: {problem}") from problem
 
 
-def _condition(kind: str, reason: str, message: str, now: str) -> Object:
+def _true_condition(kind: str, reason: str, message: str, now: str) -> Object:
     return {"type": kind, "status": "True", "reason": reason, "message": message,
             "lastUpdateTime": now, "lastTransitionTime": now}  # fmt: skip
 
@@ -174,19 +176,19 @@ class ApprovingController(_Certificates):
             return None
         if get_condition(signing, "Approved") or get_condition(signing, "Denied"):
             return None
-        request = _request_in(signing)
+        request = _parse_request(signing)
         for recognizes, right, description in _RECOGNIZED:
-            if recognizes(signing, request) and await self._may(signing, right):
+            if recognizes(signing, request) and await self._is_requester_allowed(signing, right):
                 message = f"Auto approving {description} certificate after SubjectAccessReview."
                 now = format_time(self.now_ns())
-                approval = _condition("Approved", "AutoApproved", message, now)
+                approval = _true_condition("Approved", "AutoApproved", message, now)
                 conditions = [*field(signing, "status", "conditions", default=()), approval]
                 approved = replaced(signing, conditions, "status", "conditions")
                 await self.client.resource(REQUESTS).update(approved, subresource="approval")
                 return None
         return None
 
-    async def _may(self, signing: Object, right: str) -> bool:
+    async def _is_requester_allowed(self, signing: Object, right: str) -> bool:
         spec: Object = signing["spec"]
         review = {
             "apiVersion": "authorization.k8s.io/v1",
@@ -228,10 +230,12 @@ class SigningController(_Certificates):
         settled = not is_true(signing, "Approved") or is_true(signing, "Failed")
         if settled or spec["signerName"] not in SIGNERS:
             return None
-        request, now_ns = _request_in(signing), self.now_ns()
+        request, now_ns = _parse_request(signing), self.now_ns()
         status: Object = dict(signing["status"])
         if fault := fault_of(signing, request):
-            failure = _condition("Failed", "SignerValidationFailure", fault, format_time(now_ns))
+            failure = _true_condition(
+                "Failed", "SignerValidationFailure", fault, format_time(now_ns)
+            )
             status["conditions"] = [*status["conditions"], failure]
         else:
             seconds = spec.get("expirationSeconds")

@@ -52,10 +52,12 @@ class CronJobController(ObjectController):
         self.job_writes = OwnWrites(jobs)
         self.listen(
             cron_jobs,
-            ResourceEventHandlerFuncs(add=self._look, delete=self._look, update=self._changed),
+            ResourceEventHandlerFuncs(
+                add=self._enqueue, delete=self._enqueue, update=self._changed
+            ),
         )
 
-    def _look(self, cron_job: Object) -> None:
+    def _enqueue(self, cron_job: Object) -> None:
         self.queue.add(key_of(cron_job))
 
     def _changed(self, old: Object, new: Object) -> None:
@@ -67,12 +69,12 @@ class CronJobController(ObjectController):
         """
         keys = ("schedule", "timeZone")
         if all(old["spec"].get(key) == new["spec"].get(key) for key in keys):
-            self._look(new)
+            self._enqueue(new)
             return
         try:
             wait = next_run_in(new, _schedule_of(new), self.now_ns())
         except MalformedSchedule:
-            self._look(new)
+            self._enqueue(new)
             return
         if wait is not None:
             self.queue.add_after(key_of(new), wait)
@@ -96,8 +98,8 @@ class CronJobController(ObjectController):
                 problem, UnknownTimeZone
             )
             if not (is_being_deleted(cron_job) or suspended):
-                step = attrs.evolve(step, notes=(*step.notes, _complaint(cron_job, problem)))
-        await self._carry_out(key, cron_job, step)
+                step = attrs.evolve(step, notes=(*step.notes, _schedule_warning(cron_job, problem)))
+        await self._execute_plan(key, cron_job, step)
         return step.check_in
 
     async def _latest(self, cron_job: Object, jobs: list[Object]) -> Object:
@@ -133,7 +135,7 @@ class CronJobController(ObjectController):
                 fetched.append(job)
         return fetched
 
-    async def _carry_out(self, key: str, cron_job: Object, step: Plan) -> None:
+    async def _execute_plan(self, key: str, cron_job: Object, step: Plan) -> None:
         for note in step.notes:
             self.recorder.event(cron_job, note.type, note.reason, note.message)
         jobs = self.client.resource("jobs")
@@ -178,7 +180,7 @@ def _schedule_of(cron_job: Object) -> CronSchedule:
     return parse_schedule(spec["schedule"], spec.get("timeZone") or "")
 
 
-def _complaint(cron_job: Object, problem: MalformedSchedule) -> Note:
+def _schedule_warning(cron_job: Object, problem: MalformedSchedule) -> Note:
     spec: Object = cron_job["spec"]
     if isinstance(problem, UnknownTimeZone):
         zone = spec["timeZone"]

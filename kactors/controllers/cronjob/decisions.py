@@ -137,7 +137,7 @@ def plan(cron_job: Object, schedule: CronSchedule, jobs: Sequence[Object], now_n
 
     deadline = field(cron_job, "spec", "startingDeadlineSeconds")
     if deadline is not None and due + deadline * SECOND < now_ns:
-        message = f"Missed scheduled time to start a job: {_rfc1123(due)}"
+        message = f"Missed scheduled time to start a job: {_format_rfc1123(due)}"
         return because(WARNING, "MissSchedule", message)
     job = job_of(cron_job, due)
     started = [reference["name"] for reference in quiet.status.get("active", ())]
@@ -164,11 +164,11 @@ def observe(cron_job: Object, jobs: Sequence[Object]) -> Plan:
     Only Jobs that the status names as active count as runs. Other Jobs that the CronJob controls,
     such as those that ``kubectl create job --from`` creates, are ignored.
     """
-    delete = _beyond_limits(cron_job, jobs)
+    delete = _jobs_beyond_history_limits(cron_job, jobs)
     # Upstream deletes first, and then finds that the Job is gone.
     gone = {uid_of(job) for job in delete}
     left = [job for job in jobs if uid_of(job) not in gone]
-    return Plan(_status(cron_job, jobs), delete=delete, notes=tuple(_seen(cron_job, left)))
+    return Plan(_compute_status(cron_job, jobs), delete=delete, notes=tuple(_seen(cron_job, left)))
 
 
 def next_run_in(cron_job: Object, schedule: CronSchedule, now_ns: int) -> float | None:
@@ -178,14 +178,14 @@ def next_run_in(cron_job: Object, schedule: CronSchedule, now_ns: int) -> float 
 
     Source: ``nextScheduleTimeDuration``.
     """
-    earliest = _last_known(cron_job)
+    earliest = _last_schedule_ns(cron_job)
     following = schedule.next_after(schedule.last_until(earliest, now_ns) or earliest)
     if following is not None and following <= now_ns:  # the clock was behind the last run
         following = schedule.next_after(now_ns)
     return None if following is None else (following - now_ns) / SECOND + 0.1
 
 
-def _last_known(cron_job: Object) -> int:
+def _last_schedule_ns(cron_job: Object) -> int:
     last = field(cron_job, "status", "lastScheduleTime")
     return parse_time(last) if last else creation_time_of(cron_job)
 
@@ -204,7 +204,7 @@ def _earliest(cron_job: Object, now_ns: int) -> int:
     As upstream's, it is where ``@every`` counts from: with a deadline that is shorter than its
     interval, no run is ever due.
     """
-    earliest = _last_known(cron_job)
+    earliest = _last_schedule_ns(cron_job)
     deadline = field(cron_job, "spec", "startingDeadlineSeconds")
     if deadline is not None:
         earliest = max(earliest, now_ns - deadline * SECOND)
@@ -220,7 +220,7 @@ def _missed_many(cron_job: Object, schedule: CronSchedule, now_ns: int) -> bool:
     return (now_ns - first) // (second - first) + 1 > _MANY
 
 
-def _rfc1123(time_ns: int) -> str:
+def _format_rfc1123(time_ns: int) -> str:
     moment = datetime.fromtimestamp(time_ns // SECOND, UTC)
     return format_datetime(moment)
 
@@ -252,7 +252,7 @@ def _seen(cron_job: Object, jobs: Sequence[Object]) -> Iterator[Note]:
     for job in jobs:
         known = uid_of(job) in listed
         if is_finished(job) and known:
-            kind = "Complete" if _ended_as(job, "Complete") else "Failed"
+            kind = "Complete" if _has_condition(job, "Complete") else "Failed"
             message = f"Saw completed job: {name_of(job)}, condition: {kind}"
             yield Note(NORMAL, "SawCompletedJob", message)
         elif not is_finished(job) and not known:
@@ -264,7 +264,7 @@ def _seen(cron_job: Object, jobs: Sequence[Object]) -> Iterator[Note]:
             yield Note(NORMAL, "MissingJob", f"Active job went missing: {name}")
 
 
-def _status(cron_job: Object, jobs: Sequence[Object]) -> Object:
+def _compute_status(cron_job: Object, jobs: Sequence[Object]) -> Object:
     status: Object = {**(cron_job.get("status") or {})}
     running = {uid_of(job) for job in jobs if not is_finished(job)}
     active = [
@@ -279,12 +279,12 @@ def _status(cron_job: Object, jobs: Sequence[Object]) -> Object:
     return status
 
 
-def _ended_as(job: Object, kind: str) -> bool:
+def _has_condition(job: Object, kind: str) -> bool:
     return (get_condition(job, kind) or {}).get("status") == "True"
 
 
 def _completed_at(job: Object) -> str | None:
-    return field(job, "status", "completionTime") if _ended_as(job, "Complete") else None
+    return field(job, "status", "completionTime") if _has_condition(job, "Complete") else None
 
 
 def _age(job: Object) -> tuple[bool, str, str]:
@@ -293,12 +293,12 @@ def _age(job: Object) -> tuple[bool, str, str]:
     return not start, start, name_of(job)
 
 
-def _beyond_limits(cron_job: Object, jobs: Sequence[Object]) -> tuple[Object, ...]:
+def _jobs_beyond_history_limits(cron_job: Object, jobs: Sequence[Object]) -> tuple[Object, ...]:
     surplus: list[Object] = []
     for kind, key, default in (("Complete", "successfulJobsHistoryLimit", 3),
                                ("Failed", "failedJobsHistoryLimit", 1)):  # fmt: skip
         limit: int = field(cron_job, "spec", key, default=default)
-        ended = [job for job in jobs if is_finished(job) and _ended_as(job, kind)]
+        ended = [job for job in jobs if is_finished(job) and _has_condition(job, kind)]
         ended.sort(key=_age)
         surplus.extend(ended[: max(0, len(ended) - limit)])
     return tuple(surplus)

@@ -235,6 +235,7 @@ class _Step:
         self.ended: list[Object] = []
 
     def plan(self) -> Plan:
+        """Return the pods to create and to delete."""
         return Plan(tuple(self.create), tuple(self.delete), tuple(self.ended))
 
     def is_new(self, pod: Object) -> bool:
@@ -244,6 +245,7 @@ class _Step:
         return is_available(pod, self.min_ready, self.now_ns)
 
     def staying(self, node: str) -> list[Object]:
+        """Return a node's pods that are not being deleted."""
         return [pod for pod in self.on_node.get(node, ()) if not is_being_deleted(pod)]
 
     # -- one pod on each node --------------------------------------------------------------------
@@ -258,11 +260,11 @@ class _Step:
             if not fit.may_stay:
                 self.delete.extend(self.staying(name))
             elif name in self.on_node:
-                self._tidy(name, fit)
+                self._remove_surplus_pods(name, fit)
             elif fit.should_run:
                 self.create.append(name)
 
-    def _tidy(self, name: str, fit: Fitness) -> None:
+    def _remove_surplus_pods(self, name: str, fit: Fitness) -> None:
         pods = self.staying(name)
         self.ended.extend(pod for pod in pods if is_terminal(pod))
         running = [pod for pod in pods if not is_terminal(pod)]

@@ -81,7 +81,7 @@ class DeploymentController(ObjectController):
             message = "This deployment is selecting all pods. A non-empty selector is required."
             self.recorder.event(deployment, WARNING, "SelectingAll", message)
             return None
-        sets = await self._sets_of(deployment, selector)
+        sets = await self._claim_replica_sets(deployment, selector)
         if not is_being_deleted(deployment):
             wish = rollback(deployment, sets)
             if wish is not None:
@@ -94,20 +94,22 @@ class DeploymentController(ObjectController):
             for replica_set in sets
         }
         step = plan(deployment, sets, pods, self.now_ns())
-        await self._carry_out(key, deployment, step)
+        await self._execute_plan(key, deployment, step)
         return step.check_in
 
-    async def _sets_of(self, deployment: Object, selector: LabelSelector) -> list[Object]:
+    async def _claim_replica_sets(
+        self, deployment: Object, selector: LabelSelector
+    ) -> list[Object]:
         claimable = candidates(self.sets, deployment)
         return await self.claim("deployments", "replicasets", deployment, selector, claimable)
 
-    async def _carry_out(self, key: str, deployment: Object, step: Plan) -> None:
+    async def _execute_plan(self, key: str, deployment: Object, step: Plan) -> None:
         sets = self.client.resource("replicasets")
         if step.create is not None:
             await self._create(key, deployment, step.create)
         for changed_set in step.update:
             self.own_writes.note(key, await sets.update(changed_set))
-            self._tell_scaling(deployment, changed_set)
+            self._record_scaling_event(deployment, changed_set)
         for old_set in step.delete:
             options = {"preconditions": {"uid": uid_of(old_set)}}
             try:
@@ -118,7 +120,7 @@ class DeploymentController(ObjectController):
             written = await self.client.resource("deployments").update_status(step.deployment)
             self.status_writes.note(key, written)
 
-    def _tell_scaling(self, deployment: Object, changed: Object) -> None:
+    def _record_scaling_event(self, deployment: Object, changed: Object) -> None:
         before = self.sets.get(name_of(changed), namespace_of(changed)) or {}
         old = field(before, "spec", "replicas", default=1)
         new = changed["spec"]["replicas"]

@@ -80,21 +80,22 @@ class _Step:
         self.updates: dict[str, Object] = {}
 
     def plan(self) -> Plan:
+        """Return the next step of scaling or rolling out the Deployment."""
         deployment = self.deployment
         if is_being_deleted(deployment):
-            return self._finish(rollout=False)
+            return self._build_plan(rollout=False)
         if (conditions := status.paused_conditions(deployment, self.now_ns)) is not None:
             self.deployment = replaced(deployment, conditions, "status", "conditions")
         if field(deployment, "spec", "paused") or self._was_scaled():
-            self._number_new()
+            self._set_new_revision()
             self._scale()
-            return self._finish(rollout=False)
-        self._number_new()
+            return self._build_plan(rollout=False)
+        self._set_new_revision()
         if field(deployment, "spec", "strategy", "type") == "Recreate":
             moved = self._recreate()
         else:
             moved = self._roll()
-        return self._finish(rollout=True, clean=not moved)
+        return self._build_plan(rollout=True, clean=not moved)
 
     # -- the ReplicaSets -------------------------------------------------------------------------
 
@@ -103,22 +104,22 @@ class _Step:
         """The revision number of the present template."""
         return revisions.max_revision(self.olds) + 1
 
-    def _number_new(self) -> None:
+    def _set_new_revision(self) -> None:
         if self.new is None:
             return
         numbered = revisions.with_revision(self.deployment, self.new, self.revision)
         if numbered is not self.new:
-            self._update(numbered)
+            self._plan_update(numbered)
             self.new = numbered
 
-    def _update(self, replica_set: Object) -> None:
+    def _plan_update(self, replica_set: Object) -> None:
         self.updates[name_of(replica_set)] = replica_set
 
     def _resize(self, replica_set: Object, replicas: int) -> Object:
         if field(replica_set, "spec", "replicas", default=1) == replicas:
             return replica_set
         resized = revisions.with_counts(replica_set, self.limits, replicas)
-        self._update(resized)
+        self._plan_update(resized)
         return resized
 
     def _resize_olds(self, sizes: Mapping[str, int]) -> bool:
@@ -128,7 +129,7 @@ class _Step:
         ]
         return bool(sizes)
 
-    def _make_new(self, replicas: int) -> None:
+    def _plan_new_replica_set(self, replicas: int) -> None:
         self.create = revisions.new_replica_set(
             self.deployment, self.revision, self.limits, replicas
         )
@@ -137,7 +138,7 @@ class _Step:
         """Return whether the Deployment was scaled, by an annotation of its ReplicaSets."""
         active = [
             replica_set
-            for replica_set in self._all()
+            for replica_set in self._all_replica_sets()
             if revisions.count_of(replica_set).replicas > 0
         ]
         wanted = (annotations_of(replica_set).get(revisions.DESIRED) for replica_set in active)
@@ -145,7 +146,7 @@ class _Step:
             desired is not None and desired != str(self.limits.desired) for desired in wanted
         )
 
-    def _all(self) -> list[Object]:
+    def _all_replica_sets(self) -> list[Object]:
         return [*self.olds, *([self.new] if self.new else [])]
 
     # -- strategies ------------------------------------------------------------------------------
@@ -155,7 +156,7 @@ class _Step:
         olds = [revisions.count_of(replica_set) for replica_set in self.olds]
         if self.new is None:
             none = rolling.SetCount("", 0, 0, 0)
-            self._make_new(rolling.new_set_replicas(self.limits, none, olds))
+            self._plan_new_replica_set(rolling.new_set_replicas(self.limits, none, olds))
             return True
         new = revisions.count_of(self.new)
         size = rolling.new_set_replicas(self.limits, new, olds)
@@ -178,7 +179,7 @@ class _Step:
                for pod in pods):  # fmt: skip
             return True
         if self.new is None:
-            self._make_new(self.limits.desired)
+            self._plan_new_replica_set(self.limits.desired)
             return True
         before = self.new
         self.new = self._resize(before, self.limits.desired)
@@ -191,14 +192,14 @@ class _Step:
         """
         active = [
             replica_set
-            for replica_set in self._all()
+            for replica_set in self._all_replica_sets()
             if revisions.count_of(replica_set).replicas > 0
         ]
         if len(active) <= 1:
             latest = max(self.olds, key=creation_time_of, default=None)
             only_set = active[0] if active else self.new or latest
             if only_set is not None:
-                self._apply({name_of(only_set): self.limits.desired})
+                self._apply_sizes({name_of(only_set): self.limits.desired})
             return
         if self.new is not None and self._is_saturated(self.new):
             for old_set in self.olds:
@@ -207,15 +208,15 @@ class _Step:
         if field(self.deployment, "spec", "strategy", "type") != "Recreate":
             counts = [revisions.count_of(replica_set) for replica_set in active]
             known = field(self.deployment, "status", "replicas", default=0)
-            self._apply(rolling.proportional_replicas(self.limits, counts, known))
+            self._apply_sizes(rolling.proportional_replicas(self.limits, counts, known))
 
-    def _apply(self, sizes: Mapping[str, int]) -> None:
-        for replica_set in self._all():
+    def _apply_sizes(self, sizes: Mapping[str, int]) -> None:
+        for replica_set in self._all_replica_sets():
             if name_of(replica_set) not in sizes:
                 continue
             noted = revisions.with_counts(replica_set, self.limits, sizes[name_of(replica_set)])
             if noted != replica_set:
-                self._update(noted)
+                self._plan_update(noted)
 
     def _is_saturated(self, new: Object) -> bool:
         desired = self.limits.desired
@@ -225,9 +226,11 @@ class _Step:
 
     # -- the end ---------------------------------------------------------------------------------
 
-    def _finish(self, *, rollout: bool, clean: bool = False) -> Plan:
+    def _build_plan(self, *, rollout: bool, clean: bool = False) -> Plan:
         deployment, now_ns = self.deployment, self.now_ns
-        new_status = status.calculate_status(deployment, self._all(), self.new, self.limits, now_ns)
+        new_status = status.calculate_status(
+            deployment, self._all_replica_sets(), self.new, self.limits, now_ns
+        )
         if self.create is not None:
             new_status["conditions"] = status.set_created(
                 deployment, new_status["conditions"], self.create, now_ns
@@ -240,7 +243,7 @@ class _Step:
         cleans = settled or field(deployment, "spec", "paused")
         if rollout and self.create is None:  # what it creates, it looks at next time
             new_status = status.rollout_status(
-                deployment, self._all(), self.new, new_status, now_ns
+                deployment, self._all_replica_sets(), self.new, new_status, now_ns
             )
         wanted = replaced(deployment, without_empty_counts("deployments", new_status), "status")
         if (numbered := self.create or self.new) is not None:

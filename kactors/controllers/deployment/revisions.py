@@ -35,7 +35,7 @@ _NOT_COPIED: Final = (
 )  # fmt: skip
 
 
-def _number(text: str | None) -> int:
+def _int_or_zero(text: str | None) -> int:
     try:
         return int(text or 0)
     except ValueError:
@@ -44,7 +44,7 @@ def _number(text: str | None) -> int:
 
 def revision_of_set(replica_set: Object) -> int:
     """Return the revision number of a ReplicaSet; 0 if it has none."""
-    return _number(annotations_of(replica_set).get(REVISION))
+    return _int_or_zero(annotations_of(replica_set).get(REVISION))
 
 
 def max_revision(sets: Iterable[Object]) -> int:
@@ -59,7 +59,7 @@ def count_of(replica_set: Object) -> SetCount:
         created_ns=creation_time_of(replica_set),
         replicas=field(replica_set, "spec", "replicas", default=1),
         available=field(replica_set, "status", "availableReplicas", default=0),
-        max_replicas=_number(annotations_of(replica_set).get(MAX)),
+        max_replicas=_int_or_zero(annotations_of(replica_set).get(MAX)),
     )
 
 
@@ -107,7 +107,9 @@ def new_replica_set(deployment: Object, revision: int, limits: Limits, replicas:
     template["metadata"] = {**(template.get("metadata") or {}), "labels": labels}
     selector = deep_copy(spec["selector"])
     selector["matchLabels"] = {**(selector.get("matchLabels") or {}), HASH_LABEL: digest}
-    annotations = _copied(deployment) | _counts(limits) | {REVISION: str(revision)}
+    annotations = (
+        _copied_annotations(deployment) | _replica_annotations(limits) | {REVISION: str(revision)}
+    )
     min_ready = spec.get("minReadySeconds")
     return {
         "apiVersion": "apps/v1",
@@ -128,18 +130,18 @@ def new_replica_set(deployment: Object, revision: int, limits: Limits, replicas:
     }
 
 
-def _copied(deployment: Object) -> dict[str, str]:
+def _copied_annotations(deployment: Object) -> dict[str, str]:
     return {key: value for key, value in annotations_of(deployment).items()
             if key not in _NOT_COPIED}  # fmt: skip
 
 
-def _counts(limits: Limits) -> dict[str, str]:
+def _replica_annotations(limits: Limits) -> dict[str, str]:
     return {DESIRED: str(limits.desired), MAX: str(limits.most)}
 
 
 def with_counts(replica_set: Object, limits: Limits, replicas: int) -> Object:
     """Return the ReplicaSet with new replicas, and the annotations for proportional scaling."""
-    annotations = {**annotations_of(replica_set), **_counts(limits)}
+    annotations = {**annotations_of(replica_set), **_replica_annotations(limits)}
     scaled = replaced(replica_set, annotations, "metadata", "annotations")
     return replaced(scaled, replicas, "spec", "replicas")
 
@@ -151,7 +153,7 @@ def with_revision(deployment: Object, replica_set: Object, revision: int) -> Obj
     earlier revisions. If nothing changes, the same object is returned.
     """
     old = annotations_of(replica_set)
-    annotations = {**old, **_copied(deployment)}
+    annotations = {**old, **_copied_annotations(deployment)}
     had = revision_of_set(replica_set)
     if had < revision:
         annotations[REVISION] = str(revision)
@@ -205,20 +207,20 @@ def rollback(deployment: Object, sets: Sequence[Object]) -> Rollback | None:
     if not text.isascii() or not text.isdigit():
         return Rollback(satisfied, "DeploymentRollbackRevisionNotFound",
                         f"Unable to understand the revision {text!r}.")  # fmt: skip
-    revision = int(text) or _last_revision(sets)
+    revision = int(text) or _previous_revision(sets)
     for replica_set in sets:
         if revision and revision_of_set(replica_set) == revision:
-            return _to(satisfied, replica_set["spec"]["template"], revision)
+            return _roll_back_to(satisfied, replica_set["spec"]["template"], revision)
     return Rollback(satisfied, "DeploymentRollbackRevisionNotFound",
                     "Unable to find the revision to rollback to.")  # fmt: skip
 
 
-def _last_revision(sets: Sequence[Object]) -> int:
+def _previous_revision(sets: Sequence[Object]) -> int:
     newest = max_revision(sets)
     return max_revision([older for older in sets if revision_of_set(older) != newest])
 
 
-def _to(deployment: Object, template: Object, revision: int) -> Rollback:
+def _roll_back_to(deployment: Object, template: Object, revision: int) -> Rollback:
     if equal_ignoring_hash(deployment["spec"]["template"], template):
         message = (
             f"The rollback revision contains the same template as current deployment "

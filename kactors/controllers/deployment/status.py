@@ -25,7 +25,7 @@ RESUMED: Final = "DeploymentResumed"
 _NO_DEADLINE: Final = 2**31 - 1
 
 
-def _sum(sets: Sequence[Object], key: str) -> int:
+def _sum_status_field(sets: Sequence[Object], key: str) -> int:
     return sum(field(replica_set, "status", key, default=0) for replica_set in sets)
 
 
@@ -40,16 +40,16 @@ def calculate_status(
         limits: see `limits_of`.
         now_ns: nanoseconds since 1970.
     """
-    available = _sum(sets, "availableReplicas")
+    available = _sum_status_field(sets, "availableReplicas")
     asked = sum(field(replica_set, "spec", "replicas", default=1) for replica_set in sets)
     status: Object = {
         "observedGeneration": generation_of(deployment),
-        "replicas": _sum(sets, "replicas"),
-        "updatedReplicas": _sum([new] if new else [], "replicas"),
-        "readyReplicas": _sum(sets, "readyReplicas"),
+        "replicas": _sum_status_field(sets, "replicas"),
+        "updatedReplicas": _sum_status_field([new] if new else [], "replicas"),
+        "readyReplicas": _sum_status_field(sets, "readyReplicas"),
         "availableReplicas": available,
         "unavailableReplicas": max(0, asked - available),
-        "terminatingReplicas": _sum(sets, "terminatingReplicas"),
+        "terminatingReplicas": _sum_status_field(sets, "terminatingReplicas"),
     }
     collisions = field(deployment, "status", "collisionCount")
     if collisions is not None:
@@ -57,14 +57,14 @@ def calculate_status(
     enough = available >= limits.least_available
     word = "has" if enough else "does not have"
     reason = "MinimumReplicasAvailable" if enough else "MinimumReplicasUnavailable"
-    condition = _condition("Available", "True" if enough else "False", reason,
+    condition = _new_condition("Available", "True" if enough else "False", reason,
                            f"Deployment {word} minimum availability.", now_ns)  # fmt: skip
     conditions = field(deployment, "status", "conditions", default=())
     status["conditions"] = set_condition(conditions, condition)
     return status
 
 
-def _condition(kind: str, status: str, reason: str, message: str, now_ns: int) -> Object:
+def _new_condition(kind: str, status: str, reason: str, message: str, now_ns: int) -> Object:
     now = format_time(now_ns)
     return {"type": kind, "status": status, "reason": reason, "message": message,
             "lastUpdateTime": now, "lastTransitionTime": now}  # fmt: skip
@@ -133,7 +133,7 @@ def rollout_status(
         and current is not None
         and current.get("reason") == NEW_SET_AVAILABLE
     ):
-        conditions = _with_progress(deployment, new, status, current, now_ns)
+        conditions = _with_progress_condition(deployment, new, status, current, now_ns)
     conditions = without_condition(conditions, "ReplicaFailure")
     newest_first = ([new] if new else []) + list(sets)
     for replica_set in newest_first:
@@ -144,14 +144,14 @@ def rollout_status(
     return {**status, "conditions": conditions}
 
 
-def _with_progress(
+def _with_progress_condition(
     deployment: Object, new: Object | None, status: Object, current: Object | None, now_ns: int
 ) -> list[Object]:
     subject = f'ReplicaSet "{name_of(new)}"' if new else f'Deployment "{name_of(deployment)}"'
     conditions: list[Object] = status["conditions"]
 
     def condition(value: str, reason: str, message: str) -> Object:
-        return _condition("Progressing", value, reason, f"{subject} {message}", now_ns)
+        return _new_condition("Progressing", value, reason, f"{subject} {message}", now_ns)
 
     if is_complete(deployment, status):
         done = condition("True", NEW_SET_AVAILABLE, "has successfully progressed.")
@@ -176,7 +176,7 @@ def set_created(deployment: Object, conditions: Sequence[Object], new: Object,
         return list(conditions)
     message = f'Created new replica set "{name_of(new)}"'
     return set_condition(
-        conditions, _condition("Progressing", "True", NEW_SET_CREATED, message, now_ns)
+        conditions, _new_condition("Progressing", "True", NEW_SET_CREATED, message, now_ns)
     )
 
 
@@ -187,7 +187,7 @@ def set_found(deployment: Object, conditions: Sequence[Object], new: Object,
     if known or not has_deadline(deployment):
         return list(conditions)
     message = f'Found new replica set "{name_of(new)}"'
-    return [*conditions, _condition("Progressing", "True", NEW_SET_FOUND, message, now_ns)]
+    return [*conditions, _new_condition("Progressing", "True", NEW_SET_FOUND, message, now_ns)]
 
 
 def paused_conditions(deployment: Object, now_ns: int) -> list[Object] | None:
@@ -203,7 +203,7 @@ def paused_conditions(deployment: Object, now_ns: int) -> list[Object] | None:
     if reason == TIMED_OUT or paused == (reason == PAUSED):
         return None
     word, reason = ("paused", PAUSED) if paused else ("resumed", RESUMED)
-    condition = _condition("Progressing", "Unknown", reason, f"Deployment is {word}", now_ns)
+    condition = _new_condition("Progressing", "Unknown", reason, f"Deployment is {word}", now_ns)
     return set_condition(field(deployment, "status", "conditions", default=()), condition)
 
 

@@ -116,7 +116,9 @@ class EndpointSliceController(SliceWriter):
     def setup(self) -> None:
         """Watch Services, the pods that they select, and EndpointSlices."""
         self.services = self.reconciles("services").lister
-        self.pods = self.observes("pods", self._selecting, batch_seconds=BATCH_SECONDS).lister
+        self.pods = self.observes(
+            "pods", self._selecting_service_keys, batch_seconds=BATCH_SECONDS
+        ).lister
         self.triggers = TriggerTimes()
         self.look_at_slices()
         #: Services whose endpoints are hinted by zone, each with why its families have no hints.
@@ -125,7 +127,7 @@ class EndpointSliceController(SliceWriter):
         self._memos: dict[str, EndpointMemo] = {}
         self.nodes = self.observes("nodes", self._zones_changed).lister
 
-    def _selecting(self, pod: Object) -> list[str]:
+    def _selecting_service_keys(self, pod: Object) -> list[str]:
         services = self.services.list(namespace_of(pod))
         return [key_of(service) for service in services_of_pod(pod, services)]
 

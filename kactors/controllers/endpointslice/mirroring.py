@@ -65,7 +65,7 @@ def mirrored(endpoints: Object) -> dict[Group, list[Endpoint]]:
              port.get("appProtocol") or "")
             for port in subset.get("ports") or ()
         )  # fmt: skip
-        for body in list(_bodies(subset))[:MAX_PER_SUBSET]:
+        for body in list(_endpoints_of_subset(subset))[:MAX_PER_SUBSET]:
             family = "IPv6" if ":" in body["addresses"][0] else "IPv4"
             group = wanted.setdefault((family, ports), [])
             group.append(Endpoint(identity(body), body))
@@ -75,12 +75,12 @@ def mirrored(endpoints: Object) -> dict[Group, list[Endpoint]]:
 def skipped_addresses(endpoints: Object) -> int:
     """Return the number of addresses above the limit for mirroring."""
     return sum(
-        max(0, len(list(_bodies(subset))) - MAX_PER_SUBSET)
+        max(0, len(list(_endpoints_of_subset(subset))) - MAX_PER_SUBSET)
         for subset in endpoints.get("subsets") or ()
     )
 
 
-def _bodies(subset: Object) -> Iterator[Object]:
+def _endpoints_of_subset(subset: Object) -> Iterator[Object]:
     for key, ready in (("addresses", True), ("notReadyAddresses", False)):
         for address in subset.get(key) or ():
             body: Object = {"addresses": [address["ip"]], "conditions": {"ready": ready}}

@@ -153,12 +153,12 @@ def plan(
         metadata: the labels and annotations of the slices; by default derived from the Service.
         placeholders: whether to create an empty slice for an IP family without endpoints.
     """
-    metadata = metadata or {"labels": _labels(service)}
+    metadata = metadata or {"labels": _slice_labels(service)}
     groups: dict[Group, list[Object]] = {}
     others: list[Object] = []
     for endpoint_slice in existing:
         mine = is_controlled_by(endpoint_slice, service)
-        (groups.setdefault(_group_of(endpoint_slice), []) if mine else others).append(
+        (groups.setdefault(_family_and_ports(endpoint_slice), []) if mine else others).append(
             endpoint_slice
         )
     wanted = {group: wanted.get(group, ()) for group in (*groups, *wanted)}
@@ -168,7 +168,7 @@ def plan(
     for group, endpoints in wanted.items():
         pieces = _fill(groups.get(group, ()), endpoints, max_endpoints)
         for old, bodies in pieces:
-            piece = _slice(service, group, bodies, metadata)
+            piece = _new_slice(service, group, bodies, metadata)
             if old is None:
                 create.append(piece)
             elif not bodies:
@@ -236,7 +236,7 @@ def _keep_placeholders(
     for family in families(service):
         if any(endpoints for group, endpoints in wanted.items() if group[0] == family):
             continue
-        placeholder = _slice(service, (family, ()), [], metadata)
+        placeholder = _new_slice(service, (family, ()), [], metadata)
         for index, old in enumerate(delete):
             if _changed(old, placeholder) is None:
                 del delete[index]
@@ -257,14 +257,16 @@ def _recycle(create: list[Object], update: list[Object], delete: list[Object]) -
                 break
 
 
-def _labels(service: Object) -> dict[str, str]:
+def _slice_labels(service: Object) -> dict[str, str]:
     labels = {key: value for key, value in labels_of(service).items() if key != HEADLESS}
     if is_headless(service):
         labels[HEADLESS] = ""
     return {**labels, SERVICE_NAME: name_of(service), MANAGED_BY: CONTROLLER}
 
 
-def _slice(service: Object, group: Group, endpoints: Sequence[Object], metadata: Object) -> Object:
+def _new_slice(
+    service: Object, group: Group, endpoints: Sequence[Object], metadata: Object
+) -> Object:
     family, ports = group
     return {
         "apiVersion": "discovery.k8s.io/v1",
@@ -277,17 +279,17 @@ def _slice(service: Object, group: Group, endpoints: Sequence[Object], metadata:
         },
         "addressType": family,
         "endpoints": list(endpoints),
-        "ports": [_port(port) for port in ports],
+        "ports": [_endpoint_port(port) for port in ports],
     }
 
 
-def _port(key: PortKey) -> Object:
+def _endpoint_port(key: PortKey) -> Object:
     name, protocol, number, application = key
     port: Object = {"name": name, "protocol": protocol, "port": number}
     return {**port, "appProtocol": application} if application else port
 
 
-def _group_of(endpoint_slice: Object) -> Group:
+def _family_and_ports(endpoint_slice: Object) -> Group:
     ports = [
         (port.get("name") or "", port.get("protocol") or "TCP", port.get("port") or 0,
          port.get("appProtocol") or "")
@@ -305,7 +307,7 @@ def _changed(old: Object, piece: Object) -> Object | None:
     annotations = annotations_of(old) if wanted is None else wanted
     same = (
         (old.get("endpoints") or []) == piece["endpoints"]
-        and _group_of(old) == _group_of(piece)
+        and _family_and_ports(old) == _family_and_ports(piece)
         and labels_of(old) == labels_of(piece)
         and annotations == annotations_of(old)
     )

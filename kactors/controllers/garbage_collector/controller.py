@@ -69,7 +69,9 @@ class GarbageCollector(ObjectController):
         definitions = self.follows(
             DEFINITIONS,
             ResourceEventHandlerFuncs(
-                add=self._follow, update=lambda _, new: self._follow(new), delete=self._unfollow
+                add=self._follow,
+                update=lambda _, new: self._follow(new),
+                delete=self._stop_watching,
             ),
         )
         self.kinds = Kinds(definitions)
@@ -81,7 +83,7 @@ class GarbageCollector(ObjectController):
             informer = self._informers[kind.names] = self.informers.informer(kind.names)
             self.listen(informer, self._grower)
 
-    def _unfollow(self, definition: Object) -> None:
+    def _stop_watching(self, definition: Object) -> None:
         kind = defined(definition)
         informer = None if kind is None else self._informers.pop(kind.names, None)
         if kind is not None and informer is not None:
@@ -140,19 +142,19 @@ class GarbageCollector(ObjectController):
             if their_client is None:
                 return
             try:
-                known = self._cached(their_client, dependent)
+                known = self._cached_object(their_client, dependent)
                 if known is None or not await _disown(their_client, known, uid):
                     identity = dependent.identity
                     obj = await their_client.get(identity.name, identity.namespace)
                     if uid_of(obj) == dependent.uid:
-                        await _patch(their_client, obj, patch_owners(obj, without=(uid,)))
+                        await _merge_patch(their_client, obj, patch_owners(obj, without=(uid,)))
             except NotFound:
                 return
 
         await parallelize(ORPHANED_AT_ONCE, self.graph.dependents(uid), release)
-        await _patch(client, owner, patch_finalizers(owner, ORPHAN))
+        await _merge_patch(client, owner, patch_finalizers(owner, ORPHAN))
 
-    def _cached(self, client: ResourceClient, node: Node) -> Object | None:
+    def _cached_object(self, client: ResourceClient, node: Node) -> Object | None:
         informer = self._informers.get(client.resource)
         identity = node.identity
         key = f"{identity.namespace}/{identity.name}" if identity.namespace else identity.name
@@ -166,7 +168,7 @@ class GarbageCollector(ObjectController):
         """
         blocking = self.graph.blocking(uid_of(owner))
         if not blocking:
-            await _patch(client, owner, patch_finalizers(owner, FOREGROUND))
+            await _merge_patch(client, owner, patch_finalizers(owner, FOREGROUND))
         for dependent in blocking:
             if not dependent.waiting:
                 self.queue.add(dependent.uid)
@@ -181,11 +183,11 @@ class GarbageCollector(ObjectController):
         circle = any(dependent.waiting for dependent in dependents)
         match decide(obj, states, dependents=bool(dependents), circle=circle):
             case DropOwners(uids):
-                await _patch(client, obj, patch_owners(obj, without=uids))
+                await _merge_patch(client, obj, patch_owners(obj, without=uids))
             case Delete(policy, unblock):
                 if unblock:
                     sometimes(_CIRCLE)
-                    obj = await _patch(client, obj, patch_owners(obj, unblock=True))
+                    obj = await _merge_patch(client, obj, patch_owners(obj, unblock=True))
                 await _delete(client, obj, policy)
 
     async def _state_of(self, obj: Object, reference: Object) -> OwnerState:
@@ -210,7 +212,7 @@ class GarbageCollector(ObjectController):
         known = self.graph.get(uid)
         if known is None or known.identity != identity:
             client = self.client.resource(resource.names)
-            owner = await _get(client, identity)
+            owner = await _get_or_none(client, identity)
             if owner is None or uid_of(owner) != uid:
                 sometimes(_ABSENT)
                 self._absent.add(uid, identity)
@@ -224,7 +226,7 @@ class GarbageCollector(ObjectController):
         return None if resource is None else self.client.resource(resource.names)
 
 
-async def _get(client: ResourceClient, identity: Identity) -> Object | None:
+async def _get_or_none(client: ResourceClient, identity: Identity) -> Object | None:
     try:
         return await client.get(identity.name, identity.namespace)
     except NotFound:
@@ -234,13 +236,13 @@ async def _get(client: ResourceClient, identity: Identity) -> Object | None:
 async def _disown(client: ResourceClient, obj: Object, owner_uid: str) -> bool:
     """Remove an owner reference; return False if the object has changed since it was cached."""
     try:
-        await _patch(client, obj, patch_owners(obj, without=(owner_uid,)))
+        await _merge_patch(client, obj, patch_owners(obj, without=(owner_uid,)))
     except Conflict:
         return False
     return True
 
 
-async def _patch(client: ResourceClient, obj: Object, patch: Object) -> Object:
+async def _merge_patch(client: ResourceClient, obj: Object, patch: Object) -> Object:
     metadata = obj["metadata"]
     return await client.patch(
         metadata["name"], patch, metadata.get("namespace", ""), content_type=MERGE_PATCH

@@ -85,7 +85,7 @@ def identity_of_owner(reference: Object, namespace: str) -> Identity:
     return Identity(reference["apiVersion"], reference["kind"], namespace, reference["name"])
 
 
-def _ignore(dependent: Node, reference: Object) -> None:
+def _ignore_reference(dependent: Node, reference: Object) -> None:
     del dependent, reference
 
 
@@ -97,7 +97,9 @@ class Graph:
             namespace, when both are known.
     """
 
-    def __init__(self, on_foreign_owner: Callable[[Node, Object], None] = _ignore) -> None:
+    def __init__(
+        self, on_foreign_owner: Callable[[Node, Object], None] = _ignore_reference
+    ) -> None:
         self._nodes: dict[str, Node] = {}
         self._dependents: dict[str, dict[str, None]] = {}
         self._on_foreign_owner = on_foreign_owner
@@ -140,7 +142,7 @@ class Graph:
         if before is not None:
             affected = self._waiting_owners(before)
             known = {owner["uid"] for owner in before.owners}
-            self._disown(before)
+            self._remove_from_owners(before)
         for reference in node.owners:
             self._dependents.setdefault(reference["uid"], {})[node.uid] = None
             owner = self._nodes.get(reference["uid"])
@@ -176,7 +178,7 @@ class Graph:
         node = self._nodes.pop(uid, None)
         if node is None:
             return []
-        self._disown(node)
+        self._remove_from_owners(node)
         return list(self._waiting_owners(node) | self._dependents.get(uid, {}))
 
     def blocking(self, uid: str) -> list[Node]:
@@ -192,7 +194,7 @@ class Graph:
         reachable = identity.namespace in {"", node.identity.namespace}
         return reachable and identity == identity_of_owner(reference, identity.namespace)
 
-    def _disown(self, node: Node) -> None:
+    def _remove_from_owners(self, node: Node) -> None:
         for owner in node.owners:
             dependents = self._dependents.get(owner["uid"])
             if dependents is not None:
@@ -201,9 +203,9 @@ class Graph:
                     del self._dependents[owner["uid"]]
 
     def _waiting_owners(self, node: Node) -> dict[str, None]:
-        return {owner.uid: None for owner in self._known(node.owners) if owner.waiting}
+        return {owner.uid: None for owner in self._known_owners(node.owners) if owner.waiting}
 
-    def _known(self, references: Iterable[Object]) -> list[Node]:
+    def _known_owners(self, references: Iterable[Object]) -> list[Node]:
         owners = (self._nodes.get(reference["uid"]) for reference in references)
         return [owner for owner in owners if owner is not None]
 
@@ -272,17 +274,17 @@ def patch_owners(obj: Object, *, without: tuple[str, ...] = (), unblock: bool = 
         for owner in owners_of(obj)
         if owner["uid"] not in without
     ]
-    return _patch(obj, "ownerReferences", remaining)
+    return _metadata_patch(obj, "ownerReferences", remaining)
 
 
 def patch_finalizers(obj: Object, without: str) -> Object:
     """Return the merge patch that removes a finalizer."""
-    return _patch(
+    return _metadata_patch(
         obj, "finalizers", [finalizer for finalizer in finalizers_of(obj) if finalizer != without]
     )
 
 
-def _patch(obj: Object, name: str, value: list[Object] | list[str]) -> Object:
+def _metadata_patch(obj: Object, name: str, value: list[Object] | list[str]) -> Object:
     # A merge patch replaces lists, so it must be a patch of just this version of just this object.
     metadata = obj["metadata"]
     same = {key: metadata[key] for key in ("uid", "resourceVersion")}

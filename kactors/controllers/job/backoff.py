@@ -111,7 +111,7 @@ def has_limit_per_index(job: Object) -> bool:
     return job["spec"].get("backoffLimitPerIndex") is not None
 
 
-def _count(pod: Object, key: str) -> int:
+def _annotated_count(pod: Object, key: str) -> int:
     text = annotations_of(pod).get(key, "")
     number = int(text) if text.isascii() and text.isdigit() and len(text) < 11 else 0
     return number if number <= _INT32_MAX else 0
@@ -126,7 +126,7 @@ def failures_before(pod: Object) -> int:
     Source: kubernetes pkg/controller/job/indexed_job_utils.go (calculateFailedIndexes,
     getPodsWithDelayedDeletionPerIndex, getNewIndexFailureCounts).
     """
-    return _count(pod, _COUNTED) + _count(pod, _IGNORED)
+    return _annotated_count(pod, _COUNTED) + _annotated_count(pod, _IGNORED)
 
 
 def is_index_failed(job: Object, pod: Object) -> bool:
@@ -137,7 +137,7 @@ def is_index_failed(job: Object, pod: Object) -> bool:
     if verdict.action == "FailIndex":
         return True
     limit: int = job["spec"]["backoffLimitPerIndex"]
-    return verdict.counts and _count(pod, _COUNTED) >= limit
+    return verdict.counts and _annotated_count(pod, _COUNTED) >= limit
 
 
 def pods_to_replace(job: Object, pods: Iterable[Object], settled: Set[int]) -> dict[int, Object]:
@@ -167,7 +167,7 @@ def next_failure_counts(job: Object, replaced: Object | None) -> dict[str, str]:
     """Return the annotations with the failure counts for the replacement of a failed pod."""
     if replaced is None:
         return {_COUNTED: "0"}
-    counted, ignored = _count(replaced, _COUNTED), _count(replaced, _IGNORED)
+    counted, ignored = _annotated_count(replaced, _COUNTED), _annotated_count(replaced, _IGNORED)
     if match_pod_failure_policy(job, replaced).counts:
         counted += 1
     else:

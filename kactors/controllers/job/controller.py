@@ -203,7 +203,7 @@ class JobController(ObjectController):
 
         Source: ``flushUncountedAndRemoveFinalizers``.
         """
-        written = await self._write(key, job, step)
+        written = await self._write_status_and_events(key, job, step)
         if not step.release:
             return
         for pod in step.release:
@@ -213,9 +213,9 @@ class JobController(ObjectController):
         counted = plan(
             written, left, self.now_ns(), complete=False, failures=step.failures, acts=acts
         )
-        await self._write(key, written, counted)
+        await self._write_status_and_events(key, written, counted)
 
-    async def _write(self, key: str, job: Object, step: Plan) -> Object:
+    async def _write_status_and_events(self, key: str, job: Object, step: Plan) -> Object:
         written = await self.write_status("jobs", job, step.status)
         self.own_writes.note(key, written)
         for kind, reason, message in step.notes:

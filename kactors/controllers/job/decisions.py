@@ -170,6 +170,7 @@ class _Step:
         return bool(self.spec.get("suspend"))
 
     def plan(self) -> Plan:
+        """Return the Job's new status, and the pods to create and to delete."""
         if is_finished(self.job):
             # What is left of it are pods that would wait for ever.
             release = tuple(pod for pod in self.pods if is_tracked(pod))
@@ -190,7 +191,7 @@ class _Step:
             self._add_condition("SuccessCriteriaMet", "CompletionsReached", message)
             return self._wind_up("SuccessCriteriaMet")
         if acts:
-            self._tell_suspension()
+            self._note_suspension_change()
         return attrs.evolve(
             plan,
             status=self._status(plan.create, plan.delete),
@@ -284,7 +285,7 @@ class _Step:
     def _manage(self) -> Plan:
         """Return the pods to create or delete; source: ``manageJob``."""
         waits = [wait for wait in (self._deadline_in(),) if wait is not None]
-        wanted = self._wanted()
+        wanted = self._wanted_active_pods()
         surplus = self._victims(wanted)
         if surplus:
             return Plan({}, delete=surplus, uncounted=True, check_in=min(waits, default=None))
@@ -302,7 +303,7 @@ class _Step:
         return Plan({}, create=create, indexes=indexes, replaces=self.replaced,
                     check_in=min(waits, default=None))  # fmt: skip
 
-    def _wanted(self) -> int:
+    def _wanted_active_pods(self) -> int:
         parallelism: int = self.spec.get("parallelism", 1)
         succeeded = self.account.total_succeeded
         if self.completions is None:
@@ -363,7 +364,7 @@ class _Step:
 
     # -- the status ----------------------------------------------------------------------------
 
-    def _tell_suspension(self) -> None:
+    def _note_suspension_change(self) -> None:
         current = get_condition(self.job, "Suspended")
         is_marked = current is not None and current.get("status") == "True"
         if self.suspended and not is_marked:

@@ -43,7 +43,7 @@ def match_pod_failure_policy(job: Object, pod: Object) -> PolicyVerdict:
                 f"with exit code {code}"
             )
         else:
-            condition = _condition(pod, rule.get("onPodConditions") or ())
+            condition = _matching_condition_type(pod, rule.get("onPodConditions") or ())
             if condition is None:
                 continue
             cause = f"Pod {namespace_of(pod)}/{name_of(pod)} has condition {condition}"
@@ -65,7 +65,7 @@ def _exited(pod: Object, wanted: Object) -> Object | None:
     return None
 
 
-def _condition(pod: Object, patterns: Sequence[Object]) -> str | None:
+def _matching_condition_type(pod: Object, patterns: Sequence[Object]) -> str | None:
     for condition in field(pod, "status", "conditions", default=()):
         for pattern in patterns:
             status = pattern.get("status") or "True"

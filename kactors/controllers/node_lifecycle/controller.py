@@ -87,9 +87,9 @@ class NodeLifecycleController(ObjectController):
     def setup(self) -> None:
         """Watch nodes, their Leases and their pods."""
         self.nodes = self.reconciles("nodes").lister
-        leases = self.observes("leases", _nothing, LEASE_NAMESPACE)
+        leases = self.observes("leases", _no_keys, LEASE_NAMESPACE)
         self.leases = leases.lister
-        self.pods = self.observes("pods", _nothing, indexes={BY_NODE: index_by_node}).lister
+        self.pods = self.observes("pods", _no_keys, indexes={BY_NODE: index_by_node}).lister
 
     def _reset(self) -> None:
         """Reset all observations, because those of an earlier term are outdated."""
@@ -101,6 +101,7 @@ class NodeLifecycleController(ObjectController):
         self._queued = Event()
 
     async def _work(self) -> None:
+        """Run the workers, the health monitor and the eviction loop."""
         self._reset()
         async with open_nursery() as nursery:
             nursery.start_soon(super()._work, name="workers")
@@ -151,6 +152,7 @@ class NodeLifecycleController(ObjectController):
     # -- the look at all nodes -------------------------------------------------------------------
 
     async def _monitor(self) -> None:
+        """Check the health of all nodes periodically."""
         while True:
             await self._look()
             await sleep(self.monitor_period)
@@ -165,14 +167,16 @@ class NodeLifecycleController(ObjectController):
         for index, node in enumerate(nodes):
             if (name := name_of(node)) not in self._known:
                 self._known[name] = node
-                self._tell(node, "RegisteredNode", f"Registered Node {name} in Controller")
+                self._record_node_event(
+                    node, "RegisteredNode", f"Registered Node {name} in Controller"
+                )
                 nodes[index] = await self._take_over(node)
         for name in [name for name in self._known if name not in present]:
-            self._tell(
+            self._record_node_event(
                 self._known.pop(name), "RemovingNode", f"Removing Node {name} from Controller"
             )
         for name in [name for name in self._health if name not in present]:
-            self._forget(name)
+            self._forget_node(name)
         counts = {zone_key(node): [0, 0] for node in nodes if EXCLUDED not in labels_of(node)}
 
         async def look_at(node: Object) -> None:
@@ -186,7 +190,7 @@ class NodeLifecycleController(ObjectController):
         await parallelize(UPDATE_WORKERS, nodes, look_at)
         await self._handle_disruption(counts)
 
-    def _tell(self, node: Object, reason: str, change: str) -> None:
+    def _record_node_event(self, node: Object, reason: str, change: str) -> None:
         self.recorder.event(node, NORMAL, reason, f"Node {name_of(node)} event: {change}")
 
     async def _look_at(self, node: Object) -> str:
@@ -204,7 +208,7 @@ class NodeLifecycleController(ObjectController):
         after = ready_status(node)
         if after == "True":
             self._unmarked.discard(name)
-            await self._reachable(node)
+            await self._mark_reachable(node)
             return after
         if get_condition(node, "Ready") is None:
             return after  # a new node has time to send its first status
@@ -229,7 +233,7 @@ class NodeLifecycleController(ObjectController):
         taints = with_no_execute(node, None, self.now_ns())
         return node if taints is None else replaced(node, taints, "spec", "taints")
 
-    async def _reachable(self, node: Object) -> None:
+    async def _mark_reachable(self, node: Object) -> None:
         name = name_of(node)
         for queue in self._queues.values():
             queue.remove(name)
@@ -237,26 +241,26 @@ class NodeLifecycleController(ObjectController):
 
     async def _try_reachable(self, node: Object) -> None:
         with suppress(ApiError, ClientError):  # until the next look
-            await self._reachable(node)
+            await self._mark_reachable(node)
 
     async def _unreachable(self, node: Object) -> None:
         """Queue the node for a NoExecute taint; if it has one for another reason, replace that.
 
         Source: ``processTaintBaseEviction``.
         """
-        if self._sending_away(node) is None:
+        if self._with_eviction_taint(node) is None:
             return
         if sends_away(node):
-            await self._set_taints(node, self._sending_away)
+            await self._set_taints(node, self._with_eviction_taint)
             return
         zone = zone_key(node)
-        queue = self._queues.setdefault(zone, RateLimitedQueue(self._rate_of(zone)))
+        queue = self._queues.setdefault(zone, RateLimitedQueue(self._eviction_rate_of(zone)))
         queue.add(name_of(node))
 
-    def _sending_away(self, node: Object) -> list[Object] | None:
+    def _with_eviction_taint(self, node: Object) -> list[Object] | None:
         return with_no_execute(node, no_execute_key(ready_status(node)), self.now_ns())
 
-    def _forget(self, name: str) -> None:
+    def _forget_node(self, name: str) -> None:
         del self._health[name]
         self._unmarked.discard(name)
         for queue in self._queues.values():
@@ -275,7 +279,7 @@ class NodeLifecycleController(ObjectController):
         pods, all_marked = self.client.resource("pods"), True
         node_pods = self._pods_on(name)
         for pod in self.random("order of pods", name).sample(node_pods, len(node_pods)):
-            if not _says_ready(pod):
+            if not _is_marked_ready(pod):
                 continue
             now = format_time(self.now_ns())
             conditions = [
@@ -294,7 +298,7 @@ class NodeLifecycleController(ObjectController):
 
     # -- zones -----------------------------------------------------------------------------------
 
-    def _rate_of(self, zone: str) -> float:
+    def _eviction_rate_of(self, zone: str) -> float:
         state = self.zones.get(zone, ZoneState.NORMAL)
         if disruption({}, self.zones) is Disruption.ENTERED:
             return 0.0
@@ -321,7 +325,7 @@ class NodeLifecycleController(ObjectController):
             self._health = {name: health.reset(now) for name, health in self._health.items()}
         for zone in counts:
             queue = self._queues.setdefault(zone, RateLimitedQueue(0.0))
-            queue.set_rate(self._rate_of(zone), now)
+            queue.set_rate(self._eviction_rate_of(zone), now)
         queued, self._queued = self._queued, Event()
         queued.set()
 
@@ -348,7 +352,7 @@ class NodeLifecycleController(ObjectController):
         node = self.nodes.get(name)
         try:
             if node is not None:
-                await self._set_taints(node, self._sending_away)
+                await self._set_taints(node, self._with_eviction_taint)
         except NotFound:
             queue.remove(name)
         except (ApiError, ClientError):
@@ -357,9 +361,9 @@ class NodeLifecycleController(ObjectController):
             queue.remove(name)  # should the taint get lost, it comes back in turn
 
 
-def _nothing(_: Object) -> tuple[str, ...]:
+def _no_keys(_: Object) -> tuple[str, ...]:
     return ()
 
 
-def _says_ready(pod: Object) -> bool:
+def _is_marked_ready(pod: Object) -> bool:
     return (get_condition(pod, "Ready") or {}).get("status") == "True"

@@ -107,7 +107,7 @@ def conditions_of_silence(node: Object, now_ns: int) -> list[Object] | None:
     now = format_time(now_ns)
     conditions: list[Object] = []
     missing = dict.fromkeys(_WATCHED)
-    for condition in _conditions(node):
+    for condition in _conditions_of(node):
         kind = condition.get("type", "")
         if kind in _WATCHED and condition.get("status") != "Unknown":
             condition = {
@@ -131,10 +131,10 @@ def conditions_of_silence(node: Object, now_ns: int) -> list[Object] | None:
         }
         for kind in missing
     )
-    return None if conditions == _conditions(node) else conditions
+    return None if conditions == _conditions_of(node) else conditions
 
 
-def _conditions(node: Object) -> Sequence[Object]:
+def _conditions_of(node: Object) -> Sequence[Object]:
     conditions: list[Object] = field(node, "status", "conditions", default=[])
     return conditions
 
@@ -253,7 +253,7 @@ def with_no_schedule(node: Object, now_ns: int) -> list[Object] | None:
               if (condition.get("type"), condition.get("status")) in _KEYS]  # fmt: skip
     if field(node, "spec", "unschedulable"):
         wanted.append(UNSCHEDULABLE)
-    return _merged(taints_of(node), NO_SCHEDULE, _MANAGED, wanted, now_ns)
+    return _merge_taints(taints_of(node), NO_SCHEDULE, _MANAGED, wanted, now_ns)
 
 
 def no_execute_key(ready: str) -> str | None:
@@ -272,7 +272,7 @@ def with_no_execute(node: Object, key: str | None, now_ns: int) -> list[Object] 
 
     ``None`` if the node has these taints already.
     """
-    return _merged(taints_of(node), NO_EXECUTE, _EVICTING, [key] if key else [], now_ns)
+    return _merge_taints(taints_of(node), NO_EXECUTE, _EVICTING, [key] if key else [], now_ns)
 
 
 def adding(taints: list[Object], wanted: list[Object]) -> list[Object] | None:
@@ -287,7 +287,7 @@ def removing(taints: list[Object], wanted: list[Object]) -> list[Object] | None:
     return remaining if len(remaining) < len(taints) else None
 
 
-def _merged(
+def _merge_taints(
     taints: Sequence[Object],
     effect: str,
     managed: Sequence[str],

@@ -125,9 +125,11 @@ class AttachDetachController(ObjectController):
 
     def setup(self) -> None:
         """Watch pods with claims, volumes, VolumeAttachments and nodes."""
-        self.claims = self.observes("persistentvolumeclaims", self._of_claim).lister
+        self.claims = self.observes("persistentvolumeclaims", self._volume_keys_of_claim).lister
         self.volumes = self.observes("persistentvolumes", lambda obj: (name_of(obj),)).lister
-        self.pods = self.observes("pods", self._of_pod, indexes={_BY_CLAIM: _claims_of}).indexer
+        self.pods = self.observes(
+            "pods", self._volume_keys_of_pod, indexes={_BY_CLAIM: _claims_of}
+        ).indexer
         attachments = self.observes(ATTACHMENTS, _volume_of, indexes={_BY_VOLUME: _volume_of})
         self.attachments = attachments.indexer
         self.nodes = self.observes("nodes", lambda _: ()).lister
@@ -135,19 +137,24 @@ class AttachDetachController(ObjectController):
         self._unused_since: dict[str, float] = {}
         self._refused: dict[str, set[str]] = {}  # nodes by the volume that they cannot have
 
-    def _of_claim(self, claim: Object) -> tuple[str, ...]:
+    def _volume_keys_of_claim(self, claim: Object) -> tuple[str, ...]:
         name = field(claim, "spec", "volumeName")
         return (name,) if name else ()
 
-    def _of_pod(self, pod: Object) -> list[str]:
+    def _volume_keys_of_pod(self, pod: Object) -> list[str]:
         claims = (self.claims.get_by_key(key) for key in _claims_of(pod))
-        return [name for claim in claims if claim is not None for name in self._of_claim(claim)]
+        return [
+            name
+            for claim in claims
+            if claim is not None
+            for name in self._volume_keys_of_claim(claim)
+        ]
 
     async def reconcile(self, key: str) -> float | None:
         """Attach a volume to the nodes that need it, and detach it from others."""
         volume = self.volumes.get(key)
         attachments = self._own_attachments(key, volume)
-        users = self._users(volume)
+        users = self._pods_using(volume)
         in_use = "" if volume is None else attached_volume_name(volume)
         leaving = [attachment for attachment in attachments if is_being_deleted(attachment)]
         present = [attachment for attachment in attachments if not is_being_deleted(attachment)]
@@ -196,7 +203,7 @@ class AttachDetachController(ObjectController):
             self._attached.pop(key, None)
         return attachments
 
-    def _users(self, volume: Object | None) -> list[Object]:
+    def _pods_using(self, volume: Object | None) -> list[Object]:
         reference = None if volume is None else field(volume, "spec", "claimRef")
         if reference is None:
             return []

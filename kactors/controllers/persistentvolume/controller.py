@@ -62,7 +62,7 @@ class PersistentVolumeBinder(ObjectController):
 
     def setup(self) -> None:
         """Watch claims, volumes, StorageClasses, and the pods that use claims."""
-        self.claims = self.observes("persistentvolumeclaims", self._of_claim).lister
+        self.claims = self.observes("persistentvolumeclaims", self._keys_of_claim).lister
         volumes = self.observes("persistentvolumes", self._of_volume)
         self.volumes, self.volume_writes = volumes.lister, OwnWrites(volumes)
         self.classes = self.observes("storageclasses", lambda _: ()).lister
@@ -77,7 +77,7 @@ class PersistentVolumeBinder(ObjectController):
         left = self.resync_seconds - (current_time() - self._begun) % self.resync_seconds
         return left if left > _CLOSE else left + self.resync_seconds
 
-    def _of_claim(self, claim: Object) -> list[str]:
+    def _keys_of_claim(self, claim: Object) -> list[str]:
         volume = field(claim, "spec", "volumeName")
         return [key_of(claim), *([volume] if volume else [])]
 
@@ -102,7 +102,7 @@ class PersistentVolumeBinder(ObjectController):
             return 1.0
         await self._sync_volume(volume)
         # What is to be emptied may still be in use.
-        return self._until_resync() if _policy_of(volume) == "Recycle" else None
+        return self._until_resync() if _reclaim_policy_of(volume) == "Recycle" else None
 
     # -- claims ------------------------------------------------------------------------------
 
@@ -120,22 +120,22 @@ class PersistentVolumeBinder(ObjectController):
         if volume is None:
             lost = "its" if field(claim, "spec", "volumeName") else "reference to"
             message = f"Bound claim has lost {lost} PersistentVolume. Data on the volume is lost!"
-            await self._lose(claim, "ClaimLost", message)
+            await self._mark_lost(claim, "ClaimLost", message)
         elif field(volume, "spec", "claimRef") is None or is_bound_to(volume, claim):
             await self._bind(claim, volume)
         else:
             message = "Two claims are bound to the same volume, this one is bound incorrectly"
-            await self._lose(claim, "ClaimMisbound", message)
+            await self._mark_lost(claim, "ClaimMisbound", message)
 
     async def _sync_named(self, claim: Object, volume: Object | None) -> None:
         """Bind a claim that names its volume."""
         if volume is None:
-            await self._wait(claim)
+            await self._mark_pending(claim)
         elif field(volume, "spec", "claimRef") is None:
             if why := mismatch(volume, claim):
                 message = f'Cannot bind to requested volume "{name_of(volume)}": {why}'
                 self.recorder.event(claim, WARNING, "VolumeMismatch", message)
-                await self._wait(claim)
+                await self._mark_pending(claim)
             else:
                 await self._bind(claim, volume)
         elif is_bound_to(volume, claim):
@@ -144,7 +144,7 @@ class PersistentVolumeBinder(ObjectController):
             message = f'volume "{name_of(volume)}" already bound to a different claim.'
             self.recorder.event(claim, WARNING, "FailedBinding", message)
             if BOUND_BY_CONTROLLER not in annotations_of(claim):
-                await self._wait(claim)
+                await self._mark_pending(claim)
 
     async def _sync_free(self, claim: Object) -> None:
         """Find or provision a volume for a claim."""
@@ -163,7 +163,7 @@ class PersistentVolumeBinder(ObjectController):
         else:
             message = "no persistent volumes available for this claim and no storage class is set"
             self.recorder.event(claim, NORMAL, "FailedBinding", message)
-        await self._wait(claim)
+        await self._mark_pending(claim)
 
     async def _assign_default_class(self, claim: Object) -> bool:
         """Set the default StorageClass of a claim without one; return whether one exists.
@@ -229,10 +229,10 @@ class PersistentVolumeBinder(ObjectController):
             claim = await claims.update(changed)
         await self.write_status("persistentvolumeclaims", claim, bound_status(claim, volume))
 
-    async def _wait(self, claim: Object) -> None:
+    async def _mark_pending(self, claim: Object) -> None:
         await self.write_status("persistentvolumeclaims", claim, _without_volume(claim, "Pending"))
 
-    async def _lose(self, claim: Object, reason: str, message: str) -> None:
+    async def _mark_lost(self, claim: Object, reason: str, message: str) -> None:
         if field(claim, "status", "phase") != "Lost":
             self.recorder.event(claim, WARNING, reason, message)
         await self.write_status("persistentvolumeclaims", claim, _without_volume(claim, "Lost"))
@@ -262,7 +262,7 @@ class PersistentVolumeBinder(ObjectController):
             await self._set_phase(volume, "Bound")
         elif not bound:
             self.queue.add(key_of(claim))  # it will find that the volume is its own
-        elif PROVISIONED_BY in annotations_of(volume) and _policy_of(volume) == "Delete":
+        elif PROVISIONED_BY in annotations_of(volume) and _reclaim_policy_of(volume) == "Delete":
             await self._release(volume)  # it was made for a claim that has found another
         else:
             await self._unbind(volume)
@@ -304,7 +304,7 @@ class PersistentVolumeBinder(ObjectController):
 
         Source: ``reclaimVolume``, ``deleteVolumeOperation``.
         """
-        policy, source = _policy_of(volume), volume["spec"]
+        policy, source = _reclaim_policy_of(volume), volume["spec"]
         if policy == "Recycle":
             await self._recycle(volume)
             return
@@ -356,6 +356,6 @@ def _without_volume(claim: Object, phase: str) -> Object:
     }
 
 
-def _policy_of(volume: Object) -> str:
+def _reclaim_policy_of(volume: Object) -> str:
     policy: str = field(volume, "spec", "persistentVolumeReclaimPolicy", default="Retain")
     return policy

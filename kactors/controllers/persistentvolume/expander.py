@@ -34,7 +34,7 @@ class PersistentVolumeExpander(ObjectController):
     def setup(self) -> None:
         """Watch claims."""
         self.claims = self.observes(
-            CLAIMS, lambda claim: (_key(claim),) if grown(claim) else ()
+            CLAIMS, lambda claim: (_claim_key(claim),) if grown(claim) else ()
         ).lister
         self._reported: dict[str, str] = {}
 
@@ -57,7 +57,7 @@ class SimulatedResizer(ObjectController):
     def setup(self) -> None:
         """Watch claims and volumes."""
         self.claims = self.observes(
-            CLAIMS, lambda claim: (_key(claim),) if grown(claim) else ()
+            CLAIMS, lambda claim: (_claim_key(claim),) if grown(claim) else ()
         ).lister
         self.volumes = self.observes("persistentvolumes", lambda _: ()).lister
 
@@ -82,5 +82,5 @@ class SimulatedResizer(ObjectController):
         return None
 
 
-def _key(claim: Object) -> str:
+def _claim_key(claim: Object) -> str:
     return f"{claim['metadata']['namespace']}/{name_of(claim)}"

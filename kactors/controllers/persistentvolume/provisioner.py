@@ -83,7 +83,11 @@ def provisioned_volume(claim: Object, storage_class: Object, zone: str = "") -> 
         topologies = storage_class.get("allowedTopologies") or []
     if topologies:
         terms = [
-            {"matchExpressions": [{**label, "operator": "In"} for label in _labels_in(topology)]}
+            {
+                "matchExpressions": [
+                    {**label, "operator": "In"} for label in _label_expressions(topology)
+                ]
+            }
             for topology in topologies
         ]
         spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": terms}}
@@ -107,7 +111,7 @@ def zone_by_name(claim_name: str, zones: Sequence[str]) -> str:
     return sorted(zones)[(crc32(name.encode()) + offset) % len(zones)]
 
 
-def _labels_in(topology: Object) -> Sequence[Object]:
+def _label_expressions(topology: Object) -> Sequence[Object]:
     return topology.get("matchLabelExpressions") or ()
 
 
@@ -150,10 +154,10 @@ class SimulatedProvisioner(ObjectController):
         if "/" not in key:
             await self._look_after(self.volumes.get_by_key(key))
         elif (claim := self.claims.get_by_key(key)) is not None:
-            await self._provision(claim)
+            await self._provision_volume(claim)
         return None
 
-    async def _provision(self, claim: Object) -> None:
+    async def _provision_volume(self, claim: Object) -> None:
         storage_class = self.classes.get(class_of(claim))
         provisioner = annotations_of(claim).get(PROVISIONER)
         if storage_class is None or provisioner != storage_class["provisioner"]:
@@ -189,7 +193,7 @@ class SimulatedProvisioner(ObjectController):
         allowed = {
             zone
             for topology in topologies or ()
-            for label in _labels_in(topology)
+            for label in _label_expressions(topology)
             if label["key"] == _ZONE
             for zone in label["values"]
         }
@@ -201,14 +205,14 @@ class SimulatedProvisioner(ObjectController):
         if volume is None or PROVISIONED_BY not in annotations_of(volume):
             return
         if field(volume, "status", "phase") == "Released" and _is_deleted_with_claim(volume):
-            await self._delete(volume)
+            await self._delete_volume(volume)
         elif is_being_deleted(volume) or _is_held(volume) == (FINALIZER in finalizers_of(volume)):
             return
         else:
             change = _with_finalizer if _is_held(volume) else _without_finalizer
             await self.client.resource("persistentvolumes").update(change(volume))
 
-    async def _delete(self, volume: Object) -> None:
+    async def _delete_volume(self, volume: Object) -> None:
         volumes = self.client.resource("persistentvolumes")
         try:
             if not is_being_deleted(volume):

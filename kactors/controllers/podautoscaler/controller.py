@@ -96,7 +96,7 @@ class HorizontalPodAutoscalerController(ObjectController):
         conditions = list(field(autoscaler, "status", "conditions", default=()))
         status = _Status(conditions, format_time(self.now_ns()))
         try:
-            result = await self._scale(key, autoscaler, status)
+            result = await self._reconcile_scale(key, autoscaler, status)
         except _Refused:
             result = autoscaler.get("status") or {"desiredReplicas": 0}
         await self.write_status(
@@ -104,7 +104,7 @@ class HorizontalPodAutoscalerController(ObjectController):
         )
         return self.sync_seconds
 
-    async def _scale(self, key: str, autoscaler: Object, status: _Status) -> Object:
+    async def _reconcile_scale(self, key: str, autoscaler: Object, status: _Status) -> Object:
         client, scale = await self._scale_of(autoscaler, status)
         spec: Object = autoscaler["spec"]
         current: int = field(scale, "spec", "replicas", default=0)
@@ -124,24 +124,24 @@ class HorizontalPodAutoscalerController(ObjectController):
         else:
             wanted, metrics, metric = await self._ask_metrics(autoscaler, scale, status)
             if wanted is None:
-                return self._made(autoscaler, current, None, metrics)
+                return self._build_status(autoscaler, current, None, metrics)
             if wanted != current:
                 reason = (
                     f"{metric} above target" if wanted > current else "All metrics below target"
                 )
             desired = self._limit(spec, history, current, wanted, status)
         if desired != current:
-            await self._resize(autoscaler, client, scale, desired, reason, status)
+            await self._write_replicas(autoscaler, client, scale, desired, reason, status)
             if spec.get("behavior"):
                 history.note_scaling(current, desired, now_ns)
             return {
-                **self._made(autoscaler, current, desired, metrics),
+                **self._build_status(autoscaler, current, desired, metrics),
                 "lastScaleTime": status.now,
             }
-        return self._made(autoscaler, current, desired, metrics)
+        return self._build_status(autoscaler, current, desired, metrics)
 
     @staticmethod
-    def _made(
+    def _build_status(
         autoscaler: Object, current: int, desired: int | None, metrics: Sequence[Object]
     ) -> Object:
         before: Object = autoscaler.get("status") or {}
@@ -189,7 +189,7 @@ class HorizontalPodAutoscalerController(ObjectController):
         status.set("AbleToScale", "True", "SucceededGetScale", message)
         return scale
 
-    async def _resize(
+    async def _write_replicas(
         self,
         autoscaler: Object,
         client: ResourceClient,

@@ -86,10 +86,10 @@ class Metrics:
         Raises:
             MetricsError: no pod has the metric.
         """
-        shares = self._shares(metric, namespace)
+        shares = self._shares_by_pod(metric, namespace)
         by_pod = {}
         for pod in self._pods.list(namespace, selector):
-            number = _declared(pod, metric)
+            number = _annotated_metric(pod, metric)
             if number is None:
                 number = shares.get(uid_of(pod))
             if number is not None:
@@ -99,10 +99,10 @@ class Metrics:
             raise MetricsError(f"unable to fetch metrics from custom metrics API: {missing}")
         return by_pod
 
-    def _shares(self, metric: str, namespace: str) -> Mapping[str, int]:
+    def _shares_by_pod(self, metric: str, namespace: str) -> Mapping[str, int]:
         shares: dict[str, int] = {}
         for service in self._services.list(namespace):
-            number = _declared(service, metric)
+            number = _annotated_metric(service, metric)
             if number is None:
                 continue
             ready = {
@@ -133,7 +133,7 @@ class Metrics:
             )
         except (ApiError, ClientError) as problem:
             raise MetricsError(f"{context}: {problem}") from problem
-        number = _declared(described, metric)
+        number = _annotated_metric(described, metric)
         if number is None:
             name = f"{resource.names.resource}.custom.metrics.k8s.io {name_of(described)}"
             missing = _MISSING.format(name)
@@ -147,7 +147,7 @@ class Metrics:
             MetricsError: the namespace does not have the metric.
         """
         namespace_object = self._namespaces.get(namespace)
-        number = None if namespace_object is None else _declared(namespace_object, metric)
+        number = None if namespace_object is None else _annotated_metric(namespace_object, metric)
         if number is None:
             missing = _MISSING.format(f"{metric}.external.metrics.k8s.io")
             raise MetricsError(f"unable to fetch metrics from external metrics API: {missing}")
@@ -170,7 +170,7 @@ def pod_usage(metrics: Object, resource: str, container: str) -> int | None:
     return sum(map(milli_value, measured))
 
 
-def _declared(obj: Object, metric: str) -> int | None:
+def _annotated_metric(obj: Object, metric: str) -> int | None:
     text = annotations_of(obj).get(METRIC + metric)
     if text is None:
         return None

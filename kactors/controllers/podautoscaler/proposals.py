@@ -85,17 +85,17 @@ async def propose(metrics: Metrics, target: Target, spec: Object) -> MetricResul
         return Failed(reason, str(problem), message)
 
 
-def _quantity(thousandths: int, *, binary: bool = False) -> str:
+def _quantity_text(thousandths: int, *, binary: bool = False) -> str:
     return str(Quantity(thousandths * _MILLI, Format.BINARY if binary else Format.DECIMAL))
 
 
-async def _resource(metrics: Metrics, target: Target, part: Object) -> MetricResult:
+async def _propose_for_resource(metrics: Metrics, target: Target, part: Object) -> MetricResult:
     proposal, name, current = await _used(metrics, target, part, "")
     status = {"name": part["name"], "current": current}
     return MetricResult(proposal.replicas, name, {"type": "Resource", "resource": status})
 
 
-async def _container_resource(metrics: Metrics, target: Target, part: Object) -> MetricResult:
+async def _propose_for_container(metrics: Metrics, target: Target, part: Object) -> MetricResult:
     proposal, name, current = await _used(metrics, target, part, part["container"])
     name = name.replace(" resource utilization", " container resource utilization")
     status = {"name": part["name"], "container": part["container"], "current": current}
@@ -133,7 +133,7 @@ async def _used(
             )
     except MetricsError as problem:
         raise MetricsError(f"{failure}: {problem}") from problem
-    current: Object = {"averageValue": _quantity(proposal.usage, binary=resource == "memory")}
+    current: Object = {"averageValue": _quantity_text(proposal.usage, binary=resource == "memory")}
     if proposal.utilization is None:
         return proposal, f"{resource} resource", current
     current["averageUtilization"] = proposal.utilization
@@ -145,7 +145,7 @@ def _require_pods(target: Target) -> None:
         raise MetricsError("no pods returned by selector while calculating replica count")
 
 
-async def _pods(metrics: Metrics, target: Target, part: Object) -> MetricResult:
+async def _propose_for_pods(metrics: Metrics, target: Target, part: Object) -> MetricResult:
     metric, goal = part["metric"], milli_value(part["target"]["averageValue"])
     try:
         by_pod = metrics.of_pods(metric["name"], target.namespace, target.selector)
@@ -154,13 +154,13 @@ async def _pods(metrics: Metrics, target: Target, part: Object) -> MetricResult:
     _require_pods(target)
     groups = group_pods(target.pods, by_pod, "", target.now_ns)
     proposal = usage_replicas(target.wanted, goal, target.tolerances, by_pod, groups)
-    status = {"metric": metric, "current": {"averageValue": _quantity(proposal.usage)}}
+    status = {"metric": metric, "current": {"averageValue": _quantity_text(proposal.usage)}}
     return MetricResult(
         proposal.replicas, f"pods metric {metric['name']}", {"type": "Pods", "pods": status}
     )
 
 
-async def _object(metrics: Metrics, target: Target, part: Object) -> MetricResult:
+async def _propose_for_object(metrics: Metrics, target: Target, part: Object) -> MetricResult:
     metric, described = part["metric"], part["describedObject"]
     try:
         usage = await metrics.of_object(metric["name"], target.namespace, described)
@@ -179,7 +179,7 @@ async def _object(metrics: Metrics, target: Target, part: Object) -> MetricResul
     return MetricResult(replicas, name, {"type": "Object", "object": status})
 
 
-async def _external(metrics: Metrics, target: Target, part: Object) -> MetricResult:
+async def _propose_for_external(metrics: Metrics, target: Target, part: Object) -> MetricResult:
     metric = part["metric"]
     try:
         usage = metrics.external(metric["name"], target.namespace)
@@ -205,26 +205,27 @@ def _shared(target: Target, wanted: Object, usage: int) -> tuple[int, Object]:
     """Return the replicas for a value that all pods share, and its entry in the status."""
     if (average := wanted.get("averageValue")) is not None:
         proposal = average_replicas(target.present, usage, milli_value(average), target.tolerances)
-        return proposal.replicas, {"averageValue": _quantity(proposal.usage)}
+        return proposal.replicas, {"averageValue": _quantity_text(proposal.usage)}
     ratio = usage / milli_value(wanted["value"])
     replicas = ratio_replicas(target.wanted, ratio, target.tolerances, target.pods)
-    return replicas, {"value": _quantity(usage)}
+    return replicas, {"value": _quantity_text(usage)}
 
 
 _Work = Callable[[Metrics, Target, Object], Awaitable[MetricResult]]
 _SOURCES: Final[Mapping[str, tuple[_Work, str, Callable[[Object], str]]]] = {
     "Resource": (
-        _resource, "FailedGetResourceMetric", lambda part: f"{part['name']} resource metric"
+        _propose_for_resource, "FailedGetResourceMetric",
+        lambda part: f"{part['name']} resource metric"
     ),
     "ContainerResource": (
-        _container_resource,
+        _propose_for_container,
         "FailedGetContainerResourceMetric",
         lambda part: f"{part['container']} container metric",
     ),
-    "Pods": (_pods, "FailedGetPodsMetric", lambda _: "pods metric"),
-    "Object": (_object, "FailedGetObjectMetric", lambda _: "object metric"),
+    "Pods": (_propose_for_pods, "FailedGetPodsMetric", lambda _: "pods metric"),
+    "Object": (_propose_for_object, "FailedGetObjectMetric", lambda _: "object metric"),
     "External": (
-        _external,
+        _propose_for_external,
         "FailedGetExternalMetric",
         lambda part: f"{part['metric']['name']} external metric",
     ),

@@ -177,7 +177,7 @@ def utilization_replicas(
     Raises:
         MetricsError: no pod has a measurement that counts.
     """
-    used = _usable(metrics, groups)
+    used = _usable_metrics(metrics, groups)
     known = [name for name in used if name in requests]
     if not sum(requests[name] for name in known):
         raise MetricsError("no metrics returned matched known pods")
@@ -211,7 +211,7 @@ def usage_replicas(
     Raises:
         MetricsError: no pod has a measurement that counts.
     """
-    used = _usable(metrics, groups)
+    used = _usable_metrics(metrics, groups)
 
     def ratio(values: Mapping[str, int]) -> float:
         return sum(values.values()) // len(values) / target
@@ -220,7 +220,7 @@ def usage_replicas(
     return Proposal(replicas, sum(used.values()) // len(used))
 
 
-def _usable(metrics: Mapping[str, PodMetric], groups: PodGroups) -> dict[str, int]:
+def _usable_metrics(metrics: Mapping[str, PodMetric], groups: PodGroups) -> dict[str, int]:
     left_out = {*groups.ignored, *groups.unready}
     used = {name: metric.value for name, metric in metrics.items() if name not in left_out}
     if not used:

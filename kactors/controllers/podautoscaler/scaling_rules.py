@@ -195,7 +195,11 @@ def _limit(
     limits: list[int] = []
     for policy in rules.get("policies") or ():
         since = now_ns - policy["periodSeconds"] * SECOND
-        start = current - _sum(history.added, since) + _sum(history.removed, since)
+        start = (
+            current
+            - _replicas_changed_since(history.added, since)
+            + _replicas_changed_since(history.removed, since)
+        )
         value = policy["value"]
         if policy["type"] == "Pods":
             limits.append(start + value if growing else start - value)
@@ -208,5 +212,5 @@ def _limit(
     return max(limits) if growing == (select == "Max") else min(limits)
 
 
-def _sum(changes: Iterable[Change], since_ns: int) -> int:
+def _replicas_changed_since(changes: Iterable[Change], since_ns: int) -> int:
     return sum(change.replicas for change in changes if change.at_ns > since_ns)

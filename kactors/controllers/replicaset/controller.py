@@ -67,11 +67,11 @@ class ReplicaSetController(ObjectController):
         self.sets = sets.lister
         self.own_writes = OwnWrites(sets)
         pods = self.owns("pods", self.kind)
-        self.observes("pods", self._adopters)
+        self.observes("pods", self._keys_of_adopters)
         self.listen(pods, PodExpectations(lambda: self.expectations, self.kind))
         self.pods = pods.lister
 
-    def _adopters(self, pod: Object) -> list[str]:
+    def _keys_of_adopters(self, pod: Object) -> list[str]:
         return adopters(self.sets, pod, selector_of=self.selector_of)
 
     def on_leading(self) -> None:
@@ -87,7 +87,7 @@ class ReplicaSetController(ObjectController):
             return None
         if self.own_writes.behind(key):
             raise StaleCache(key)
-        pods = await self._pods_of(key, replica_set)
+        pods = await self._claim_pods(key, replica_set)
         active = [facts for facts in pods if facts.active]
         terminating = sum(facts.leaving for facts in pods)
         satisfied = self.expectations.satisfied_expectations(key)
@@ -108,7 +108,7 @@ class ReplicaSetController(ObjectController):
         wait = next_check([facts.pod for facts in active], min_ready, now_ns)
         return wait if satisfied or wait is not None else EXPECTATIONS_TIMEOUT
 
-    async def _pods_of(self, key: str, replica_set: Object) -> list[PodFacts]:
+    async def _claim_pods(self, key: str, replica_set: Object) -> list[PodFacts]:
         selector = self.selector_of(replica_set)
         known = self.known.get(key)
         if known is None or known.selector != selector:

@@ -65,7 +65,7 @@ def with_owner(stateful_set: Object, pod: Object, claim: Object) -> Object | Non
     owner = _owner(stateful_set, pod)
     taken = any(other.get("controller") for other in others)
     after = others if owner is None or taken else [*others, controller_ref(owner)]
-    if _controllers(before) == _controllers(after):
+    if _uids_and_controller_flags(before) == _uids_and_controller_flags(after):
         return None
     return replaced(claim, after, "metadata", "ownerReferences")
 
@@ -94,5 +94,5 @@ def _names(reference: Object, owner: Object) -> bool:
     return names == (api_version_of(owner), kind_of(owner), name_of(owner))
 
 
-def _controllers(references: Iterable[Object]) -> list[tuple[str | None, bool]]:
+def _uids_and_controller_flags(references: Iterable[Object]) -> list[tuple[str | None, bool]]:
     return [(reference.get("uid"), bool(reference.get("controller"))) for reference in references]

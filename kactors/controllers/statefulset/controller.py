@@ -93,14 +93,14 @@ class StatefulSetController(ObjectController):
             raise
         current = history.find(field(stateful_set, "status", "currentRevision", default=""))
         step = plan(stateful_set, current or history.update, history.update, pods, self.now_ns())
-        problem = await self._carry_out(key, stateful_set, step)
+        problem = await self._execute_plan(key, stateful_set, step)
         await self.write_status("statefulsets", stateful_set, step.status, over_changes=True)
-        await self._forget(stateful_set, history, pods, step)
+        await self._truncate_history(stateful_set, history, pods, step)
         if problem is not None:
             raise problem
         return step.check_in
 
-    async def _carry_out(
+    async def _execute_plan(
         self, key: str, stateful_set: Object, step: Plan
     ) -> ApiError | ClientError | None:
         try:
@@ -201,7 +201,7 @@ class StatefulSetController(ObjectController):
         if resource_version_of(gone):
             self.own_writes.note(key, gone)
 
-    async def _forget(
+    async def _truncate_history(
         self, stateful_set: Object, history: History, pods: list[Object], step: Plan
     ) -> None:
         if is_being_deleted(stateful_set):

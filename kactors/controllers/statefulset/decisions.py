@@ -99,6 +99,7 @@ class _Step:
     # -- steps -----------------------------------------------------------------------------------
 
     def run(self) -> None:
+        """Create missing pods, delete surplus ones, then update outdated ones."""
         if self._fill() and self._shrink():
             self._roll()
 
@@ -151,8 +152,8 @@ class _Step:
         old = [pod for pod in highest_first if pod is not None and not self._is_new(pod)
                and not is_being_deleted(pod)]  # fmt: skip
         if not self.in_order:
-            self._replace(pod for pod in old if not self._is_well(pod))
-        self._replace([pod for pod in old if self._is_well(pod)][: max(0, left)])
+            self._plan_replacement(pod for pod in old if not self._is_well(pod))
+        self._plan_replacement([pod for pod in old if self._is_well(pod)][: max(0, left)])
 
     def _replace_highest(self, highest_first: Sequence[Object | None]) -> None:
         """Delete the highest outdated pod, unless a higher one is unavailable."""
@@ -160,12 +161,12 @@ class _Step:
             if pod is None:
                 return
             if not self._is_new(pod) and not is_being_deleted(pod):
-                self._replace([pod])
+                self._plan_replacement([pod])
                 return
             if not self._is_well(pod):
                 return
 
-    def _replace(self, pods: Iterable[Object]) -> None:
+    def _plan_replacement(self, pods: Iterable[Object]) -> None:
         leaving = {*map(name_of, self.delete)}  # those that have ended
         self.delete += [pod for pod in pods if name_of(pod) not in leaving]
 

@@ -133,23 +133,24 @@ class _Access:
         self._user = user
 
     def check(self, request: object) -> None:
+        """Raise an error unless the user has the permissions for a request."""
         match request:
             case Range():
-                self._need(_READ, request.key, request.range_end)
+                self._require_permission(_READ, request.key, request.range_end)
             case Watch():
-                self._need(_READ, request.key or b"\0", request.range_end)
+                self._require_permission(_READ, request.key or b"\0", request.range_end)
             case Put():
-                self._need(_WRITE, request.key)
+                self._require_permission(_WRITE, request.key)
                 if request.prev_kv:
-                    self._need(_READ, request.key)
+                    self._require_permission(_READ, request.key)
                 self._need_lease(request.lease)
             case DeleteRange():
-                self._need(_WRITE, request.key, request.range_end)
+                self._require_permission(_WRITE, request.key, request.range_end)
                 if request.prev_kv:
-                    self._need(_READ, request.key, request.range_end)
+                    self._require_permission(_READ, request.key, request.range_end)
             case Txn():
                 for compare in request.compare:
-                    self._need(_READ, compare.key, compare.range_end)
+                    self._require_permission(_READ, compare.key, compare.range_end)
                 for operation in (*request.success, *request.failure):
                     self.check(operation)
 
@@ -160,25 +161,27 @@ class _Access:
             case LeaseRevoke() | LeaseKeepAlive():
                 self._need_lease(request.id)
             case LeaseTimeToLive() if request.keys:
-                self._need_keys(request.id)
+                self._require_lease_keys(request.id)
             case LeaseLeases():
                 for lease in self._leases:
-                    self._need_keys(lease.id)
+                    self._require_lease_keys(lease.id)
 
     def _keys_of(self, lease: int) -> Iterable[bytes]:
         lease_keys = self._leases.get(lease) if lease else None
         return () if lease_keys is None else tuple(lease_keys.keys)
 
-    def _need_keys(self, lease: int) -> None:
+    def _require_lease_keys(self, lease: int) -> None:
         for key in self._keys_of(lease):
-            self._need(_READ, key)
+            self._require_permission(_READ, key)
 
     def _need_lease(self, lease: int) -> None:
         """Require the right to write all keys of a lease, because its end deletes them."""
         for key in self._keys_of(lease):
-            self._need(_WRITE, key)
+            self._require_permission(_WRITE, key)
 
-    def _need(self, types: Iterable[PermissionType], key: bytes, range_end: bytes = b"") -> None:
+    def _require_permission(
+        self, types: Iterable[PermissionType], key: bytes, range_end: bytes = b""
+    ) -> None:
         if not self._user:
             raise UserEmpty
         if self._auth.is_root(self._user):
@@ -247,7 +250,7 @@ def make_token(auth: AuthState, user: User, now: float) -> str:
     """
     name = urlsafe_b64encode(user.name.encode()).decode()
     until = int(now) + TOKEN_SECONDS
-    return f"{name}.{until}.{_signature(auth, user, until)}"
+    return f"{name}.{until}.{_token_signature(auth, user, until)}"
 
 
 def user_of_token(auth: AuthState, token: str, now: float) -> str:
@@ -266,12 +269,12 @@ def user_of_token(auth: AuthState, token: str, now: float) -> str:
     if (
         user is None
         or end < now
-        or not hmac.compare_digest(signature.encode(), _signature(auth, user, end).encode())
+        or not hmac.compare_digest(signature.encode(), _token_signature(auth, user, end).encode())
     ):
         raise InvalidAuthToken
     return user.name
 
 
-def _signature(auth: AuthState, user: User, until: int) -> str:
+def _token_signature(auth: AuthState, user: User, until: int) -> str:
     text = f"{user.name}\0{until}\0{user.hashed}"
     return hmac.new(auth.secret, text.encode(), hashlib.sha256).hexdigest()

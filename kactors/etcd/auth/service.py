@@ -122,7 +122,7 @@ class AuthService(MemberBase):
             return
         user = self.user_of(sender)
         if user is not None:
-            name = user_of_token(auth, user[1:], self._now()) if user[:1] == "/" else user
+            name = user_of_token(auth, user[1:], self._wall_seconds()) if user[:1] == "/" else user
             check_access(auth, store.lessor, name, request)
 
     def entered_for(self, source: Address, command: Command) -> Command:
@@ -150,7 +150,7 @@ class AuthService(MemberBase):
     def _is_member(self, host: str) -> bool:
         raise NotImplementedError
 
-    def _now(self) -> float:
+    def _wall_seconds(self) -> float:
         return self.host.clock.wall_ns() / NANOSECONDS
 
     def _drawn(self, size: int) -> bytes:
@@ -159,15 +159,15 @@ class AuthService(MemberBase):
         self._draws += 1
         return self.random("auth", raft.term, raft.log.last_index, self._draws).randbytes(size)
 
-    def _header(self) -> Header:
+    def _response_header(self) -> Header:
         return self.store.header(self.store.mvcc.revision)
 
-    async def _current(self, request: object, sender: Address) -> AuthState:
+    async def _read_auth_state(self, request: object, sender: Address) -> AuthState:
         await self.parts.driver.read_barrier()
         self.check_rights(request, sender)
         return self.store.auth
 
-    async def _change(self, command: AuthCommand) -> AuthChanged:
+    async def _propose_auth_change(self, command: AuthCommand) -> AuthChanged:
         answer = await self.write(command)
         assert isinstance(answer, AuthChanged), f"{answer} answers {command}"
         return answer
@@ -187,63 +187,65 @@ class AuthService(MemberBase):
         """Execute a change of users or roles."""
         if isinstance(request, RoleGrantPermission):
             check_permission(request.permission)
-        return await self._change(request)
+        return await self._propose_auth_change(request)
 
     @serves
     async def auth_enable(self, _request: AuthEnable) -> AuthChanged:
         """Enable authentication."""
-        return await self._change(AuthEnable(self._drawn(SECRET_BYTES)))
+        return await self._propose_auth_change(AuthEnable(self._drawn(SECRET_BYTES)))
 
     @serves
     async def user_password(self, request: UserAdd | UserChangePassword) -> AuthChanged:
         """Add a user or change a password; only its hash is written to the log."""
         without = isinstance(request, UserAdd) and request.no_password
         hashed = "" if without else hash_password(request.password, self._drawn(SALT_BYTES))
-        return await self._change(evolve(request, password="", hashed=hashed))
+        return await self._propose_auth_change(evolve(request, password="", hashed=hashed))
 
     @serves
     async def authenticate(self, request: Authenticate, sender: Address) -> AuthenticateResponse:
         """Log a user in, and return a token."""
-        auth = await self._current(request, sender)
+        auth = await self._read_auth_state(request, sender)
         if not auth.enabled:
             raise AuthNotEnabled
         user = check_password(auth, request.name, request.password)
-        return AuthenticateResponse(self._header(), make_token(auth, user, self._now()))
+        return AuthenticateResponse(
+            self._response_header(), make_token(auth, user, self._wall_seconds())
+        )
 
     @serves
     async def auth_status(self, request: AuthStatus, sender: Address) -> AuthStatusResponse:
         """Return whether authentication is enabled."""
-        auth = await self._current(request, sender)
-        return AuthStatusResponse(self._header(), auth.enabled, auth.revision)
+        auth = await self._read_auth_state(request, sender)
+        return AuthStatusResponse(self._response_header(), auth.enabled, auth.revision)
 
     @serves
     async def user_list(self, request: UserList, sender: Address) -> NamesResponse:
         """Return all users."""
-        auth = await self._current(request, sender)
-        return NamesResponse(self._header(), tuple(sorted(auth.users)))
+        auth = await self._read_auth_state(request, sender)
+        return NamesResponse(self._response_header(), tuple(sorted(auth.users)))
 
     @serves
     async def role_list(self, request: RoleList, sender: Address) -> NamesResponse:
         """Return all roles."""
-        auth = await self._current(request, sender)
-        return NamesResponse(self._header(), tuple(sorted(auth.roles)))
+        auth = await self._read_auth_state(request, sender)
+        return NamesResponse(self._response_header(), tuple(sorted(auth.roles)))
 
     @serves
     async def user_get(self, request: UserGet, sender: Address) -> NamesResponse:
         """Return the roles of a user."""
-        user = (await self._current(request, sender)).users.get(request.name)
+        user = (await self._read_auth_state(request, sender)).users.get(request.name)
         if user is None:
             raise UserNotFound
-        return NamesResponse(self._header(), user.roles)
+        return NamesResponse(self._response_header(), user.roles)
 
     @serves
     async def role_get(self, request: RoleGet, sender: Address) -> RoleGetResponse:
         """Return the permissions of a role."""
-        role = (await self._current(request, sender)).roles.get(request.name)
+        role = (await self._read_auth_state(request, sender)).roles.get(request.name)
         if role is None:
             raise RoleNotFound
         permissions = (EVERYTHING,) if role.name == ROOT else role.permissions
-        return RoleGetResponse(self._header(), permissions)
+        return RoleGetResponse(self._response_header(), permissions)
 
 
 def check_permission(permission: Permission) -> None:

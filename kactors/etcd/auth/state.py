@@ -136,7 +136,7 @@ class AuthState:
         """
         match command:
             case AuthEnable():
-                self._enable(command)
+                self._enable_auth(command)
             case AuthDisable():
                 self.enabled = False
             case UserAdd() | UserChangePassword() | UserDelete():
@@ -149,7 +149,7 @@ class AuthState:
                 self._change_permission(command)
         self.revision += 1
 
-    def _enable(self, command: AuthEnable) -> None:
+    def _enable_auth(self, command: AuthEnable) -> None:
         if self.enabled:
             return
         if ROOT not in self.users:
@@ -169,7 +169,7 @@ class AuthState:
             return
         if self.enabled and name == ROOT and isinstance(command, UserDelete):
             raise InvalidAuthManagement
-        user = self._user(name)
+        user = self._require_user(name)
         if isinstance(command, UserDelete):
             del self.users[name]
         else:
@@ -180,7 +180,7 @@ class AuthState:
         revokes = isinstance(command, UserRevokeRole)
         if revokes and self.enabled and name == role == ROOT:
             raise InvalidAuthManagement
-        user = self._user(name)
+        user = self._require_user(name)
         if revokes and role not in user.roles:
             raise RoleNotGranted
         if not revokes and role != ROOT and role not in self.roles:
@@ -199,14 +199,14 @@ class AuthState:
             return
         if self.enabled and name == ROOT:
             raise InvalidAuthManagement
-        self._role(name)
+        self._require_role(name)
         del self.roles[name]
         for user in [user for user in self.users.values() if name in user.roles]:
             left = tuple([role for role in user.roles if role != name])
             self.users[user.name] = User(user.name, user.hashed, left)
 
     def _change_permission(self, command: RoleGrantPermission | RoleRevokePermission) -> None:
-        role = self._role(command.name)
+        role = self._require_role(command.name)
         by_range = {
             (permission.key, permission.range_end): permission for permission in role.permissions
         }
@@ -218,13 +218,13 @@ class AuthState:
         permissions = tuple([by_range[bounds] for bounds in sorted(by_range)])
         self.roles[role.name] = Role(role.name, permissions)
 
-    def _user(self, name: str) -> User:
+    def _require_user(self, name: str) -> User:
         user = self.users.get(name)
         if user is None:
             raise UserNotFound
         return user
 
-    def _role(self, name: str) -> Role:
+    def _require_role(self, name: str) -> Role:
         role = self.roles.get(name)
         if role is None:
             raise RoleNotFound

@@ -107,14 +107,14 @@ class BoltFile:
         for key, value in tree.items():
             size = _ELEMENT_BYTES + len(key) + len(value)
             if page.count and page.size + size > PAGE_BYTES:
-                self._place(page, pages)
+                self._append_page(page, pages)
                 yield
                 page = _Page(self._next_id, b"", 0, _PAGE_HEAD.size)
             if not page.count:
                 page.first = key
             page.count += 1
             page.size += size
-        self._place(page, pages)
+        self._append_page(page, pages)
 
     def _plan_branches(self, below: list[_Page]) -> list[_Page]:
         pages: list[_Page] = []
@@ -122,14 +122,14 @@ class BoltFile:
         for child in below:
             size = _ELEMENT_BYTES + len(child.first)
             if page.count and page.size + size > PAGE_BYTES:
-                self._place(page, pages)
+                self._append_page(page, pages)
                 page = _Page(self._next_id, child.first, 0, _PAGE_HEAD.size)
             page.count += 1
             page.size += size
-        self._place(page, pages)
+        self._append_page(page, pages)
         return pages
 
-    def _place(self, page: _Page, pages: list[_Page]) -> None:
+    def _append_page(self, page: _Page, pages: list[_Page]) -> None:
         pages.append(page)
         self._next_id += page.pages
 
@@ -137,24 +137,26 @@ class BoltFile:
         """Yield the file, page by page."""
         root = self._outermost.root
         for number in (0, 1):
-            yield _meta(number, root, self._next_id)
-        yield _padded(_PAGE_HEAD.pack(2, _FREELIST, 0, 0))
+            yield _meta_page(number, root, self._next_id)
+        yield _pad_to_page(_PAGE_HEAD.pack(2, _FREELIST, 0, 0))
         for tree in self._trees.values():
-            yield from _leaves(tree, is_bucket=False)
+            yield from _leaf_pages(tree, is_bucket=False)
             for below, level in zip(tree.levels, tree.levels[1:], strict=False):
-                yield from _branches(below, level)
-        yield from _leaves(self._outermost, is_bucket=True)
+                yield from _branch_pages(below, level)
+        yield from _leaf_pages(self._outermost, is_bucket=True)
 
 
-def _meta(number: int, root: int, pages: int) -> bytes:
+def _meta_page(number: int, root: int, pages: int) -> bytes:
     body = _META_BODY.pack(_MAGIC, _VERSION, PAGE_BYTES, 0, root, 0, 2, pages, number)
     checksum = 0xCBF29CE484222325  # FNV-1a
     for byte in body:
         checksum = (checksum ^ byte) * 0x100000001B3 & (1 << 64) - 1
-    return _padded(_PAGE_HEAD.pack(number, _META, 0, 0) + body + checksum.to_bytes(8, "little"))
+    return _pad_to_page(
+        _PAGE_HEAD.pack(number, _META, 0, 0) + body + checksum.to_bytes(8, "little")
+    )
 
 
-def _leaves(tree: _Tree, *, is_bucket: bool) -> Iterator[bytes]:
+def _leaf_pages(tree: _Tree, *, is_bucket: bool) -> Iterator[bytes]:
     items = iter(tree.items())
     flags = _IS_BUCKET if is_bucket else 0
     for page in tree.levels[0]:
@@ -167,10 +169,10 @@ def _leaves(tree: _Tree, *, is_bucket: bool) -> Iterator[bytes]:
             elements.append(_LEAF_ELEMENT.pack(flags, offset, len(key), len(value)))
             data += (key, value)
             at += len(key) + len(value)
-        yield _whole(page, _LEAF, elements, data)
+        yield _encode_page(page, _LEAF, elements, data)
 
 
-def _branches(below: list[_Page], level: list[_Page]) -> Iterator[bytes]:
+def _branch_pages(below: list[_Page], level: list[_Page]) -> Iterator[bytes]:
     children = iter(below)
     for page in level:
         elements: list[bytes] = []
@@ -182,13 +184,13 @@ def _branches(below: list[_Page], level: list[_Page]) -> Iterator[bytes]:
             elements.append(_BRANCH_ELEMENT.pack(offset, len(child.first), child.id))
             data.append(child.first)
             at += len(child.first)
-        yield _whole(page, _BRANCH, elements, data)
+        yield _encode_page(page, _BRANCH, elements, data)
 
 
-def _whole(page: _Page, kind: int, elements: list[bytes], data: list[bytes]) -> bytes:
+def _encode_page(page: _Page, kind: int, elements: list[bytes], data: list[bytes]) -> bytes:
     head = _PAGE_HEAD.pack(page.id, kind, page.count, page.pages - 1)
-    return _padded(b"".join([head, *elements, *data]))
+    return _pad_to_page(b"".join([head, *elements, *data]))
 
 
-def _padded(data: bytes) -> bytes:
+def _pad_to_page(data: bytes) -> bytes:
     return data + bytes(-len(data) % PAGE_BYTES)

@@ -35,18 +35,18 @@ def etcd_file(store: Store) -> BoltFile:
     leases = [(lease.id, lease.ttl, lease.remaining_ttl) for lease in store.lessor]
 
     def versions() -> Iterator[Item]:
-        yield from _versions(oldest)
-        yield from _versions(log)
+        yield from _key_bucket_items(oldest)
+        yield from _key_bucket_items(log)
 
     def meta() -> Iterable[Item]:
         if not compacted:
             return ()
-        revision = _revision(compacted, 0)
+        revision = _revision_key(compacted, 0)
         return ((b"finishedCompactRev", revision), (b"scheduledCompactRev", revision))
 
     def leased() -> Iterable[Item]:
         return [
-            (_I64.pack(name), _fields((1, name), (2, ttl), (3, remaining)))
+            (_I64.pack(name), _encode_varint_fields((1, name), (2, ttl), (3, remaining)))
             for name, ttl, remaining in sorted(leases)
         ]
 
@@ -73,19 +73,19 @@ async def etcd_file_pieces(store: Store) -> AsyncIterator[tuple[int, bytes]]:
             await checkpoint()
 
 
-def _versions(versions: Iterable[KeyValue]) -> Iterator[Item]:
+def _key_bucket_items(versions: Iterable[KeyValue]) -> Iterator[Item]:
     revision = sub_revision = 0
     for kv in versions:
         sub_revision = sub_revision + 1 if kv.mod_revision == revision else 0
         revision = kv.mod_revision
-        name = _revision(revision, sub_revision)
+        name = _revision_key(revision, sub_revision)
         if kv.version:
             yield name, _value(kv)
         else:
             yield name + _TOMBSTONE, b"\x0a" + varint(len(kv.key)) + kv.key
 
 
-def _revision(main: int, sub: int) -> bytes:
+def _revision_key(main: int, sub: int) -> bytes:
     return _REVISION.pack(main, b"_", sub)
 
 
@@ -93,12 +93,12 @@ def _value(kv: KeyValue) -> bytes:
     """Encode a version of a key as protobuf, like `kactors.etcd.grpc.messages.kv_of`."""
     key, create_revision, mod_revision, version, value, lease = kv
     parts = [b"\x0a", varint(len(key)), key]
-    parts.append(_fields((2, create_revision), (3, mod_revision), (4, version)))
+    parts.append(_encode_varint_fields((2, create_revision), (3, mod_revision), (4, version)))
     if value:
         parts += (b"\x2a", varint(len(value)), value)
-    parts.append(_fields((6, lease)))
+    parts.append(_encode_varint_fields((6, lease)))
     return b"".join(parts)
 
 
-def _fields(*fields: tuple[int, int]) -> bytes:
+def _encode_varint_fields(*fields: tuple[int, int]) -> bytes:
     return b"".join([bytes([number << 3]) + varint(value) for number, value in fields if value])

@@ -109,7 +109,9 @@ class EtcdClient:
         client.session, client._history, client._name = other.session, history, name
         return client
 
-    async def _do(self, request: Request[AnswerT], work: Awaitable[AnswerT]) -> AnswerT:
+    async def _await_and_record(
+        self, request: Request[AnswerT], work: Awaitable[AnswerT]
+    ) -> AnswerT:
         if self._history is None:
             return await work
         return await self._history.record(self._name, request, work)
@@ -121,11 +123,11 @@ class EtcdClient:
     ) -> PutResponse:
         """Write a key."""
         request = Put(key, value, lease, prev_kv)
-        return await self._do(request, self.session.write(request))
+        return await self._await_and_record(request, self.session.write(request))
 
     async def range(self, request: Range) -> RangeResponse:
         """Read keys, in several pages of one revision if the response would be too large."""
-        return await self._do(request, read_range(request, self.session.read))
+        return await self._await_and_record(request, read_range(request, self.session.read))
 
     async def get(self, key: bytes, *, serializable: bool = False) -> KeyValue | None:
         """Read one key; return None if it does not exist."""
@@ -137,7 +139,7 @@ class EtcdClient:
     ) -> DeleteRangeResponse:
         """Delete a key, or all keys of a range."""
         request = DeleteRange(key, range_end, prev_kv)
-        return await self._do(request, self.session.write(request))
+        return await self._await_and_record(request, self.session.write(request))
 
     async def txn(self, request: Txn) -> TxnResponse:
         """Execute a transaction; `Conditions` helps to build one."""
@@ -254,21 +256,21 @@ class Subject:
 
     def equals(self, operand: bytes | int) -> Compare:
         """Return the condition that the property equals ``operand``."""
-        return self._compare(CompareResult.EQUAL, operand)
+        return self._build_compare(CompareResult.EQUAL, operand)
 
     def differs(self, operand: bytes | int) -> Compare:
         """Return the condition that the property differs from ``operand``."""
-        return self._compare(CompareResult.NOT_EQUAL, operand)
+        return self._build_compare(CompareResult.NOT_EQUAL, operand)
 
     def greater(self, operand: bytes | int) -> Compare:
         """Return the condition that the property is greater than ``operand``."""
-        return self._compare(CompareResult.GREATER, operand)
+        return self._build_compare(CompareResult.GREATER, operand)
 
     def less(self, operand: bytes | int) -> Compare:
         """Return the condition that the property is less than ``operand``."""
-        return self._compare(CompareResult.LESS, operand)
+        return self._build_compare(CompareResult.LESS, operand)
 
-    def _compare(self, result: CompareResult, operand: bytes | int) -> Compare:
+    def _build_compare(self, result: CompareResult, operand: bytes | int) -> Compare:
         return Compare(self.key, self.target, result, operand, self.range_end)
 
 

@@ -53,7 +53,7 @@ class History:
             raise
         else:
             if action is not None:
-                done = _answered(client, action, request, answer, call_ns)
+                done = _completed_operation(client, action, request, answer, call_ns)
             return answer
         finally:
             if action is not None:
@@ -74,7 +74,7 @@ def action_of(request: object) -> Action | None:
             return None
 
 
-def _answered(
+def _completed_operation(
     client: str, action: Action, request: object, answer: object, call_ns: int
 ) -> Operation:
     result: bytes | int | None = None

@@ -168,11 +168,11 @@ class Session:
             EtcdError: the cluster refuses the request.
         """
         self._next += 1
-        return await self._ask(message, leader=False, repeatable=True)
+        return await self._request_with_retries(message, leader=False, repeatable=True)
 
     async def read_from_leader(self, message: Request[AnswerT]) -> AnswerT:
         """Send the leader a request that can safely be repeated. Raises as `read`."""
-        return await self._ask(message, leader=True, repeatable=True)
+        return await self._request_with_retries(message, leader=True, repeatable=True)
 
     async def write(self, message: Request[AnswerT]) -> AnswerT:
         """Send the leader a request that must not be repeated automatically.
@@ -182,7 +182,7 @@ class Session:
             ClusterUnavailable: the request was certainly not executed.
             EtcdError: the cluster refuses the request.
         """
-        return await self._ask(message, leader=True, repeatable=False)
+        return await self._request_with_retries(message, leader=True, repeatable=False)
 
     async def ask_one(self, address: Address, message: Request[AnswerT]) -> AnswerT:
         """Send a request to one specific member.
@@ -193,7 +193,9 @@ class Session:
         """
         return await self._requester.request(address, message, timeout=self.timeout)
 
-    async def _ask(self, message: Request[AnswerT], *, leader: bool, repeatable: bool) -> AnswerT:
+    async def _request_with_retries(
+        self, message: Request[AnswerT], *, leader: bool, repeatable: bool
+    ) -> AnswerT:
         end = current_time() + self.timeout
         pause = _PAUSE_SECONDS
         problem: Exception | None = None

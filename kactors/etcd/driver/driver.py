@@ -175,7 +175,7 @@ class Driver:
         """
         mine: Waiter[EntryResult | None] = waiter()
         self.submit(data, entered, mine)
-        return self._answer(await mine.wait())
+        return self._unwrap_outcome(await mine.wait())
 
     def submit(self, data: bytes, entered: Entered, proposer: Proposer) -> None:
         """Propose a log entry, and pass its result to ``proposer``.
@@ -213,10 +213,10 @@ class Driver:
         try:
             index = self.raft.propose_conf_change(change)
         except ProposalDropped as dropped:
-            raise self._refusal(dropped) from dropped
+            raise self._error_for_dropped(dropped) from dropped
         self.applier.pending[index] = Pending(self.raft.term, None, mine)
         self._pump.set()
-        return self._answer(await mine.wait())
+        return self._unwrap_outcome(await mine.wait())
 
     async def read_barrier(self) -> None:
         """Wait until this member has applied everything that was committed before the call.
@@ -234,7 +234,7 @@ class Driver:
         self.reads.register(reader)
         self._pump.set()
 
-    def _answer(self, outcome: EntryResult | None) -> EntryResult:
+    def _unwrap_outcome(self, outcome: EntryResult | None) -> EntryResult:
         if outcome is None:
             # Another leader's entry is committed in its place: it never will be.
             raise self.not_leader()
@@ -242,7 +242,7 @@ class Driver:
             raise outcome
         return outcome
 
-    def _refusal(self, dropped: ProposalDropped) -> EtcdError:
+    def _error_for_dropped(self, dropped: ProposalDropped) -> EtcdError:
         if dropped.reason is DropReason.UNCOMMITTED_LIMIT:
             return TooManyRequests()
         # While leadership is handed over, the leader takes nothing and names no leader.
@@ -331,7 +331,7 @@ class Driver:
             last = self.raft.propose_many([proposal.data for proposal in proposals])
         except ProposalDropped as dropped:
             for proposal in proposals:
-                proposal.proposer.wake(self._refusal(dropped))
+                proposal.proposer.wake(self._error_for_dropped(dropped))
             return
         assert last is not None, "a core that does not forward proposals appends them"
         pending, term = self.applier.pending, self.raft.term

@@ -112,19 +112,19 @@ def replay(recovery: Recovery) -> Replayed:
     Raises:
         MemberFailed: records are missing or have unknown types.
     """
-    first = head = _decoded(recovery.metadata, LogHead)
+    first = head = _decode_record(recovery.metadata, LogHead)
     entries: list[Entry] = []
     numbers: list[tuple[int, int]] = []
     for kind, payload in recovery.carried:
-        head = _take_in(head, kind, payload)
+        head = _apply_record_to_head(head, kind, payload)
     for number, (kind, payload) in enumerate(recovery.records, recovery.first_number):
         if kind == ENTRIES:
-            batch = _decoded(payload, EntryBatch).entries
+            batch = _decode_record(payload, EntryBatch).entries
             _extend(entries, batch)
             forget_after(numbers, batch[0].index)
             numbers.append((batch[0].index, number))
             continue
-        head = _take_in(head, kind, payload)
+        head = _apply_record_to_head(head, kind, payload)
         if kind == POSITION and head.start.replaces:
             entries.clear()
             numbers.clear()
@@ -140,7 +140,7 @@ def replay(recovery: Recovery) -> Replayed:
     return Replayed(head, entries, numbers)
 
 
-def _take_in(head: LogHead, kind: int, payload: bytes) -> LogHead:
+def _apply_record_to_head(head: LogHead, kind: int, payload: bytes) -> LogHead:
     match decode(payload):
         case HardState() as hard_state if kind == HARD_STATE:
             return evolve(head, hard_state=hard_state)
@@ -172,14 +172,14 @@ def entry_records(entries: Sequence[Entry], bytes_max: int) -> list[tuple[int, R
     begin = size = 0
     for position, entry in enumerate(entries):
         if size and size + len(entry.data) > bytes_max:
-            records.append(_packed(entries[begin:position]))
+            records.append(_entries_record(entries[begin:position]))
             begin, size = position, 0
         size += len(entry.data)
-    records.append(_packed(entries[begin:]))
+    records.append(_entries_record(entries[begin:]))
     return records
 
 
-def _packed(entries: Sequence[Entry]) -> tuple[int, Record]:
+def _entries_record(entries: Sequence[Entry]) -> tuple[int, Record]:
     return entries[0].index, Record(ENTRIES, encode(_make_batch(tuple(entries))))
 
 
@@ -198,7 +198,7 @@ def _extend(entries: list[Entry], batch: Sequence[Entry]) -> None:
     entries.extend(batch)
 
 
-def _decoded(payload: bytes, kind: type[T]) -> T:
+def _decode_record(payload: bytes, kind: type[T]) -> T:
     record = decode(payload)
     if not isinstance(record, kind):
         raise MemberFailed(

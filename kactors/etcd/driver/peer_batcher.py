@@ -64,7 +64,7 @@ class PeerBatcher:
             if leaving is not None:
                 leaving.append(message)
             elif isinstance(message, AppendEntries) and not message.entries:
-                self._hold(to, message)
+                self._hold_message(to, message)
             else:
                 held = self._held.pop(to, None)
                 if held is None or _says_all(message, held):
@@ -86,7 +86,7 @@ class PeerBatcher:
                 since = self._held_since
                 await sleep_until(since + HOLD_SECONDS)
                 if self._held_since == since:
-                    self._release()
+                    self._send_held()
 
     def _is_repeated(self, to: int, message: AppendEntriesReply) -> bool:
         """Return whether the same acknowledgement was sent to the member a moment ago."""
@@ -97,13 +97,13 @@ class PeerBatcher:
         self._acknowledged[to] = (message, now)
         return False
 
-    def _hold(self, to: int, message: AppendEntries) -> None:
+    def _hold_message(self, to: int, message: AppendEntries) -> None:
         if not self._held:
             self._held_since = current_time()
             self._holding.set()
         self._held[to] = message  # one that was held before knew less
 
-    def _release(self) -> None:
+    def _send_held(self) -> None:
         held, self._held = self._held, {}
         for to, message in held.items():
             self._send(to, [message])
@@ -113,7 +113,7 @@ def batches(messages: Sequence[Message]) -> Iterator[tuple[Message, ...]]:
     """Split messages into batches of at most `BATCH_BYTES_MAX`, in order."""
     begin = size = 0
     for position, message in enumerate(messages):
-        more = _size(message)
+        more = _payload_bytes(message)
         if position > begin and size + more > BATCH_BYTES_MAX:
             yield tuple(messages[begin:position])
             begin, size = position, 0
@@ -121,7 +121,7 @@ def batches(messages: Sequence[Message]) -> Iterator[tuple[Message, ...]]:
     yield tuple(messages[begin:])
 
 
-def _size(message: Message) -> int:
+def _payload_bytes(message: Message) -> int:
     if isinstance(message, AppendEntries):
         return sum(map(entry_bytes, message.entries))
     return len(message.data) if isinstance(message, InstallSnapshot) else 0

@@ -202,7 +202,7 @@ class MemberStorage:
             records = self._hard_state_records(ready)
             if ready.snapshot is not None:
                 installed.append(await self._finish_incoming(ready.snapshot))
-                records.append(self._install(ready.snapshot))
+                records.append(self._install_snapshot(ready.snapshot))
             self._add_entries(records, ready)
             if records:
                 self.wal.append(records)
@@ -255,7 +255,7 @@ class MemberStorage:
             self._numbers.append((index, first + position))
             records.append(record)
 
-    def _install(self, snapshot: SnapshotMetadata) -> Record:
+    def _install_snapshot(self, snapshot: SnapshotMetadata) -> Record:
         position = Position(snapshot.index, snapshot.term, replaces=True)
         self.head = evolve(self.head, start=position)
         self._numbers.clear()
@@ -351,7 +351,7 @@ class MemberStorage:
 
     def _number_of(self, index: int, *, otherwise: int) -> int:
         """Return the record that holds entry ``index``, or a marker if no entry is as late."""
-        position = bisect_right(self._numbers, index, key=_index) - 1
+        position = bisect_right(self._numbers, index, key=_log_index_of) - 1
         if position < 0:
             return self._numbers[0][1] if self._numbers else otherwise
         del self._numbers[:position]
@@ -379,6 +379,7 @@ class _Incoming:
         self.checksum = 0
 
     async def take(self, data: bytes) -> None:
+        """Check a chunk of the snapshot, and write it."""
         self.reader.feed(data)
         self.checksum = crc32c(data, self.checksum)
         await self.writer.write(data)
@@ -421,5 +422,5 @@ def _file_metadata(snapshot: SnapshotMetadata) -> bytes:
     return encode(SnapshotAt(snapshot.index, snapshot.term, snapshot.configuration))
 
 
-def _index(number: tuple[int, int]) -> int:
+def _log_index_of(number: tuple[int, int]) -> int:
     return number[0]

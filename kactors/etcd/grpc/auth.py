@@ -25,27 +25,27 @@ def _grant_from(message: Message) -> auth.RoleGrantPermission:
     return auth.RoleGrantPermission(message.name, permission)
 
 
-def _header_as(name: str) -> Callable[[Any], Message]:
+def _header_encoder(name: str) -> Callable[[Any], Message]:
     kind = MESSAGES[f"{name}Response"]
     return lambda answer: kind(header=header_of(answer.header))
 
 
-def _names_as(name: str, field: str) -> Callable[[Any], Message]:
+def _names_encoder(name: str, field: str) -> Callable[[Any], Message]:
     kind = MESSAGES[f"{name}Response"]
     return lambda answer: kind(header=header_of(answer.header), **{field: answer.names})
 
 
-def _of_status(answer: auth.AuthStatusResponse) -> Message:
+def _encode_status(answer: auth.AuthStatusResponse) -> Message:
     return MESSAGES["AuthStatusResponse"](
         header=header_of(answer.header), enabled=answer.enabled, authRevision=answer.auth_revision
     )
 
 
-def _of_authenticate(answer: auth.AuthenticateResponse) -> Message:
+def _encode_authenticate(answer: auth.AuthenticateResponse) -> Message:
     return MESSAGES["AuthenticateResponse"](header=header_of(answer.header), token=answer.token)
 
 
-def _of_role(answer: auth.RoleGetResponse) -> Message:
+def _encode_role(answer: auth.RoleGetResponse) -> Message:
     permissions = [
         _Permission(permType=permission.type, key=permission.key, range_end=permission.range_end)
         for permission in answer.permissions
@@ -77,19 +77,22 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
         ),
     }
     questions: dict[str, tuple[Callable[[Message], Any], Callable[[Any], Message]]] = {
-        "AuthStatus": (lambda _: auth.AuthStatus(), _of_status),
+        "AuthStatus": (lambda _: auth.AuthStatus(), _encode_status),
         "Authenticate": (
             lambda request: auth.Authenticate(request.name, request.password),
-            _of_authenticate,
+            _encode_authenticate,
         ),
-        "UserGet": (lambda request: auth.UserGet(request.name), _names_as("AuthUserGet", "roles")),
-        "UserList": (lambda _: auth.UserList(), _names_as("AuthUserList", "users")),
-        "RoleGet": (lambda request: auth.RoleGet(request.role), _of_role),
-        "RoleList": (lambda _: auth.RoleList(), _names_as("AuthRoleList", "roles")),
+        "UserGet": (
+            lambda request: auth.UserGet(request.name),
+            _names_encoder("AuthUserGet", "roles"),
+        ),
+        "UserList": (lambda _: auth.UserList(), _names_encoder("AuthUserList", "users")),
+        "RoleGet": (lambda request: auth.RoleGet(request.role), _encode_role),
+        "RoleList": (lambda _: auth.RoleList(), _names_encoder("AuthRoleList", "roles")),
     }
     for method, read in changes.items():
         name = message_name(method)
-        yield f"/etcdserverpb.Auth/{method}", unary(backend, name, read, _header_as(name))
+        yield f"/etcdserverpb.Auth/{method}", unary(backend, name, read, _header_encoder(name))
     for method, (read, write) in questions.items():
         yield f"/etcdserverpb.Auth/{method}", unary(backend, message_name(method), read, write)
 

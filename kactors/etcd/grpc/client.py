@@ -129,17 +129,17 @@ class WatchStream:
 
     async def create(self, key: bytes, **fields: Any) -> None:
         """Start a watch; its first response has ``created`` set."""
-        await self._say(create_request=MESSAGES["WatchCreateRequest"](key=key, **fields))
+        await self._send_request(create_request=MESSAGES["WatchCreateRequest"](key=key, **fields))
 
     async def cancel(self, watch_id: int) -> None:
         """Cancel a watch; its last response has ``canceled`` set."""
-        await self._say(cancel_request=MESSAGES["WatchCancelRequest"](watch_id=watch_id))
+        await self._send_request(cancel_request=MESSAGES["WatchCancelRequest"](watch_id=watch_id))
 
     async def ask_for_progress(self) -> None:
         """Request one progress response for all watches."""
-        await self._say(progress_request=MESSAGES["WatchProgressRequest"]())
+        await self._send_request(progress_request=MESSAGES["WatchProgressRequest"]())
 
-    async def _say(self, **choice: Message) -> None:
+    async def _send_request(self, **choice: Message) -> None:
         await self._call.send(MESSAGES["WatchRequest"](**choice).SerializeToString())
 
     def __aiter__(self) -> Self:

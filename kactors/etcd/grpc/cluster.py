@@ -62,7 +62,7 @@ def _members_of(members: Sequence[Member]) -> list[Message]:
     return [member_of(member) for member in members]
 
 
-def _of_add(answer: MemberAddResponse) -> Message:
+def _encode_member_add(answer: MemberAddResponse) -> Message:
     return MESSAGES["MemberAddResponse"](
         header=header_of(answer.header),
         member=member_of(answer.member),
@@ -86,7 +86,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
         return _Writer(name)
 
     service = "/etcdserverpb.Cluster"
-    yield f"{service}/MemberAdd", unary(backend, "MemberAdd", add_from, _of_add)
+    yield f"{service}/MemberAdd", unary(backend, "MemberAdd", add_from, _encode_member_add)
     yield (
         f"{service}/MemberRemove",
         unary(

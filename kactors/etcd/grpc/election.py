@@ -45,23 +45,25 @@ class _Observer:
 
     async def _follow(self, header: Header, kv: KeyValue) -> None:
         """Send the values of one leader until its key is deleted."""
-        await self._send(header, kv)
+        await self._send_if_newer(header, kv)
         watch = Watch(kv.key, start_revision=header.revision + 1)
         async with self._turns.events(watch) as events:
             while batch := await events.next():
                 for event in batch:
                     if event.type is EventType.DELETE:
                         return
-                    await self._send(evolve(header, revision=event.kv.mod_revision), event.kv)
+                    await self._send_if_newer(
+                        evolve(header, revision=event.kv.mod_revision), event.kv
+                    )
 
-    async def _send(self, header: Header, kv: KeyValue) -> None:
+    async def _send_if_newer(self, header: Header, kv: KeyValue) -> None:
         if kv.mod_revision > self._sent:
             self._sent = kv.mod_revision
             answer = _LeaderResponse(header=header_of(header), kv=kv_of(kv))
             await self._call.send(answer.SerializeToString())
 
 
-def _leader_in(request: Message) -> Message:
+def _require_leader_field(request: Message) -> Message:
     if not request.HasField("leader"):
         raise refusal('"leader" field must be provided')
     return request.leader
@@ -85,7 +87,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
     async def proclaim(call: Call) -> None:
         """Change the value of the leader."""
         request = await only_message(call, MESSAGES["ProclaimRequest"])
-        leader = _leader_in(request)
+        leader = _require_leader_field(request)
         turns = Turns(backend, call, leader.name)
         lease = await turns.lease(leader.lease)
         header = await turns.proclaim(leader.key, leader.rev, lease, request.value)
@@ -94,7 +96,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
 
     async def resign(call: Call) -> None:
         """Give up leadership; no error if the caller is not the leader."""
-        leader = _leader_in(await only_message(call, MESSAGES["ResignRequest"]))
+        leader = _require_leader_field(await only_message(call, MESSAGES["ResignRequest"]))
         header = await Turns(backend, call, leader.name).resign(leader.key, leader.rev)
         answer = MESSAGES["ResignResponse"](header=header_of(header))
         await call.send(answer.SerializeToString())

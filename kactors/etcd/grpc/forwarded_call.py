@@ -70,7 +70,7 @@ class ForwardedCall:
     elsewhere: bool = False
 
     @property
-    def _in_time(self) -> bool:
+    def _is_in_time(self) -> bool:
         return self.backend.looks < self.due
 
     def send(self, target: Address) -> None:
@@ -91,11 +91,11 @@ class ForwardedCall:
             if self.elsewhere:
                 self._await_own_member(answer)
             else:
-                self._answer(answer)
+                self._send_answer(answer)
         elif self.forward and isinstance(answer, NOTHING_WAS_DONE) and self.call.is_open:
             if isinstance(answer, NoLeader) and self.call.metadata.get("hasleader") == "true":
                 self.refuse(answer)
-            elif (leader := self.backend.known_leader(answer)) is not None and self._in_time:
+            elif (leader := self.backend.known_leader(answer)) is not None and self._is_in_time:
                 self.send(leader)
             else:
                 self.backend.actor.start_soon(self._go_on, answer, name="forwarding")
@@ -106,7 +106,7 @@ class ForwardedCall:
         else:
             self.refuse(answer)
 
-    def _answer(self, answer: Any) -> None:
+    def _send_answer(self, answer: Any) -> None:
         self.backend.settle(self)
         data = self.encode(answer)
         if isinstance(data, bytes):
@@ -124,7 +124,7 @@ class ForwardedCall:
             if isinstance(own, Exception):
                 self.refuse(RequestTimedOut())  # the request was carried out, as far as is known
             else:
-                self._answer(answer_from(own, answer))
+                self._send_answer(answer_from(own, answer))
 
         backend = self.backend
         self.number = backend.actor.request_later(
@@ -153,8 +153,9 @@ class ForwardedCall:
             self.refuse(error)
 
     async def _go_on(self, refusal: Exception) -> None:
+        """Send the call again, to the leader if it is known, unless it is too late."""
         target = await self.backend.leader(refusal)
-        if self.call.is_open and self._in_time:
+        if self.call.is_open and self._is_in_time:
             self.send(target or self.backend.member)
         else:
             self.give_up()

@@ -88,6 +88,7 @@ class EtcdFront(Actor):
             await listener.aclose()
 
     async def _serve(self, stream: ByteStream) -> None:
+        """Serve one client connection, by HTTP/2 or HTTP/1.1."""
         try:
             await stream.do_handshake()
             user = _name_in(stream.certificate)

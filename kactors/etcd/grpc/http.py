@@ -49,7 +49,7 @@ class Pages:
         self._member = member
         self._served: dict[str, Callable[[Query], Awaitable[Response]]] = {
             "/health": self._health,
-            "/version": _version,
+            "/version": _version_page,
             "/metrics": self._metrics,
         }
         checks: dict[str, Check] = {
@@ -84,11 +84,11 @@ class Pages:
         return await serve(parse_qs(target.query, keep_blank_values=True))
 
     async def _check_data(self) -> str:
-        status = await self._status()
+        status = await self._request_status()
         return "alarm activated: CORRUPT" if _has_alarm(status, "CORRUPT") else ""
 
     async def _check_vote(self) -> str:
-        return "not supported for learner" if (await self._status()).is_learner else ""
+        return "not supported for learner" if (await self._request_status()).is_learner else ""
 
     async def _check_read(self, *, serializable: bool) -> str:
         read = Range(b"/", limit=1, keys_only=True, serializable=serializable)
@@ -106,7 +106,7 @@ class Pages:
     async def _problem(self, excluded: set[str], *, serializable: bool) -> str:
         """Return why the member is unhealthy; empty if it is healthy."""
         try:
-            status = await self._status()
+            status = await self._request_status()
             for alarm in _ALARMS:
                 if alarm not in excluded and _has_alarm(status, alarm):
                     return f"ALARM {alarm}"
@@ -120,12 +120,12 @@ class Pages:
     async def _metrics(self, _options: object) -> Response:
         """Return the member's metrics in Prometheus format, with etcd's names."""
         try:
-            status = await self._status()
+            status = await self._request_status()
         except KactorsError as error:
             return Response(503, f"{error}\n".encode(), _TEXT)
         return Response(200, metrics_of(status).encode(), _METRICS)
 
-    async def _status(self) -> StatusResponse:
+    async def _request_status(self) -> StatusResponse:
         return await self._actor.request(self._member, Status(), timeout=_HEALTH_SECONDS)
 
 
@@ -152,7 +152,7 @@ def _has_alarm(status: StatusResponse, name: str) -> bool:
     return any(f"alarm:{name}" in error for error in status.errors)
 
 
-async def _version(_options: object) -> Response:
+async def _version_page(_options: object) -> Response:
     body = {"etcdserver": ETCD_VERSION, "etcdcluster": ETCD_VERSION}
     text = json.dumps(body, separators=(",", ":")).encode()
     return Response(200, text, "application/json")

@@ -84,7 +84,7 @@ async def answer_in_pages(
     call.finish()
 
 
-def _of_compaction(answer: CompactResponse) -> Message:
+def _encode_compaction(answer: CompactResponse) -> Message:
     return _CompactionResponse(header=header_of(answer.header))
 
 
@@ -166,7 +166,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
         ),
     )
     yield f"{service}/Txn", unary(backend, "Txn", txn_from, of_txn)
-    yield f"{service}/Compact", unary(backend, "Compaction", _compact_from, _of_compaction)
+    yield f"{service}/Compact", unary(backend, "Compaction", _compact_from, _encode_compaction)
 
 
 _make_put: Final = maker(Put)
@@ -330,11 +330,11 @@ def of_txn(answer: TxnResponse) -> Message:
     return _TxnResponse(
         header=header_of(answer.header),
         succeeded=answer.succeeded,
-        responses=list(map(_of_operation, answer.responses)),
+        responses=list(map(_encode_operation, answer.responses)),
     )
 
 
-def _of_operation(answer: OperationResponse) -> Message:
+def _encode_operation(answer: OperationResponse) -> Message:
     match answer:
         case RangeResponse():
             return _ResponseOp(response_range=of_range(answer))

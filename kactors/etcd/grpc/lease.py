@@ -23,13 +23,13 @@ from kactors.transport.grpc import Call, Method, Streaming
 _KeepAliveRequest: Final = MESSAGES["LeaseKeepAliveRequest"]
 
 
-def _of_grant(answer: LeaseGrantResponse) -> Message:
+def _encode_grant(answer: LeaseGrantResponse) -> Message:
     return MESSAGES["LeaseGrantResponse"](
         header=header_of(answer.header), ID=answer.id, TTL=answer.ttl
     )
 
 
-def _of_revoke(answer: LeaseRevokeResponse) -> Message:
+def _encode_revoke(answer: LeaseRevokeResponse) -> Message:
     return MESSAGES["LeaseRevokeResponse"](header=header_of(answer.header))
 
 
@@ -49,7 +49,7 @@ def _of_time_to_live(answer: LeaseTimeToLiveResponse) -> Message:
     )
 
 
-def _of_leases(answer: LeaseLeasesResponse) -> Message:
+def _encode_leases(answer: LeaseLeasesResponse) -> Message:
     status = MESSAGES["LeaseStatus"]
     return MESSAGES["LeaseLeasesResponse"](
         header=header_of(answer.header), leases=[status(ID=lease) for lease in answer.ids]
@@ -70,12 +70,15 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
     yield (
         f"{service}/LeaseGrant",
         unary(
-            backend, "LeaseGrant", lambda request: LeaseGrant(request.TTL, request.ID), _of_grant
+            backend,
+            "LeaseGrant",
+            lambda request: LeaseGrant(request.TTL, request.ID),
+            _encode_grant,
         ),
     )
     yield (
         f"{service}/LeaseRevoke",
-        unary(backend, "LeaseRevoke", lambda request: LeaseRevoke(request.ID), _of_revoke),
+        unary(backend, "LeaseRevoke", lambda request: LeaseRevoke(request.ID), _encode_revoke),
     )
     yield f"{service}/LeaseKeepAlive", Streaming(keep_alive)
     yield (
@@ -89,5 +92,5 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
     )
     yield (
         f"{service}/LeaseLeases",
-        unary(backend, "LeaseLeases", lambda _: LeaseLeases(), _of_leases),
+        unary(backend, "LeaseLeases", lambda _: LeaseLeases(), _encode_leases),
     )

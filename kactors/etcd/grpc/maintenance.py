@@ -36,7 +36,7 @@ A kube-apiserver uses progress notifications from 3.5.13 on, kubeadm accepts an 
 _HASH_MASK: Final = 2**32 - 1
 
 
-def _of_status(answer: StatusResponse) -> Message:
+def _encode_status(answer: StatusResponse) -> Message:
     return MESSAGES["StatusResponse"](
         header=header_of(answer.header),
         version=ETCD_VERSION,
@@ -60,7 +60,7 @@ def _alarm_from(message: Message) -> Alarm:
     return Alarm(action, message.memberID, alarm)
 
 
-def _of_alarm(answer: AlarmResponse) -> Message:
+def _encode_alarm(answer: AlarmResponse) -> Message:
     member = MESSAGES["AlarmMember"]
     return MESSAGES["AlarmResponse"](
         header=header_of(answer.header),
@@ -68,7 +68,7 @@ def _of_alarm(answer: AlarmResponse) -> Message:
     )
 
 
-def _of_hash(answer: HashResponse) -> Message:
+def _encode_hash(answer: HashResponse) -> Message:
     return MESSAGES["HashResponse"](header=header_of(answer.header), hash=answer.hash & _HASH_MASK)
 
 
@@ -81,7 +81,7 @@ def _of_hash_kv(answer: HashKVResponse) -> Message:
     )
 
 
-def _of_defragment(answer: DefragmentResponse) -> Message:
+def _encode_defragment(answer: DefragmentResponse) -> Message:
     return MESSAGES["DefragmentResponse"](header=header_of(answer.header))
 
 
@@ -106,16 +106,16 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
 
     service = "/etcdserverpb.Maintenance"
     yield f"{service}/Snapshot", Streaming(snapshot)
-    yield f"{service}/Status", unary(backend, "Status", lambda _: Status(), _of_status)
-    yield f"{service}/Alarm", unary(backend, "Alarm", _alarm_from, _of_alarm)
-    yield f"{service}/Hash", unary(backend, "Hash", lambda _: Hash(), _of_hash)
+    yield f"{service}/Status", unary(backend, "Status", lambda _: Status(), _encode_status)
+    yield f"{service}/Alarm", unary(backend, "Alarm", _alarm_from, _encode_alarm)
+    yield f"{service}/Hash", unary(backend, "Hash", lambda _: Hash(), _encode_hash)
     yield (
         f"{service}/HashKV",
         unary(backend, "HashKV", lambda request: HashKV(request.revision), _of_hash_kv),
     )
     yield (
         f"{service}/Defragment",
-        unary(backend, "Defragment", lambda _: Defragment(), _of_defragment),
+        unary(backend, "Defragment", lambda _: Defragment(), _encode_defragment),
     )
     yield (
         f"{service}/MoveLeader",

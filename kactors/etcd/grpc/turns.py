@@ -115,18 +115,18 @@ class Turns:
             GrpcError: a request was refused, or the key was deleted while waiting.
         """
         key = self.prefix + b"%x" % lease
-        oldest = self._by_age(SortOrder.ASCEND)
+        oldest = self._range_by_creation(SortOrder.ASCEND)
         absent = Compare(key, CompareTarget.CREATE, CompareResult.EQUAL, 0)
         answer = await self.ask(
             Txn((absent,), (Put(key, value, lease), oldest), (Range(key), oldest))
         )
         revision = answer.header.revision
         if not answer.succeeded:
-            (mine,) = _kvs(answer, 0)
+            (mine,) = _kvs_of_response(answer, 0)
             revision = mine.create_revision
             if mine.value != value:
                 await self.proclaim(key, revision, lease, value)
-        holders = _kvs(answer, 1)
+        holders = _kvs_of_response(answer, 1)
         if holders and holders[0].create_revision < revision:
             return Turn(key, revision, await self._wait(key, revision))
         return Turn(key, revision, answer.header)
@@ -137,24 +137,26 @@ class Turns:
         Raises:
             GrpcError: the key created at ``revision`` no longer exists.
         """
-        answer = await self._change(key, revision, Put(key, value, lease))
+        answer = await self._change_if_same_revision(key, revision, Put(key, value, lease))
         if not answer.succeeded:
             raise refusal("election: not leader")
         return answer.header
 
     async def resign(self, key: bytes, revision: int) -> Header:
         """Delete a caller's key if it is still the one created at ``revision``."""
-        return (await self._change(key, revision, DeleteRange(key))).header
+        return (await self._change_if_same_revision(key, revision, DeleteRange(key))).header
 
-    async def _change(self, key: bytes, revision: int, change: Operation) -> TxnResponse:
+    async def _change_if_same_revision(
+        self, key: bytes, revision: int, change: Operation
+    ) -> TxnResponse:
         same = Compare(key, CompareTarget.CREATE, CompareResult.EQUAL, revision)
         return await self.ask(Txn((same,), (change,)))
 
     async def oldest(self) -> RangeResponse:
         """Return the oldest key, whose owner holds the lock or leads."""
-        return await self.ask(self._by_age(SortOrder.ASCEND))
+        return await self.ask(self._range_by_creation(SortOrder.ASCEND))
 
-    def _by_age(self, order: SortOrder, *, created_until: int = 0) -> Range:
+    def _range_by_creation(self, order: SortOrder, *, created_until: int = 0) -> Range:
         return Range(
             self.prefix,
             self._end,
@@ -167,7 +169,7 @@ class Turns:
     async def _wait(self, key: bytes, revision: int) -> Header:
         """Wait until all older keys are deleted; delete the own key if the client disconnects."""
         waits = True
-        before = self._by_age(SortOrder.DESCEND, created_until=revision - 1)
+        before = self._range_by_creation(SortOrder.DESCEND, created_until=revision - 1)
         try:
             while (response := await self.ask(before)).kvs:
                 await self._deleted(response.kvs[0].key, response.header.revision)
@@ -242,6 +244,6 @@ class Events:
         return ()
 
 
-def _kvs(answer: TxnResponse, index: int) -> tuple[KeyValue, ...]:
+def _kvs_of_response(answer: TxnResponse, index: int) -> tuple[KeyValue, ...]:
     response = answer.responses[index]
     return response.kvs if isinstance(response, RangeResponse) else ()

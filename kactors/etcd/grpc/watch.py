@@ -85,17 +85,19 @@ def of_watch(response: WatchResponse, watch_id: int) -> Message:
         compact_revision=response.compact_revision,
         cancel_reason=response.cancel_reason,
         fragment=response.fragment,
-        events=[_of_event(event) for event in response.events],
+        events=[_encode_event(event) for event in response.events],
     )
 
 
 def encode_events(events: Iterable[Event]) -> bytes:
     """Encode events as a part of a response, which can be combined with other parts."""
-    data: bytes = _WatchResponse(events=[_of_event(event) for event in events]).SerializeToString()
+    data: bytes = _WatchResponse(
+        events=[_encode_event(event) for event in events]
+    ).SerializeToString()
     return data
 
 
-def _of_event(event: Event) -> Message:
+def _encode_event(event: Event) -> Message:
     if event.prev_kv is None:
         return _Event(type=event.type, kv=kv_of(event.kv))
     return _Event(type=event.type, kv=kv_of(event.kv), prev_kv=kv_of(event.prev_kv))
@@ -131,12 +133,12 @@ class _Watches:
                         create = request.create_request
                         watch_id = self._choose_id(create.watch_id)
                         if watch_id is None:
-                            await self._refuse(DuplicateWatchId())
+                            await self._refuse_watch(DuplicateWatchId())
                             continue
                         scope = self._scopes[watch_id] = cancel_scope()
                         await nursery.start(self._watch, create, watch_id, scope, name="watch")
                     case "cancel_request":
-                        await self._cancel(request.cancel_request.watch_id)
+                        await self._cancel_watch(request.cancel_request.watch_id)
                     case "progress_request":
                         if not self._owed:
                             await self.ask_progress()
@@ -151,14 +153,14 @@ class _Watches:
         self._next_id += 1
         return self._next_id - 1
 
-    async def _refuse(self, error: EtcdError) -> None:
+    async def _refuse_watch(self, error: EtcdError) -> None:
         reason = str(error)
         if error.code in _NAMES_OF_CODES:
             reason = f"rpc error: code = {_NAMES_OF_CODES[error.code]} desc = {reason}"  # sic
         response = WatchResponse(self._header, created=True, canceled=True, cancel_reason=reason)
         await self._say(response, _NO_WATCH_ID)
 
-    async def _cancel(self, watch_id: int) -> None:
+    async def _cancel_watch(self, watch_id: int) -> None:
         scope = self._scopes.pop(watch_id, None)
         if scope is not None:
             scope.cancel("the client has cancelled the watch")
@@ -181,6 +183,7 @@ class _Watches:
     async def _watch(
         self, create: Message, watch_id: int, scope: CancelScope, *, task_status: TaskStatus
     ) -> None:
+        """Run one watch until it ends or is cancelled."""
         watch = _OneWatch(self, create, watch_id, task_status)
         with scope:
             try:
@@ -189,7 +192,7 @@ class _Watches:
                 status = grpc_error(error)
                 self._call.refuse(status.code, status.text)
             except EtcdError as error:
-                await self._refuse(error)
+                await self._refuse_watch(error)
             except KactorsError as error:  # the member is gone
                 status = grpc_error(error)
                 self._call.refuse(status.code, status.text)

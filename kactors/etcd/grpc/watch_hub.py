@@ -225,7 +225,7 @@ class WatchHub:
         batch = current.runtime.batch
         batch.begin()
         try:
-            self._send(events, header)
+            self._dispatch_events(events, header)
             self.header, self._revision = header, header.revision
             if self._notified and current_time() >= self._notify_at:
                 self._notify(header)
@@ -246,7 +246,7 @@ class WatchHub:
                         if watch.revision < kv.mod_revision:
                             self.leave(watch)
 
-    def _send(self, events: tuple[Event, ...], header: Header) -> None:
+    def _dispatch_events(self, events: tuple[Event, ...], header: Header) -> None:
         wanted: dict[_Group, list[tuple[int, bytes]]] = {}
         for event in events:
             kv = event.kv

@@ -329,13 +329,13 @@ class LeaseKeeper:
             renewed = self._expiry.renew(request.id, current_time_ns())
             match renewed:
                 case Renewed():
-                    return self._kept(request.id, renewed.ttl)
+                    return self._keep_alive_response(request.id, renewed.ttl)
                 case None:
-                    return self._kept(request.id, 0)
+                    return self._keep_alive_response(request.id, 0)
                 case ClearFirst():
                     await self._write(LeaseCheckpoint((renewed.checkpoint,)))
 
-    def _kept(self, lease: int, ttl: int) -> LeaseKeepAliveResponse:
+    def _keep_alive_response(self, lease: int, ttl: int) -> LeaseKeepAliveResponse:
         store = self._store
         return LeaseKeepAliveResponse(store.header(store.mvcc.revision), lease, ttl)
 

@@ -63,7 +63,7 @@ class LeaseService(MemberBase):
     def _free_lease(self) -> int:
         """Choose an unused ID, derived from the log's position to be repeatable."""
         raft = self.parts.driver.raft
-        chance = self.random("lease", raft.term, raft.log.last_index, self._next_grant())
+        chance = self.random("lease", raft.term, raft.log.last_index, self._next_grant_number())
         while True:
             name = 1 + chance.below(1 << _LEASE_BITS)
             if name not in self.store.lessor:
@@ -71,6 +71,6 @@ class LeaseService(MemberBase):
 
     _grants = 0
 
-    def _next_grant(self) -> int:
+    def _next_grant_number(self) -> int:
         self._grants += 1
         return self._grants

@@ -49,11 +49,11 @@ def event_of(change: Change, *, prev_kv: bool) -> Event:
 
 def batch_of(revision: int, events: Sequence[Event]) -> Batch:
     """Return the batch of all events at one revision."""
-    size_bytes = _size(events[0]) if len(events) == 1 else sum(map(_size, events))
+    size_bytes = _event_bytes(events[0]) if len(events) == 1 else sum(map(_event_bytes, events))
     return Batch(revision, tuple(events), size_bytes)
 
 
-def _size(event: Event) -> int:
+def _event_bytes(event: Event) -> int:
     kv, before = event.kv, event.prev_kv
     size = len(kv.key) + len(kv.value) + 64
     return size if before is None else size + len(before.key) + len(before.value)

@@ -30,7 +30,7 @@ class _Node(Generic[V]):
 
     @property
     def name(self) -> _Name:
-        return _name(self.start, self.end)
+        return _interval_key(self.start, self.end)
 
 
 class IntervalTree(Generic[V]):
@@ -49,7 +49,7 @@ class IntervalTree(Generic[V]):
         Raises:
             ValueError: the range already exists.
         """
-        self._root = _inserted(self._root, _Node(start, end, value, reach=end))
+        self._root = _insert_node(self._root, _Node(start, end, value, reach=end))
         self._size += 1
 
     def remove(self, start: bytes, end: bytes | None) -> None:
@@ -58,7 +58,7 @@ class IntervalTree(Generic[V]):
         Raises:
             KeyError: the range does not exist.
         """
-        self._root = _removed(self._root, _name(start, end))
+        self._root = _remove_node(self._root, _interval_key(start, end))
         self._size -= 1
 
     def stab(self, key: bytes) -> Iterator[V]:
@@ -79,7 +79,7 @@ class IntervalTree(Generic[V]):
             node = node.right
 
 
-def _name(start: bytes, end: bytes | None) -> _Name:
+def _interval_key(start: bytes, end: bytes | None) -> _Name:
     return start, end is None, end or b""
 
 
@@ -87,7 +87,7 @@ def _height(node: _Node[V] | None) -> int:
     return 0 if node is None else node.height
 
 
-def _updated(node: _Node[V]) -> _Node[V]:
+def _refresh_node(node: _Node[V]) -> _Node[V]:
     node.height = 1 + max(_height(node.left), _height(node.right))
     node.reach = node.end
     for child in (node.left, node.right):
@@ -96,7 +96,7 @@ def _updated(node: _Node[V]) -> _Node[V]:
     return node
 
 
-def _balanced(node: _Node[V]) -> _Node[V]:
+def _rebalance(node: _Node[V]) -> _Node[V]:
     lean = _height(node.left) - _height(node.right)
     if lean > 1:
         assert node.left is not None
@@ -108,44 +108,44 @@ def _balanced(node: _Node[V]) -> _Node[V]:
         if _height(node.right.right) < _height(node.right.left):
             node.right = _rotated_right(node.right)
         return _rotated_left(node)
-    return _updated(node)
+    return _refresh_node(node)
 
 
 def _rotated_right(node: _Node[V]) -> _Node[V]:
     top = node.left
     assert top is not None
     node.left, top.right = top.right, node
-    _updated(node)
-    return _updated(top)
+    _refresh_node(node)
+    return _refresh_node(top)
 
 
 def _rotated_left(node: _Node[V]) -> _Node[V]:
     top = node.right
     assert top is not None
     node.right, top.left = top.left, node
-    _updated(node)
-    return _updated(top)
+    _refresh_node(node)
+    return _refresh_node(top)
 
 
-def _inserted(node: _Node[V] | None, new: _Node[V]) -> _Node[V]:
+def _insert_node(node: _Node[V] | None, new: _Node[V]) -> _Node[V]:
     if node is None:
         return new
     if new.name < node.name:
-        node.left = _inserted(node.left, new)
+        node.left = _insert_node(node.left, new)
     elif node.name < new.name:
-        node.right = _inserted(node.right, new)
+        node.right = _insert_node(node.right, new)
     else:
         raise ValueError(f"the range {new.start!r} .. {new.end!r} is in the tree already")
-    return _balanced(node)
+    return _rebalance(node)
 
 
-def _removed(node: _Node[V] | None, name: _Name) -> _Node[V] | None:
+def _remove_node(node: _Node[V] | None, name: _Name) -> _Node[V] | None:
     if node is None:
         raise KeyError(name)
     if name < node.name:
-        node.left = _removed(node.left, name)
+        node.left = _remove_node(node.left, name)
     elif node.name < name:
-        node.right = _removed(node.right, name)
+        node.right = _remove_node(node.right, name)
     elif node.left is None:
         return node.right
     elif node.right is None:
@@ -154,7 +154,7 @@ def _removed(node: _Node[V] | None, name: _Name) -> _Node[V] | None:
         heir = node.right
         while heir.left is not None:
             heir = heir.left
-        heir.right = _removed(node.right, heir.name)
+        heir.right = _remove_node(node.right, heir.name)
         heir.left = node.left
         node = heir
-    return _balanced(node)
+    return _rebalance(node)

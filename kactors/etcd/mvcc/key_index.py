@@ -120,23 +120,23 @@ class KeyIndex:
         """Yield the existing keys of a range, sorted."""
         if keys.single:
             return iter(() if self.newest(keys.start) is None else (keys.start,))
-        return _within(self._live, keys)
+        return _keys_in_range(self._live, keys)
 
     def count(self, keys: KeyRange) -> int:
         """Count the existing keys of a range."""
         if keys.single:
             return int(self.newest(keys.start) is not None)
-        return _count(self._live, keys)
+        return _count_in_range(self._live, keys)
 
     def newest_in(self, keys: KeyRange, limit: int) -> list[KeyValue]:
         """Return the latest versions in a range, sorted by key; ``limit`` 0 for no limit."""
         histories = self.histories
-        return [histories[key][-1] for key in _first(self.live_keys(keys), limit)]
+        return [histories[key][-1] for key in _limited(self.live_keys(keys), limit)]
 
     def in_at(self, keys: KeyRange, revision: int, limit: int) -> list[KeyValue]:
         """Return the versions in a range at ``revision``, sorted; ``limit`` 0 for no limit."""
-        versions = (self.at(key, revision) for key in _within(self._known, keys))
-        return list(_first((version for version in versions if version is not None), limit))
+        versions = (self.at(key, revision) for key in _keys_in_range(self._known, keys))
+        return list(_limited((version for version in versions if version is not None), limit))
 
     def count_at(self, keys: KeyRange, revision: int, changed: Iterable[bytes]) -> int:
         """Count the keys that existed at ``revision``, given those ``changed`` since then."""
@@ -149,21 +149,21 @@ class KeyIndex:
 
     def known_count(self, keys: KeyRange) -> int:
         """Count the keys of a range that have a history, including deleted ones."""
-        return _count(self._known, keys)
+        return _count_in_range(self._known, keys)
 
 
-def _within(names: "SortedList[bytes]", keys: KeyRange) -> Iterator[bytes]:
+def _keys_in_range(names: "SortedList[bytes]", keys: KeyRange) -> Iterator[bytes]:
     if keys.empty:
         return iter(())
     return names.irange(keys.start, keys.end, inclusive=(True, False))
 
 
-def _count(names: "SortedList[bytes]", keys: KeyRange) -> int:
+def _count_in_range(names: "SortedList[bytes]", keys: KeyRange) -> int:
     if keys.empty:
         return 0
     end = len(names) if keys.end is None else names.bisect_left(keys.end)
     return end - names.bisect_left(keys.start)
 
 
-def _first(items: Iterable[T], limit: int) -> Iterable[T]:
+def _limited(items: Iterable[T], limit: int) -> Iterable[T]:
     return islice(items, limit) if limit > 0 else items

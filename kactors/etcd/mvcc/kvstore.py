@@ -89,15 +89,15 @@ class Mvcc:
         revision = self.revision + 1
         before = self.index.newest(key)
         created, version = (revision, 1) if before is None else (before[1], before[3] + 1)
-        return self._append(_new(KeyValue, (key, created, revision, version, value, lease)))
+        return self._append_version(_new(KeyValue, (key, created, revision, version, value, lease)))
 
     def delete(self, keys: KeyRange) -> list[Change]:
         """Delete the existing keys of a range at the next revision; see `put`."""
         revision = self.revision + 1
         doomed = list(self.index.live_keys(keys))
-        return [self._append(KeyValue(key, 0, revision)) for key in doomed]
+        return [self._append_version(KeyValue(key, 0, revision)) for key in doomed]
 
-    def _append(self, kv: KeyValue) -> Change:
+    def _append_version(self, kv: KeyValue) -> Change:
         kv = first_equal(kv)  # the members of one process apply the same, one soon after the other
         change: Change = first_equal(_new(Change, (kv, self.index.append(kv))))
         self.log.append(change)
@@ -170,7 +170,7 @@ class Mvcc:
 
     def position(self, revision: int) -> int:
         """Return the position in the log of the first change at or after ``revision``."""
-        return bisect_left(self.log, revision, key=_revision)
+        return bisect_left(self.log, revision, key=_mod_revision_of)
 
     # Compaction -------------------------------------------------------------------------------
 
@@ -205,7 +205,7 @@ class Mvcc:
             Whether all compacted data was removed.
         """
         self._peak_bytes = self.file_bytes
-        end = self._compacted_end()
+        end = self._position_after_compaction()
         begin = self._scrubbed
         stop = min(end, begin + most)
         for position in range(begin, stop):
@@ -215,13 +215,13 @@ class Mvcc:
                 self._hashed = position + 1
             for gone in self.index.forget_before(kv):
                 self._hash -= hash_of(gone)
-                self.size_bytes -= _size(gone)
+                self.size_bytes -= _version_bytes(gone)
         self._hash &= _MASK
         self._scrubbed = stop
         self._drop(min(stop, self.position(self.compacted)))
         return stop == end
 
-    def _compacted_end(self) -> int:
+    def _position_after_compaction(self) -> int:
         return self.position(self.compacted + 1)
 
     def _drop(self, count: int) -> None:
@@ -254,21 +254,21 @@ class Mvcc:
         self.revision = revision
         self.compacted = compacted
         for kv in oldest:
-            self._adopt(kv)
+            self._add_restored_version(kv)
         for kv in log:
             if kv.mod_revision > compacted:
-                self._append(kv)
+                self._append_version(kv)
                 continue
             # At the compact revision the log is all that is left of a deletion.
             if kv.version:
-                self._adopt(kv)
+                self._add_restored_version(kv)
             self.log.append(Change(kv, None))
             self._hashed = self._scrubbed = len(self.log)
         self._committed = len(self.log)
 
-    def _adopt(self, kv: KeyValue) -> None:
+    def _add_restored_version(self, kv: KeyValue) -> None:
         self.index.adopt(kv)
-        self.size_bytes += _size(kv)
+        self.size_bytes += _version_bytes(kv)
         self._hash = (self._hash + hash_of(kv)) & _MASK
 
     # Hashing ----------------------------------------------------------------------------------
@@ -299,11 +299,11 @@ class Mvcc:
         return sum(hash_of(kv) for history in histories for kv in history) & _MASK
 
 
-def _revision(change: Change) -> int:
+def _mod_revision_of(change: Change) -> int:
     return change.kv.mod_revision
 
 
-def _size(kv: KeyValue) -> int:
+def _version_bytes(kv: KeyValue) -> int:
     return VERSION_OVERHEAD_BYTES + len(kv.key) + len(kv.value)
 
 

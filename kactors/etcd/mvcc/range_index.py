@@ -131,10 +131,10 @@ def read_range(mvcc: Mvcc, request: Range, header: Header) -> RangeResponse:
     count = mvcc.count(keys, revision=revision)
     if request.count_only:
         return RangeResponse(header, (), more=False, count=count)
-    is_whole = _bounded(request) or not _by_key(request)
+    is_whole = _has_revision_bounds(request) or not _by_key(request)
     limit = 0 if is_whole or request.limit <= 0 else request.limit + 1
     kvs = mvcc.range(keys, revision=revision, limit=limit)
-    if _bounded(request):
+    if _has_revision_bounds(request):
         kvs = [kv for kv in kvs if _within_bounds(request, kv)]
     if not _by_key(request):
         is_down = request.sort_order is SortOrder.DESCEND
@@ -152,7 +152,7 @@ def _by_key(request: Range) -> bool:
     return request.sort_target is SortTarget.KEY and request.sort_order is not SortOrder.DESCEND
 
 
-def _bounded(request: Range) -> bool:
+def _has_revision_bounds(request: Range) -> bool:
     return bool(
         request.min_mod_revision
         or request.max_mod_revision

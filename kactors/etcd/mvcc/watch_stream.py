@@ -110,15 +110,17 @@ def fragments(
     events = response.events
     begin = size = 0
     for index, event in enumerate(events):
-        more = _size(event)
+        more = _event_bytes(event)
         if index > begin and (size + more > bytes_max or index - begin == events_max):
-            yield _part(response, events[begin:index], is_last=False)
+            yield _response_fragment(response, events[begin:index], is_last=False)
             begin, size = index, 0
         size += more
-    yield _part(response, events[begin:], is_last=True) if begin else response
+    yield _response_fragment(response, events[begin:], is_last=True) if begin else response
 
 
-def _part(response: WatchResponse, events: tuple[Event, ...], *, is_last: bool) -> WatchResponse:
+def _response_fragment(
+    response: WatchResponse, events: tuple[Event, ...], *, is_last: bool
+) -> WatchResponse:
     return WatchResponse(
         response.header,
         response.watch_id,
@@ -131,7 +133,7 @@ def _part(response: WatchResponse, events: tuple[Event, ...], *, is_last: bool) 
     )
 
 
-def _size(event: Event) -> int:
+def _event_bytes(event: Event) -> int:
     before = event.prev_kv
     size = len(event.kv.key) + len(event.kv.value)
     return size if before is None else size + len(before.key) + len(before.value)

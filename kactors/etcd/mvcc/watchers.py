@@ -103,7 +103,9 @@ class Watcher:
         if not taken:
             return None
         header = self._watchers.header(upto)
-        return _make_response(header, self.id, False, False, 0, "", False, _joined(taken))
+        return _make_response(
+            header, self.id, False, False, 0, "", False, _concatenate_events(taken)
+        )
 
     def progress(self) -> WatchResponse | None:
         """Return a progress response; None if the watch is behind, or has not reached its start."""
@@ -273,7 +275,7 @@ class Watchers:
         self._touched.pop(buffer, None)
 
 
-def _joined(batches: Sequence[Batch]) -> tuple[Event, ...]:
+def _concatenate_events(batches: Sequence[Batch]) -> tuple[Event, ...]:
     if len(batches) == 1:
         return batches[0].events
     return tuple([event for batch in batches for event in batch.events])

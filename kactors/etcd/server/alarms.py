@@ -40,7 +40,7 @@ class Alarms:
             raised = ActiveAlarm(request.member_id, request.alarm)
             self._active[raised] = None
             return (raised,)
-        meant = tuple([alarm for alarm in self.active if _means(request, alarm)])
+        meant = tuple([alarm for alarm in self.active if _request_matches_alarm(request, alarm)])
         if request.action is AlarmAction.DEACTIVATE:
             for alarm in meant:
                 del self._active[alarm]
@@ -70,7 +70,7 @@ class Alarms:
             raise NoSpace
 
 
-def _means(request: Alarm, alarm: ActiveAlarm) -> bool:
+def _request_matches_alarm(request: Alarm, alarm: ActiveAlarm) -> bool:
     return request.member_id in (0, alarm.member_id) and request.alarm in (
         AlarmType.NONE,
         alarm.alarm,
@@ -105,12 +105,12 @@ def cost_bytes(request: object) -> int:
         case Put():
             return VERSION_OVERHEAD_BYTES + len(request.key) + len(request.value)
         case Txn():
-            return max(_sum(request.success), _sum(request.failure))
+            return max(_branch_cost_bytes(request.success), _branch_cost_bytes(request.failure))
         case LeaseGrant():
             return LEASE_BYTES
         case _:
             return 0
 
 
-def _sum(branch: Iterable[Operation]) -> int:
+def _branch_cost_bytes(branch: Iterable[Operation]) -> int:
     return sum(map(cost_bytes, branch))

@@ -100,13 +100,13 @@ class Applier:
                 if pending is not None and mine and pending.entered is not None:
                     entered = pending.entered  # what was encoded here need not be decoded here
                 else:
-                    entered = _command(entry.data)
+                    entered = _decode_command(entry.data)
                 if isinstance(entered, MemberUpdated):
-                    answer = self._update(index, term, entered.member)
+                    answer = self._apply_member_update(index, term, entered.member)
                 else:
                     answer = store.apply(index, term, entered, answered=mine)
             elif entry.change is not None:
-                answer = self._change(entry)
+                answer = self._apply_conf_change(entry)
             else:
                 store.skip(index, term)
             if pending is not None:
@@ -130,7 +130,7 @@ class Applier:
         store = self.store
         return MembersResponse(store.header(store.mvcc.revision), store.membership.members)
 
-    def _update(self, index: int, term: int, member: Member) -> MembersResponse:
+    def _apply_member_update(self, index: int, term: int, member: Member) -> MembersResponse:
         membership = self.store.membership
         self.store.skip(index, term)
         before = membership.get(member.id)
@@ -148,7 +148,7 @@ class Applier:
         self.members_changed = True
         return self.members_response()
 
-    def _change(self, entry: Entry) -> MembersResponse:
+    def _apply_conf_change(self, entry: Entry) -> MembersResponse:
         assert entry.change is not None, f"entry {entry.index} changes nothing"
         self.store.skip(entry.index, entry.term)
         if entry.change.context:
@@ -166,7 +166,7 @@ class Applier:
         return self.members_response()
 
 
-def _command(data: bytes) -> Entered:
+def _decode_command(data: bytes) -> Entered:
     entered = decode_shared(data)
     assert isinstance(entered, Entered), f"the log holds {entered!r}, which is no command"
     return entered

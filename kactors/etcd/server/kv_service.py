@@ -50,7 +50,7 @@ _READS: Final = "reads of etcd"
 _WRITES: Final = "writes of etcd"
 
 
-def _cost(answer: RangeResponse) -> int:
+def _response_cost(answer: RangeResponse) -> int:
     return sum([_KEY_COST + len(kv.key) + len(kv.value) for kv in answer.kvs])
 
 
@@ -63,7 +63,7 @@ class KvService(AuthService):
     @serves_later
     def range(self, request: Range, reply: PendingReply[RangeResponse]) -> None:
         """Read keys; the result is linearizable unless the request is ``serializable``."""
-        self._validate(request)
+        self._validate_request(request)
         if request.serializable:
             self.answer_read(reply, self.read_range(request))
         else:
@@ -78,26 +78,26 @@ class KvService(AuthService):
         """
         answer = self.store.range(request)
         few, cost_max = (1, PAGE_COST_MAX) if has_pages(request) else (_FEW, RANGE_COST_MAX)
-        if len(answer.kvs) > few and (cost := _cost(answer)) > cost_max:
+        if len(answer.kvs) > few and (cost := _response_cost(answer)) > cost_max:
             raise AnswerTooLargeError(str(self.address), cost, cost_max)
         return answer
 
     @serves_later
     def put(self, request: Put, reply: PendingReply[PutResponse]) -> None:
         """Write a key."""
-        self._validate(request)
+        self._validate_request(request)
         self._write_after_work(reply, request)
 
     @serves_later
     def delete_range(self, request: DeleteRange, reply: PendingReply[DeleteRangeResponse]) -> None:
         """Delete keys."""
-        self._validate(request)
+        self._validate_request(request)
         self._write_after_work(reply, request)
 
     @serves_later
     def txn(self, request: Txn, reply: PendingReply[TxnResponse]) -> None:
         """Execute a transaction; one that only reads is not written to the log."""
-        self._validate(request)
+        self._validate_request(request)
         if not is_read_only(request):
             self._write_after_work(reply, request)
         elif is_serializable(request):
@@ -111,7 +111,7 @@ class KvService(AuthService):
         commands = [self._txn_in(data) for data in request.txns]
         for command in commands:
             self.admit(command, reply.source)
-            self._validate(command)
+            self._validate_request(command)
         if commands:
             self.write_all_for(reply, request.txns, commands)
             self.process.charge(len(commands) * costs.ETCD_WRITE, _WRITES)
@@ -174,13 +174,14 @@ class KvService(AuthService):
     async def _work_then(
         self, seconds: float, purpose: str, reply: PendingReply[Any], step: Callable[[], None]
     ) -> None:
+        """Use CPU time, then run ``step``; pass its error to the requester."""
         await self.process.work(seconds, purpose)
         try:
             step()
         except EtcdError as error:
             reply.refuse(error)
 
-    def _validate(self, request: Operation) -> None:
+    def _validate_request(self, request: Operation) -> None:
         validate(request, txn_ops_max=self.config.txn_ops_max)
 
 

@@ -84,7 +84,7 @@ class MaintenanceService(MemberBase):
             raft_index=raft.log.last_index,
             raft_term=raft.term,
             raft_applied_index=store.applied_index,
-            errors=self._complaints(),
+            errors=self._status_errors(),
             is_learner=not raft.membership.active.is_voter(raft.member),
             db_size_quota=self.config.quota_bytes,
             raft_committed_index=raft.log.commit_index,
@@ -103,7 +103,7 @@ class MaintenanceService(MemberBase):
         else:
             self.parts.driver.reads.register_at(request.index, waiting)
 
-    def _complaints(self) -> tuple[str, ...]:
+    def _status_errors(self) -> tuple[str, ...]:
         raft = self.parts.driver.raft
         errors = [
             f"memberID:{alarm.member_id} alarm:{alarm.alarm.name}"

@@ -83,15 +83,16 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
         self.process = self.host.hardware.start_process(self.name)
         self._charged = (0, 0)
         self._addresses = {}
-        self._note_members(self.config.members())
+        self._record_member_addresses(self.config.members())
         self.start_soon(self._live, name="member")
 
     async def _live(self) -> None:
+        """Open the storage, and run the member's tasks."""
         storage = await open_storage(self, self.config, self._log, self._note_empty_disk)
         parts = self._put_together(storage)
         self._parts = parts
         self._members_changed()
-        self._tell_applied()
+        self._notify_applied()
         head = storage.head
         self._log(
             f"member {head.member_id:x} of cluster {head.cluster_id:x}, start {head.boot}: "
@@ -116,7 +117,7 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
             Config(
                 member=head.member_id,
                 boot=head.boot,
-                chance=self._chance,
+                chance=self._election_random,
                 joining=True,  # whether a blank disk may be was decided when it was prepared
                 election_ticks=config.election_ticks,
                 heartbeat_ticks=config.heartbeat_ticks,
@@ -152,7 +153,7 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
             ),
         )
 
-    def _chance(self, term: int, attempt: int) -> Rng:
+    def _election_random(self, term: int, attempt: int) -> Rng:
         return self.random("election", term, attempt)
 
     async def on_stop(self) -> None:
@@ -207,7 +208,7 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
         parts.leases.follow()
         parts.watches.follow()
         parts.upkeep.follow()
-        self._tell_applied()
+        self._notify_applied()
         if parts.driver.applier.members_changed:
             self._members_changed()
         if self.process.limited:
@@ -227,7 +228,7 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
             self.process.charge(seconds, "writes of etcd")
         self.process.resize(costs.ETCD_BYTES + store.mvcc.size_bytes, "its database")
 
-    def _tell_applied(self) -> None:
+    def _notify_applied(self) -> None:
         for listener in self.on_applied:
             listener(self.parts.store)
 
@@ -253,7 +254,7 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
         parts = self.parts
         parts.driver.applier.members_changed = False
         membership = parts.store.membership
-        self._note_members(membership.members)
+        self._record_member_addresses(membership.members)
         me = parts.driver.raft.member
         for member in membership.removed:
             self._addresses.pop(member, None)
@@ -266,7 +267,7 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
     def _is_member(self, host: str) -> bool:
         return any(address.host == host for address in self._addresses.values())
 
-    def _note_members(self, members: Sequence[Member]) -> None:
+    def _record_member_addresses(self, members: Sequence[Member]) -> None:
         for member in members:
             if member.peer_urls:
                 url = MemberUrl.parse(member.peer_urls[0])

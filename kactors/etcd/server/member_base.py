@@ -131,7 +131,7 @@ class MemberBase(Actor):
         if not self._has_room_for(command):
             await self._raise_alarm()
             raise NoSpace
-        return await self.parts.driver.propose(self._encoded(command), command)
+        return await self.parts.driver.propose(self._encode_within_limit(command), command)
 
     def write_for(self, reply: PendingReply[Any], command: Command) -> None:
         """Write a command to the log; its result is sent to ``reply``.
@@ -145,7 +145,7 @@ class MemberBase(Actor):
             # What came as bytes enters the log as these bytes.
             data = reply.payload if entered is command else None
             if data is None or len(data) > self.config.request_bytes_max:
-                data = self._encoded(entered)
+                data = self._encode_within_limit(entered)
             driver.submit(data, entered, _make_written(reply, driver))
         else:
             self.start_soon(self._refuse_for_space, reply, name="no space")
@@ -166,7 +166,7 @@ class MemberBase(Actor):
         for data, command in zip(encoded, commands, strict=True):
             entered = self.entered_for(reply.source, command)
             as_sent = entered is command and len(data) <= self.config.request_bytes_max
-            entries.append((data if as_sent else self._encoded(entered), entered))
+            entries.append((data if as_sent else self._encode_within_limit(entered), entered))
         whole = TxnsReply(reply, len(entries), driver.not_leader)
         for (data, entered), part in zip(entries, whole.parts, strict=True):
             try:
@@ -196,9 +196,9 @@ class MemberBase(Actor):
 
     async def enter(self, update: MemberUpdated) -> EntryResult:
         """Write an update of a member to the log; return its result. Raises as `write`."""
-        return await self.parts.driver.propose(self._encoded(update), update)
+        return await self.parts.driver.propose(self._encode_within_limit(update), update)
 
-    def _encoded(self, entered: Command | MemberUpdated) -> bytes:
+    def _encode_within_limit(self, entered: Command | MemberUpdated) -> bytes:
         data = encode(entered)
         if len(data) > self.config.request_bytes_max:
             raise RequestTooLarge

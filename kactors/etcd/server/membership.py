@@ -81,7 +81,7 @@ class Membership:
             MemberNotFound: the member does not exist.
             PeerUrlExists, BadMemberUrls: as `check_add`.
         """
-        self._existing(member)
+        self._require_member(member)
         problem = self._problem_of_urls(member, peer_urls)
         if problem is not None:
             raise problem
@@ -92,7 +92,7 @@ class Membership:
         Raises:
             MemberNotFound: the member does not exist.
         """
-        self._existing(member)
+        self._require_member(member)
 
     def check_promote(self, member: int) -> None:
         """Check whether a member can be promoted.
@@ -101,7 +101,7 @@ class Membership:
             MemberNotFound: the member does not exist.
             MemberNotLearner: the member is already a voter.
         """
-        if not self._existing(member).is_learner:
+        if not self._require_member(member).is_learner:
             raise MemberNotLearner
 
     # Changes ----------------------------------------------------------------------------------
@@ -124,7 +124,7 @@ class Membership:
                 before.id, before.name, before.peer_urls, before.client_urls, is_learner=False
             )
 
-    def _existing(self, member: int) -> Member:
+    def _require_member(self, member: int) -> Member:
         info = self._members.get(member)
         if info is None:
             raise MemberNotFound

@@ -69,7 +69,7 @@ class Reconfiguration:
         name = MemberUrl.parse(request.peer_urls[0]).host
         member = Member(number, name, request.peer_urls, is_learner=True)
         self._membership.check_add(member, learners_max=self._learners_max)
-        answer = await self._change(Action.ADD_LEARNER, MemberAction.ADD, member)
+        answer = await self._propose_conf_change(Action.ADD_LEARNER, MemberAction.ADD, member)
         return MemberAddResponse(answer.header, member, answer.members)
 
     async def remove(self, request: MemberRemove) -> MembersResponse:
@@ -77,8 +77,8 @@ class Reconfiguration:
         self._check_leads()
         self._membership.check_remove(request.id)
         self._check_enough_left(request.id)
-        member = self._existing(request.id)
-        return await self._change(Action.REMOVE, MemberAction.REMOVE, member)
+        member = self._require_member(request.id)
+        return await self._propose_conf_change(Action.REMOVE, MemberAction.REMOVE, member)
 
     async def promote(self, request: MemberPromote) -> MembersResponse:
         """Promote a learner to a voting member."""
@@ -89,15 +89,15 @@ class Reconfiguration:
         share, whole = _CAUGHT_UP
         if progress is None or progress.match_index * whole < raft.log.last_index * share:
             raise LearnerNotReady
-        member = self._existing(request.id)
-        return await self._change(Action.ADD_VOTER, MemberAction.PROMOTE, member)
+        member = self._require_member(request.id)
+        return await self._propose_conf_change(Action.ADD_VOTER, MemberAction.PROMOTE, member)
 
     async def update(self, request: MemberUpdate) -> MembersResponse:
         """Change the URLs of a member."""
         self._check_leads()
         self._membership.check_update(request.id, request.peer_urls)
         _check_urls(request.peer_urls)
-        before = self._existing(request.id)
+        before = self._require_member(request.id)
         name = MemberUrl.parse(request.peer_urls[0]).host
         updated = Member(before.id, name, request.peer_urls, before.client_urls, before.is_learner)
         answer = await self._enter(MemberUpdated(updated))
@@ -108,7 +108,7 @@ class Reconfiguration:
     def _membership(self) -> Membership:
         return self._driver.applier.store.membership
 
-    def _existing(self, number: int) -> Member:
+    def _require_member(self, number: int) -> Member:
         member = self._membership.get(number)
         assert member is not None, f"member {number} was checked to be there"
         return member
@@ -134,7 +134,7 @@ class Reconfiguration:
         if len(active) < len(left) // 2 + 1:
             raise NotEnoughStarted
 
-    async def _change(
+    async def _propose_conf_change(
         self, action: Action, meaning: MemberAction, member: Member
     ) -> MembersResponse:
         change = ConfChange(
@@ -143,12 +143,12 @@ class Reconfiguration:
         try:
             answer = await self._driver.change_configuration(change)
         except ConfChangeRefused as refused:
-            raise _refusal(refused.reason) from refused
+            raise _error_for_refusal(refused.reason) from refused
         assert isinstance(answer, MembersResponse), f"{answer} answers a change of members"
         return answer
 
 
-def _refusal(reason: ConfRefusal) -> EtcdError:
+def _error_for_refusal(reason: ConfRefusal) -> EtcdError:
     match reason:
         case ConfRefusal.NOT_CAUGHT_UP:
             return LearnerNotReady()

@@ -106,10 +106,10 @@ def dump(store: Store) -> Iterator[bytes]:
     )
     leases = [(lease.id, lease.ttl, lease.remaining_ttl) for lease in store.lessor]
     log = [change.kv for change in mvcc.log[mvcc.position(mvcc.compacted) :]]
-    return _frames(begin, store.auth.snapshot(), leases, mvcc.oldest(), log)
+    return _encode_frames(begin, store.auth.snapshot(), leases, mvcc.oldest(), log)
 
 
-def _frames(
+def _encode_frames(
     begin: SnapshotBegin,
     auth: AuthSnapshot | None,
     leases: list[tuple[int, int, int]],
@@ -117,14 +117,14 @@ def _frames(
     log: list[KeyValue],
 ) -> Iterator[bytes]:
     checksum = 0
-    for part in _messages(begin, auth, leases, oldest, log):
+    for part in _snapshot_parts(begin, auth, leases, oldest, log):
         frame = _frame(part)
         checksum = crc32c(frame, checksum)
         yield frame
     yield _frame(SnapshotEnd(checksum))
 
 
-def _messages(
+def _snapshot_parts(
     begin: SnapshotBegin,
     auth: AuthSnapshot | None,
     leases: list[tuple[int, int, int]],
@@ -137,11 +137,11 @@ def _messages(
     for start in range(0, len(leases), _LEASES_PER_FRAME):
         yield SnapshotLeases(tuple(leases[start : start + _LEASES_PER_FRAME]))
     for lot in (oldest, log):
-        for versions in _portions(lot):
+        for versions in _split_by_size(lot):
             yield SnapshotVersions(versions, oldest=lot is oldest)
 
 
-def _portions(versions: Iterable[KeyValue]) -> Iterator[tuple[KeyValue, ...]]:
+def _split_by_size(versions: Iterable[KeyValue]) -> Iterator[tuple[KeyValue, ...]]:
     portion: list[KeyValue] = []
     size = 0
     for kv in versions:

@@ -123,11 +123,11 @@ async def _join(
     actor: Actor, config: MemberConfig, log: Callable[[str], None], *, linearizable: bool = False
 ) -> None:
     """Ask the other members for the ID of this member, and initialize the disk with it."""
-    others = _others(config)
+    others = _peer_addresses(config)
     logged = False
     while True:
         for address in others:
-            response = await _ask_members(actor, address, linearizable=linearizable)
+            response = await _request_member_list(actor, address, linearizable=linearizable)
             if response is None:
                 continue
             for member in response.members:
@@ -166,7 +166,7 @@ async def _corrected(actor: Actor, others: Sequence[Address], url: str, member: 
     return True
 
 
-async def _ask_members(
+async def _request_member_list(
     actor: Actor, address: Address, *, linearizable: bool
 ) -> MemberListResponse | None:
     try:
@@ -180,7 +180,7 @@ async def _was_seen(actor: Actor, config: MemberConfig, log: Callable[[str], Non
 
     Repeats the question until one member has seen it, or all have answered that they have not.
     """
-    others = _others(config)
+    others = _peer_addresses(config)
     me = own_id(config, config.members())
     answers: dict[Address, bool | None] = {}
     rounds = 0
@@ -195,7 +195,10 @@ async def _was_seen(actor: Actor, config: MemberConfig, log: Callable[[str], Non
         return any(answers.values())
     for address, answer in answers.items():
         # A member whose own disk is empty for an unknown reason has seen no member: ignore it.
-        if answer is False and await _ask_members(actor, address, linearizable=False) is not None:
+        if (
+            answer is False
+            and await _request_member_list(actor, address, linearizable=False) is not None
+        ):
             return False
     return True
 
@@ -218,7 +221,7 @@ async def _ask_all(
             nursery.start_soon(ask, address)
 
 
-def _others(config: MemberConfig) -> tuple[Address, ...]:
+def _peer_addresses(config: MemberConfig) -> tuple[Address, ...]:
     return tuple(
         [MemberUrl.parse(url).address for name, url in config.initial if name != config.name]
     )

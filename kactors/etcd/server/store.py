@@ -208,18 +208,18 @@ class Store:
     def _delete_range(self, command: DeleteRange) -> DeleteRangeResponse:
         return self._writer.delete_range(command)
 
-    def _txn(self, command: Txn) -> TxnResponse:
+    def _apply_txn(self, command: Txn) -> TxnResponse:
         return self._writer.txn(command)
 
-    def _compact(self, command: Compact) -> CompactResponse:
+    def _apply_compact(self, command: Compact) -> CompactResponse:
         self.mvcc.compact(command.revision)
         return CompactResponse(self.header(self.mvcc.revision))
 
-    def _lease_grant(self, command: LeaseGrant) -> LeaseGrantResponse:
+    def _apply_lease_grant(self, command: LeaseGrant) -> LeaseGrantResponse:
         lease = self.lessor.grant(command.id, max(command.ttl, self.ttl_min))
         return LeaseGrantResponse(self.header(self.mvcc.revision), lease.id, lease.ttl)
 
-    def _lease_revoke(self, command: LeaseRevoke) -> LeaseRevokeResponse:
+    def _apply_lease_revoke(self, command: LeaseRevoke) -> LeaseRevokeResponse:
         self._end_lease(command.id)
         return LeaseRevokeResponse(self.header(self.mvcc.read_revision))
 
@@ -241,12 +241,12 @@ class Store:
         for key in self.lessor.revoke(lease):
             self.mvcc.delete(KeyRange.of(key, b""))
 
-    def _lease_checkpoint(self, command: LeaseCheckpoint) -> LeaseCheckpointed:
+    def _apply_lease_checkpoint(self, command: LeaseCheckpoint) -> LeaseCheckpointed:
         for checkpoint in command.checkpoints:
             self.lessor.checkpoint(checkpoint)
         return LeaseCheckpointed(self.header(self.mvcc.revision))
 
-    def _alarm(self, command: Alarm) -> AlarmResponse:
+    def _apply_alarm(self, command: Alarm) -> AlarmResponse:
         return AlarmResponse(self.header(self.mvcc.revision), self.alarms.handle(command))
 
     def _advance_revision(self, command: AdvanceRevision) -> PutResponse:
@@ -254,11 +254,11 @@ class Store:
         self.mvcc.revision = max(self.mvcc.revision, command.revision)
         return self._writer.put(Put(REVISION_KEY, b"%d" % command.revision))
 
-    def _change_auth(self, command: AuthCommand) -> AuthChanged:
+    def _apply_auth_change(self, command: AuthCommand) -> AuthChanged:
         self.auth.apply(command)
         return AuthChanged(self.header(self.mvcc.revision))
 
-    def _authorized(self, command: Authorized) -> Answer:
+    def _apply_authorized(self, command: Authorized) -> Answer:
         if command.revision != self.auth.revision:
             raise AuthOldRevision
         self.alarms.check_writable(command.command)
@@ -288,14 +288,14 @@ class Store:
 _HANDLERS: Final[dict[type, Callable[[Store, Any], Answer]]] = {
     Put: Store._put,
     DeleteRange: Store._delete_range,
-    Txn: Store._txn,
-    Compact: Store._compact,
-    LeaseGrant: Store._lease_grant,
-    LeaseRevoke: Store._lease_revoke,
+    Txn: Store._apply_txn,
+    Compact: Store._apply_compact,
+    LeaseGrant: Store._apply_lease_grant,
+    LeaseRevoke: Store._apply_lease_revoke,
     LeaseExpire: Store._lease_expire,
-    LeaseCheckpoint: Store._lease_checkpoint,
-    Alarm: Store._alarm,
+    LeaseCheckpoint: Store._apply_lease_checkpoint,
+    Alarm: Store._apply_alarm,
     AdvanceRevision: Store._advance_revision,
-    Authorized: Store._authorized,
-    **dict.fromkeys(get_args(AuthCommand), Store._change_auth),
+    Authorized: Store._apply_authorized,
+    **dict.fromkeys(get_args(AuthCommand), Store._apply_auth_change),
 }

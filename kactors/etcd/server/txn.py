@@ -97,11 +97,11 @@ class Writer:
     def put_silently(self, request: Put) -> None:
         """Execute a put without creating a response."""
         self.check_put(request)
-        self._change(request)
+        self._put_key(request)
 
     def delete_range(self, request: DeleteRange) -> DeleteRangeResponse:
         """Delete keys; no error if there are none."""
-        changes = self._delete(request)
+        changes = self._delete_range(request)
         header = self.header(self.mvcc.read_revision)
         previous = tuple([kv for _, kv in changes if kv is not None]) if request.prev_kv else ()
         return DeleteRangeResponse(header, len(changes), previous)
@@ -121,7 +121,7 @@ class Writer:
         """Execute a transaction without creating a response, and without its reads."""
         path: list[bool] = []
         self._choose(request, path)
-        self._change_all(request, iter(path))
+        self._apply_txn_writes(request, iter(path))
 
     def check_put(self, request: Put) -> None:
         """Check whether a put is valid in the present state; raises as `put`."""
@@ -131,17 +131,17 @@ class Writer:
             raise KeyNotFound
 
     def _put(self, request: Put) -> PutResponse:
-        change = self._change(request)
+        change = self._put_key(request)
         previous = change.previous if request.prev_kv else None
         return _make_put_response(self.header(change.kv.mod_revision), previous)
 
-    def _delete(self, request: DeleteRange) -> list[Change]:
+    def _delete_range(self, request: DeleteRange) -> list[Change]:
         changes = self.mvcc.delete(KeyRange.of(request.key, request.range_end))
         for change in changes:
             self.leases.follow(change)
         return changes
 
-    def _change(self, request: Put) -> Change:
+    def _put_key(self, request: Put) -> Change:
         value, lease = request.value, request.lease
         if request.ignore_value or request.ignore_lease:
             before = self.mvcc.get(request.key)
@@ -174,15 +174,15 @@ class Writer:
                 case Txn():
                     self._choose(operation, path)
 
-    def _change_all(self, request: Txn, path: Iterator[bool]) -> None:
+    def _apply_txn_writes(self, request: Txn, path: Iterator[bool]) -> None:
         for operation in request.success if next(path) else request.failure:
             match operation:
                 case Put():
-                    self._change(operation)
+                    self._put_key(operation)
                 case DeleteRange():
-                    self._delete(operation)
+                    self._delete_range(operation)
                 case Txn():
-                    self._change_all(operation, path)
+                    self._apply_txn_writes(operation, path)
 
     def _txn(self, request: Txn, path: Iterator[bool]) -> TxnResponse:
         taken = next(path)

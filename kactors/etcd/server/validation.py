@@ -42,16 +42,16 @@ def validate(request: Operation, *, txn_ops_max: int = DEFAULT_TXN_OPS_MAX) -> N
     Raises:
         EmptyKey, ValueProvided, LeaseProvided, TooManyOps, DuplicateKey: the reason.
     """
-    problem = _problem(request, txn_ops_max)
+    problem = _request_error(request, txn_ops_max)
     if problem is not None:
         raise problem
     if isinstance(request, Txn):
         for branch in (request.success, request.failure):
             if len(branch) > 1 or (branch and isinstance(branch[0], Txn)):
-                _writes(branch)  # one operation alone writes nothing twice
+                _collect_writes(branch)  # one operation alone writes nothing twice
 
 
-def _problem(request: Operation, ops_max: int) -> EtcdError | None:
+def _request_error(request: Operation, ops_max: int) -> EtcdError | None:
     match request:
         case Range() | DeleteRange():
             return None if request.key else EmptyKey()
@@ -83,7 +83,7 @@ def _problem_of_txn(request: Txn, ops_max: int) -> EtcdError | None:
         if not compare.key:
             return EmptyKey()
     for operation in (*request.success, *request.failure):
-        problem = _problem(operation, ops_max - used)
+        problem = _request_error(operation, ops_max - used)
         if problem is not None:
             return problem
     return None
@@ -103,7 +103,11 @@ class _Writes:
             DuplicateKey: a key would be put twice, or put and deleted.
         """
         twice = any(key in self.puts for key in other.puts)
-        if twice or _meet(self.puts, other.deletes) or _meet(other.puts, self.deletes):
+        if (
+            twice
+            or _puts_overlap_deletes(self.puts, other.deletes)
+            or _puts_overlap_deletes(other.puts, self.deletes)
+        ):
             raise DuplicateKey
         self.either(other)
 
@@ -113,7 +117,7 @@ class _Writes:
         self.deletes += other.deletes
 
 
-def _writes(branch: Iterable[Operation]) -> _Writes:
+def _collect_writes(branch: Iterable[Operation]) -> _Writes:
     writes = _Writes()
     for operation in branch:
         match operation:
@@ -123,15 +127,15 @@ def _writes(branch: Iterable[Operation]) -> _Writes:
                 keys = KeyRange.of(operation.key, operation.range_end)
                 writes.join(_Writes(deletes=[keys]))
             case Txn():
-                nested = _writes(operation.success)
-                nested.either(_writes(operation.failure))
+                nested = _collect_writes(operation.success)
+                nested.either(_collect_writes(operation.failure))
                 writes.join(nested)
             case Range():
                 pass
     return writes
 
 
-def _meet(puts: Iterable[bytes], deletes: list[KeyRange]) -> bool:
+def _puts_overlap_deletes(puts: Iterable[bytes], deletes: list[KeyRange]) -> bool:
     return any(key in keys for key in puts for keys in deletes)
 
 

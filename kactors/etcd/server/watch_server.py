@@ -126,13 +126,13 @@ class WatchServer:
         self._readers.setdefault(out.reader, {})[stream] = None
         try:
             await out.send(WatchResponse(header, watcher.id, created=True))
-            await self._deliver(stream, request, out)
+            await self._deliver_responses(stream, request, out)
         finally:
             self._watchers.cancel(watcher)
-            _remove(self._streams, watcher.buffer, stream)
-            _remove(self._readers, out.reader, stream)
+            _remove_stream(self._streams, watcher.buffer, stream)
+            _remove_stream(self._readers, out.reader, stream)
 
-    async def _deliver(
+    async def _deliver_responses(
         self, stream: _Stream, request: Watch, out: StreamWriter[WatchResponse]
     ) -> None:
         watcher = stream.watcher
@@ -157,7 +157,7 @@ class WatchServer:
             elif not watcher.synced:
                 await checkpoint()
             else:
-                await self._wait(stream, request, spoke)
+                await self._wait_for_events(stream, request, spoke)
 
     async def _send_fragments(
         self, response: WatchResponse, out: StreamWriter[WatchResponse]
@@ -167,7 +167,7 @@ class WatchServer:
             if fragment.fragment:
                 await checkpoint()  # others have their turn while much is encoded
 
-    async def _wait(self, stream: _Stream, request: Watch, spoke: float) -> None:
+    async def _wait_for_events(self, stream: _Stream, request: Watch, spoke: float) -> None:
         mine: Waiter[None] = waiter()
         stream.waiting = mine
         if request.progress_notify:
@@ -178,7 +178,7 @@ class WatchServer:
             await mine.wait()
 
 
-def _remove(table: dict[K, dict[_Stream, None]], key: K, stream: _Stream) -> None:
+def _remove_stream(table: dict[K, dict[_Stream, None]], key: K, stream: _Stream) -> None:
     group = table[key]
     del group[stream]
     if not group:

@@ -57,7 +57,7 @@ def _is_headless(service: Object) -> bool:
     return (service.get("spec") or {}).get("clusterIP") == "None"
 
 
-def _base(service: Object, zone: str) -> str:
+def _service_domain(service: Object, zone: str) -> str:
     return f"{name_of(service)}.{namespace_of(service)}.svc.{zone}."
 
 
@@ -65,14 +65,14 @@ def names_of(known: ServiceNames, zone: str) -> Names:
     """Return the names of a Service and of its endpoints, each with its records."""
     service = known.obj
     assert service is not None, "only a Service that is there has names"
-    base = _base(service, zone)
+    base = _service_domain(service, zone)
     spec = service.get("spec") or {}
     if spec.get("type") == "ExternalName":
         alias = Record(base, RecordType.CNAME, f"{spec['externalName'].rstrip('.')}.")
         # The API accepts an address as external name, but DNS has no aliases for addresses.
         return {base: {alias: None}} if is_ip(spec["externalName"]) else {}
     if _is_headless(service):
-        return _headless(base, known)
+        return _headless_records(base, known)
     addresses = map(canonical_ip, addresses_of(service))
     names: Names = {base: dict.fromkeys([address_record(base, ip) for ip in addresses])}
     if names[base]:
@@ -112,7 +112,7 @@ def in_order(addresses: Iterable[str]) -> list[str]:
     return sorted(addresses, key=address_order)
 
 
-def _headless(base: str, service: ServiceNames) -> Names:
+def _headless_records(base: str, service: ServiceNames) -> Names:
     names: Names = {}
     hosts = hosts_of(service)
     if hosts:  # without endpoints the name does not exist: specification, 2.4.1
@@ -138,7 +138,7 @@ def reverse_names_of(known: ServiceNames, zone: str) -> dict[str, str]:
     service = known.obj
     if service is None or (service.get("spec") or {}).get("type") == "ExternalName":
         return {}
-    base = _base(service, zone)
+    base = _service_domain(service, zone)
     named = {
         ip: f"{host}.{base}" for key in sorted(known.named) for ip, host in known.named[key].items()
     }
@@ -269,18 +269,18 @@ class DnsIndex:
             name: the fully qualified name, in any case, with or without a trailing dot.
             kind: the requested record type; ``None`` for an unsupported type.
         """
-        answer = self._answer(name.lower().rstrip("."), kind)
+        answer = self._answer_question(name.lower().rstrip("."), kind)
         records = answer.records
         for _ in range(_ALIASES_MAX):
             if not records or records[-1].type is not RecordType.CNAME or kind is RecordType.CNAME:
                 break
-            further = self._answer(records[-1].value.lower().rstrip("."), kind).records
+            further = self._answer_question(records[-1].value.lower().rstrip("."), kind).records
             if not further:
                 break
             records += further
         return answer if records is answer.records else Answer(answer.rcode, records)
 
-    def _answer(self, asked: str, kind: RecordType | None) -> Answer:
+    def _answer_question(self, asked: str, kind: RecordType | None) -> Answer:
         if asked.endswith(_REVERSE):
             return self._answer_reverse(asked, kind)
         if asked != self.zone and not asked.endswith(f".{self.zone}"):

@@ -54,12 +54,12 @@ class ForwardingServer:
         if answer.rcode == "REFUSED":
             if not self.network.knows(query.name.rstrip(".")):
                 return DnsAnswer("NXDOMAIN")
-            answer, others = DnsAnswer("NOERROR"), self._of_hosts(query.name, query.type)
+            answer, others = DnsAnswer("NOERROR"), self._host_records(query.name, query.type)
         elif aliases and not others:
-            others = self._of_hosts(aliases[-1].value, query.type)
+            others = self._host_records(aliases[-1].value, query.type)
         return DnsAnswer(answer.rcode, (*aliases, *self.random.sample(others, len(others))))
 
-    def _of_hosts(self, full_name: str, kind: str) -> list[DnsRecord]:
+    def _host_records(self, full_name: str, kind: str) -> list[DnsRecord]:
         name, names = full_name.rstrip("."), self.network.names
         hosts = names.hosts(name) if self.network.knows(name) else ()
         return [

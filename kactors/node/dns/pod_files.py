@@ -25,7 +25,7 @@ _ALWAYS: Final = (
 )
 
 
-def _domain_of(pod: Object, zone: str) -> str:
+def _subdomain_of(pod: Object, zone: str) -> str:
     subdomain = pod["spec"].get("subdomain")
     return f"{subdomain}.{namespace_of(pod)}.svc.{zone}" if subdomain else ""
 
@@ -36,7 +36,7 @@ def hostname_of(pod: Object, zone: str = "cluster.local") -> str:
     if spec.get("hostnameOverride"):
         return str(spec["hostnameOverride"])
     name: str = spec.get("hostname") or name_of(pod)[:_NAME_MAX].rstrip("-.")
-    domain = _domain_of(pod, zone)
+    domain = _subdomain_of(pod, zone)
     return f"{name}.{domain}" if spec.get("setHostnameAsFQDN") and domain else name
 
 
@@ -54,7 +54,7 @@ def hosts_file(pod: Object, ips: Sequence[str], of_node: str, zone: str = "clust
         text = _HEADER + "".join(f"{ip}\t{names}\n" for ip, names in _ALWAYS)
         override = pod["spec"].get("hostnameOverride")
         name = override or pod["spec"].get("hostname") or name_of(pod)[:_NAME_MAX].rstrip("-.")
-        domain = "" if override else _domain_of(pod, zone)
+        domain = "" if override else _subdomain_of(pod, zone)
         own = f"{name}.{domain}\t{name}" if domain else name
         text += "".join(f"{ip}\t{own}\n" for ip in ips)
     aliases = pod["spec"].get("hostAliases") or ()
@@ -80,7 +80,7 @@ def resolver_settings(text: str) -> dict[str, list[str]]:
     return settings
 
 
-def _once(texts: Iterable[str]) -> list[str]:
+def _deduplicated(texts: Iterable[str]) -> list[str]:
     return list(dict.fromkeys(texts))
 
 
@@ -111,8 +111,12 @@ def dns_config(
     options = dict([option.partition(":")[::2] for option in settings["options"]])
     options |= {option["name"]: option.get("value") or "" for option in own.get("options") or ()}
     return {
-        "servers": _once([*settings["servers"], *(own.get("nameservers") or ())])[:_SERVERS_MAX],
-        "searches": _once([*settings["searches"], *(own.get("searches") or ())])[:_SEARCHES_MAX],
+        "servers": _deduplicated([*settings["servers"], *(own.get("nameservers") or ())])[
+            :_SERVERS_MAX
+        ],
+        "searches": _deduplicated([*settings["searches"], *(own.get("searches") or ())])[
+            :_SEARCHES_MAX
+        ],
         "options": [f"{name}:{text}" if text else name for name, text in options.items()],
     }
 

@@ -51,10 +51,11 @@ class DnsServer(Actor):
         self.start_soon(self._begin, self.informers)
 
     async def _begin(self, informers: SharedInformerFactory) -> None:
+        """Index namespaces, Services and EndpointSlices, and wait for the caches."""
         index = self._index
-        _follow(informers.informer("namespaces"), index.set_namespace, index.remove_namespace)
-        _follow(informers.informer("services"), index.set_service, index.remove_service)
-        _follow(informers.informer("endpointslices"), index.set_slice, index.remove_slice)
+        _add_handlers(informers.informer("namespaces"), index.set_namespace, index.remove_namespace)
+        _add_handlers(informers.informer("services"), index.set_service, index.remove_service)
+        _add_handlers(informers.informer("endpointslices"), index.set_slice, index.remove_slice)
         await informers.wait_for_cache_sync()
         self._synced.set()
 
@@ -69,10 +70,10 @@ class DnsServer(Actor):
     def answer(self, query: DnsQuery) -> DnsAnswer:
         """Answer a question from the present state of the informers."""
         if not self._synced.is_set():
-            return self._counted(DnsAnswer("SERVFAIL"))
-        return self._counted(answer_from(self._index, query))
+            return self._count_answer(DnsAnswer("SERVFAIL"))
+        return self._count_answer(answer_from(self._index, query))
 
-    def _counted(self, answer: DnsAnswer) -> DnsAnswer:
+    def _count_answer(self, answer: DnsAnswer) -> DnsAnswer:
         self.queries[answer.rcode] = self.queries.get(answer.rcode, 0) + 1
         return answer
 
@@ -88,7 +89,7 @@ def answer_from(index: DnsIndex, query: DnsQuery) -> DnsAnswer:
     return DnsAnswer(answer.rcode.value, records)
 
 
-def _follow(
+def _add_handlers(
     informer: SharedInformer, put: Callable[[Object], None], remove: Callable[[Object], None]
 ) -> None:
     informer.add_handler(

@@ -66,7 +66,7 @@ class IngressBackend:
     port: int | str
 
 
-def _backend(ingress: Object, backend: Object | None) -> IngressBackend | None:
+def _service_backend(ingress: Object, backend: Object | None) -> IngressBackend | None:
     service = (backend or {}).get("service")
     if not service:
         return None
@@ -96,7 +96,7 @@ def _path_rank(entry: Object, path: str) -> tuple[int, int]:
     return (len(wanted.rstrip("/")), 0) if parts[: len(prefix)] == prefix else (-1, 0)
 
 
-def _matches(
+def _matching_backends(
     ingresses: Iterable[Object], host: str, path: str
 ) -> Iterator[tuple[tuple[int, int, int], IngressBackend]]:
     for ingress in ingresses:
@@ -104,7 +104,7 @@ def _matches(
             rank = _host_rank(rule.get("host") or "", host)
             for entry in field(rule, "http", "paths", default=()) or ():
                 length, exact = _path_rank(entry, path)
-                backend = _backend(ingress, entry.get("backend"))
+                backend = _service_backend(ingress, entry.get("backend"))
                 if rank >= 0 and length >= 0 and backend is not None:
                     yield (rank, length, exact), backend
 
@@ -128,13 +128,14 @@ def find_backend(ingresses: Iterable[Object], host: str, path: str) -> IngressBa
         ingresses, key=lambda candidate: (creation_time_of(candidate), key_of(candidate))
     )
     best: tuple[tuple[int, int, int], IngressBackend] | None = None
-    for rank, backend in _matches(ordered, host.lower(), path or "/"):
+    for rank, backend in _matching_backends(ordered, host.lower(), path or "/"):
         if best is None or rank > best[0]:
             best = rank, backend
     if best is not None:
         return best[1]
     defaults = (
-        _backend(candidate, field(candidate, "spec", "defaultBackend")) for candidate in ordered
+        _service_backend(candidate, field(candidate, "spec", "defaultBackend"))
+        for candidate in ordered
     )
     return next((default for default in defaults if default is not None), None)
 
@@ -215,10 +216,10 @@ class IngressController(Actor):
             status: Object = {"loadBalancer": field(own, "status", "loadBalancer", default={})}
             for ingress in self._served():
                 if status["loadBalancer"] != field(ingress, "status", "loadBalancer", default={}):
-                    await self._write(ingress, status)
+                    await self._patch_status(ingress, status)
             await sleep(_STATUS_SECONDS)
 
-    async def _write(self, ingress: Object, status: Object) -> None:
+    async def _patch_status(self, ingress: Object, status: Object) -> None:
         patch, name = {"status": status}, name_of(ingress)
         try:
             await self._resource.patch(name, patch, namespace_of(ingress), subresource="status")

@@ -43,13 +43,13 @@ async def run_probe(
     seconds = float(probe.get("timeoutSeconds") or 1)
     with trio.move_on_after(seconds):
         if "exec" in probe:
-            return await _execute(command, probe["exec"].get("command") or ())
+            return await _command_succeeds(command, probe["exec"].get("command") or ())
         port = port_of_probe(probe, tuple(ports))
         if port is None or port < 0:
             return port is None
         try:
             if "httpGet" in probe:
-                return await _get(host, probe["httpGet"], ip, port_of(port), seconds)
+                return await _http_get_succeeds(host, probe["httpGet"], ip, port_of(port), seconds)
             stream = await network_of(host).connect(ip, port_of(port))
             try:
                 if "grpc" not in probe:
@@ -65,7 +65,9 @@ async def run_probe(
     return False
 
 
-async def _get(host: LiveHost, wanted: Object, ip: str, port: int, seconds: float) -> bool:
+async def _http_get_succeeds(
+    host: LiveHost, wanted: Object, ip: str, port: int, seconds: float
+) -> bool:
     tls = None
     if wanted.get("scheme") == "HTTPS":  # as upstream, no certificate is checked
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -84,7 +86,7 @@ async def _get(host: LiveHost, wanted: Object, ip: str, port: int, seconds: floa
         await client.aclose()
 
 
-async def _execute(command: Command, words: Sequence[str]) -> bool:
+async def _command_succeeds(command: Command, words: Sequence[str]) -> bool:
     try:
         process = await Command(words, command.environment, command.directory).start()
     except (OSError, ValueError):
@@ -100,5 +102,6 @@ async def _execute(command: Command, words: Sequence[str]) -> bool:
 
 
 async def _drain(stream: trio.abc.ReceiveStream) -> None:
+    """Read a stream to its end, discarding the data."""
     while await stream.receive_some(65_536):
         pass

@@ -53,9 +53,9 @@ class LogFile:
         self._rest: dict[str, bytes] = {}
         self._open_line = False  # at the end of the log
         path.parent.mkdir(parents=True, exist_ok=True)
-        self._begin()
+        self._open_new_file()
 
-    def _begin(self) -> None:
+    def _open_new_file(self) -> None:
         self._file = self._path.open("wb")
         self._size = 0
         self._index: list[tuple[int, int]] = [(0, 0)]  # instants and places of some lines
@@ -73,7 +73,7 @@ class LogFile:
         if self._size > BYTES_MAX:
             self._file.close()
             self._path.replace(self._path.with_name(f"{self._path.name}.1"))
-            self._begin()
+            self._open_new_file()
         if self._size - self._index[-1][1] > _INDEX_BYTES:
             self._index.append((now, self._size))
         moment = f"{format_time(now)[:-1]}.{now % NANOSECONDS:09d}Z {stream} F ".encode()
@@ -146,11 +146,11 @@ class ProcessTable:
         """Return the usage of a process group; zeros if it does not exist."""
         now = time.monotonic()
         if now - self._read_at > _KEEP_SECONDS:
-            self._groups = self._read()
+            self._groups = self._read_group_usage()
             self._read_at = now
         return self._groups.get(group) or GroupUsage()
 
-    def _read(self) -> dict[int, GroupUsage]:
+    def _read_group_usage(self) -> dict[int, GroupUsage]:
         by_group: dict[int, GroupUsage] = {}
         for entry in os.scandir(self._proc):
             if not entry.name.isdecimal():
@@ -288,6 +288,7 @@ class ProcessGroup:
             self.cpu_milli = self.memory_bytes = 0
 
     async def _copy(self, stream: trio.abc.ReceiveStream, name: str) -> None:
+        """Copy one of the process's output streams to its log."""
         with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
             while data := await stream.receive_some(_PIECE):
                 self._log.write(name, bytes(data))

@@ -173,7 +173,7 @@ class ProcessRuntime(SimulatedRuntime):
         self._serial = 0
         self._services = services
         self._kubeconfig = kubeconfig
-        self.access = ProcessAccess(self._processes, self.access, host, self._past_log)
+        self.access = ProcessAccess(self._processes, self.access, host, self._log_of_removed)
         for record in root.glob("*/*.pid"):
             end_leftover(record)
         shutil.rmtree(root, ignore_errors=True)
@@ -319,6 +319,7 @@ class ProcessRuntime(SimulatedRuntime):
         return process.present
 
     async def _run(self, process: RunningProcess, started: trio.Event) -> None:
+        """Run a container's processes, and notify the kubelet when they end."""
         try:
             await process.group.run(started.set)
         finally:
@@ -395,17 +396,17 @@ class ProcessRuntime(SimulatedRuntime):
             if logs:
                 past = self._past.setdefault(sandbox.pod_uid, _PastLogs(directory))
                 past.logs.update(logs)
-            self._remove(partial(remove_all_but, directory, _LOGS if logs else ""))
+            self._remove_in_thread(partial(remove_all_but, directory, _LOGS if logs else ""))
 
     def remove_logs(self, pod_uid: str) -> None:
         """See `SimulatedRuntime.remove_logs`."""
         if (past := self._past.pop(pod_uid, None)) is not None:
-            self._remove(partial(shutil.rmtree, past.place, ignore_errors=True))
+            self._remove_in_thread(partial(shutil.rmtree, past.place, ignore_errors=True))
 
-    def _remove(self, function: Callable[[], None]) -> None:
+    def _remove_in_thread(self, function: Callable[[], None]) -> None:
         self._host.spawn(trio.to_thread.run_sync, function, name="remove a pod's files")
 
-    def _past_log(self, container: ContainerStatus) -> LogFile | None:
+    def _log_of_removed(self, container: ContainerStatus) -> LogFile | None:
         past = self._past.get(container.pod_uid)
         return None if past is None else past.logs.get(container.id)
 

@@ -126,7 +126,7 @@ def check_ipv6() -> None:
 
 
 @cache
-def _first_port() -> int:
+def _lowest_bindable_port() -> int:
     if os.geteuid() == 0:
         return 0
     try:
@@ -137,7 +137,7 @@ def _first_port() -> int:
 
 def port_of(port: int) -> int:
     """Return the port to listen at; privileged ports are mapped to higher ones."""
-    return port if port >= _first_port() else port + HIGHER
+    return port if port >= _lowest_bindable_port() else port + HIGHER
 
 
 SERVICE_FORWARDER: Final = "service-forwarder"
@@ -149,7 +149,7 @@ _TCP: Final = "TCP"
 _ANY: Final = {ANY_ADDRESS[IPV4]: "127.0.0.1", ANY_ADDRESS[IPV6]: "::1"}
 
 
-def _address(location: Location) -> tuple[str, int]:
+def _listen_address(location: Location) -> tuple[str, int]:
     ip, port, _ = location
     return (_ANY[ip], port) if ip in _ANY else (loopback_of(ip), port_of(port))
 
@@ -195,8 +195,9 @@ class ServiceForwarder(Actor):
             await trio.sleep(_LOOK_SECONDS)
 
     async def _listen(self, location: Location) -> None:
+        """Listen at a Service's address, and start accepting connections."""
         try:
-            address, port = _address(location)
+            address, port = _listen_address(location)
             listener = await network_of(self.host).listen(port, host=address)
         except (StreamError, OSError):
             return  # another program has that port
@@ -204,6 +205,8 @@ class ServiceForwarder(Actor):
         self.start_soon(self._accept, open_port, name=f"{address}:{port}")
 
     async def _accept(self, port: _Port) -> None:
+        """Accept connections at a port until its listener closes."""
+
         def begin(stream: ByteStream) -> None:
             self.start_soon(self._connect, port.location, stream, name="connection")
 
@@ -211,6 +214,7 @@ class ServiceForwarder(Actor):
             await accept_all(port.listener, begin)
 
     async def _connect(self, location: Location, client: ByteStream) -> None:
+        """Forward a client's connection to an endpoint of the Service."""
         ip, port, protocol = location
         if ip in _ANY:  # any of the node's own will do, as they have one rule
             own = self._machine.node_ips

@@ -54,11 +54,11 @@ class BlockDevices:
     async def prepare(self, volume: Object) -> None:
         """Create or attach a volume's device. Raises: `CommandFailed`, `OSError`."""
         if is_block(volume) and not path_on_node(volume):
-            await self._make_loop(volume)
+            await self._attach_loop_device(volume)
         elif point := self.mount_point(volume):
-            await self._mount(volume, path_on_node(volume), point)
+            await self._mount_device(volume, path_on_node(volume), point)
 
-    async def _make_loop(self, volume: Object) -> None:
+    async def _attach_loop_device(self, volume: Object) -> None:
         name = name_of(volume)
         if name in self._loops:
             return
@@ -70,7 +70,7 @@ class BlockDevices:
             known = (await self.place.run("losetup", "--find", "--show", file)).decode()
         self._loops[name] = known.partition(":")[0].strip()
 
-    async def _mount(self, volume: Object, device: str, point: str) -> None:
+    async def _mount_device(self, volume: Object, device: str, point: str) -> None:
         if point in self.place.mounted(point):
             return
         kind = field(volume, "spec", "local", "fsType") or _FILE_SYSTEM

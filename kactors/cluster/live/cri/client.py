@@ -242,6 +242,7 @@ class CriClient:
         host.spawn(self._keep, name="connection to the container runtime")
 
     async def _keep(self) -> NoReturn:
+        """Connect to the runtime's socket, and reconnect whenever the connection ends."""
         network = network_of(self._host)
         assert isinstance(network, LiveStreamNetwork), "containers are for clusters in real time"
         while True:
@@ -258,7 +259,7 @@ class CriClient:
             self._client, self._connected = None, trio.Event()
             await trio.sleep(_CONNECT_AGAIN_SECONDS)
 
-    async def _reach(self, seconds: float) -> GrpcClient:
+    async def _wait_for_client(self, seconds: float) -> GrpcClient:
         with trio.move_on_after(seconds):
             while self._client is None:
                 await self._connected.wait()
@@ -274,10 +275,10 @@ class CriClient:
         Raises:
             GrpcError: the runtime refuses, does not respond in time, or does not run.
         """
-        client = await self._reach(seconds)
+        client = await self._wait_for_client(seconds)
         request = MESSAGES[f"{method}Request"](**fields).SerializeToString()
         try:
-            answer = await client.call(_path(method), request, timeout=seconds)
+            answer = await client.call(_grpc_method_path(method), request, timeout=seconds)
         except GrpcError as error:
             if error.code is StatusCode.UNAVAILABLE:
                 self._lost.set()
@@ -290,15 +291,15 @@ class CriClient:
         Raises:
             GrpcError: the runtime has no events, or does not run.
         """
-        client = await self._reach(_PATIENCE_SECONDS)
-        async with client.open(_path("GetContainerEvents")) as call:
+        client = await self._wait_for_client(_PATIENCE_SECONDS)
+        async with client.open(_grpc_method_path("GetContainerEvents")) as call:
             await call.send(MESSAGES["GetEventsRequest"]().SerializeToString())
             call.end()
             async for event in call:
                 yield MESSAGES["ContainerEventResponse"].FromString(event)
 
 
-def _path(method: str) -> str:
+def _grpc_method_path(method: str) -> str:
     service = "ImageService" if method in _IMAGE_METHODS else "RuntimeService"
     return f"/{_PACKAGE}.{service}/{method}"
 

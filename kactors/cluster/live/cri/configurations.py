@@ -165,7 +165,7 @@ _SIGNALS: Final = (
 Fields = dict[str, Any]
 
 
-def _labels(pod: Object, node: str) -> dict[str, str]:
+def _pod_labels(pod: Object, node: str) -> dict[str, str]:
     return {NAME: name_of(pod), NAMESPACE: namespace_of(pod), UID: uid_of(pod), NODE: node}
 
 
@@ -205,7 +205,7 @@ def sandbox_config(
         "hostname": "" if pod["spec"].get("hostNetwork") else hostname,
         "log_directory": logs,
         "dns_config": dns,
-        "labels": {**labels_of(pod), **_labels(pod, node)},
+        "labels": {**labels_of(pod), **_pod_labels(pod, node)},
         "annotations": dict(annotations_of(pod)),
         "linux": {
             "cgroup_parent": cgroup,
@@ -252,7 +252,7 @@ def container_config(
         "envs": [{"key": key, "value": text.encode()} for key, text in environment.items()],
         "mounts": mounts,
         "devices": devices,
-        "labels": {**_labels(pod, node), CONTAINER: container["name"]},
+        "labels": {**_pod_labels(pod, node), CONTAINER: container["name"]},
         "annotations": {IMAGE: container["image"]},
         "log_path": f"{container['name']}/{attempt}.log",
         "stdin": bool(container.get("stdin")),

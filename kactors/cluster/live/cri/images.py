@@ -43,18 +43,18 @@ def names_in(archive: Path) -> set[str] | None:
     with suppress(OSError, tarfile.TarError, ValueError, KeyError), tarfile.open(archive) as files:
         listed = files.getnames()
         if "manifest.json" in listed:
-            names = [name for manifest in json.loads(_read(files, "manifest.json"))
+            names = [name for manifest in json.loads(_read_member(files, "manifest.json"))
                      for name in manifest.get("RepoTags") or ()]  # fmt: skip
         else:
             names = [
                 manifest["annotations"][_NAMES[0]]
-                for manifest in json.loads(_read(files, "index.json"))["manifests"]
+                for manifest in json.loads(_read_member(files, "index.json"))["manifests"]
             ]
         return set(map(full_reference, names)) or None
     return None
 
 
-def _read(files: tarfile.TarFile, name: str) -> bytes:
+def _read_member(files: tarfile.TarFile, name: str) -> bytes:
     file = files.extractfile(name)
     assert file is not None, f"{name} is a file"
     return file.read()
@@ -82,16 +82,16 @@ class ImageArchives:
         if self._known is None:
             self._known = {}
             with suppress(OSError, ValueError):
-                self._known = json.loads(self._note.read_text("utf-8"))
+                self._known = json.loads(self._import_record_path.read_text("utf-8"))
         for archive in sorted(self.place.seen(self.place.archives).glob("*.tar")):
-            if self._known.get(archive.name) != _state(archive):
+            if self._known.get(archive.name) != _mtime_and_size(archive):
                 yield archive
 
     async def have(self, image: str) -> None:
         """Import the archives that contain an image; raises as `load`."""
         wanted = full_reference(image)
         for archive in list(self.new()):
-            key = f"{archive.name} {_state(archive)}"
+            key = f"{archive.name} {_mtime_and_size(archive)}"
             if key not in self._names:
                 self._names[key] = await trio.to_thread.run_sync(names_in, archive)
             names = self._names[key]
@@ -105,12 +105,12 @@ class ImageArchives:
         """
         async with self._locks.setdefault(archive.name, trio.Lock()):
             assert self._known is not None, "it was read with the list of archives"
-            state = _state(archive)
+            state = _mtime_and_size(archive)
             if self._known.get(archive.name) == state:
                 return
             await self.order("import", f"{self.place.archives}/{archive.name}")
             self._known[archive.name] = state
-            self._note.write_text(json.dumps(self._known), "utf-8")
+            self._import_record_path.write_text(json.dumps(self._known), "utf-8")
 
     async def order(self, *words: str) -> None:
         """Run a command of the runtime's own client for images. Raises: `CommandFailed`."""
@@ -119,11 +119,11 @@ class ImageArchives:
         await self.place.run(*around, *words)
 
     @property
-    def _note(self) -> Path:
+    def _import_record_path(self) -> Path:
         return self.place.seen(f"{self.place.base}/{_IMPORTED}")
 
 
-def _state(archive: Path) -> list[int]:
+def _mtime_and_size(archive: Path) -> list[int]:
     stat = archive.stat()
     return [stat.st_mtime_ns, stat.st_size]
 
@@ -147,7 +147,7 @@ def credentials_for(image: str, secrets: Iterable[Object]) -> Iterator[dict[str,
                     (config.get("auths", config) or {}).items(), reverse=True
                 ):
                     if _covers(registry, host, path):
-                        yield _login(login)
+                        yield _registry_credentials(login)
 
 
 def _covers(pattern: str, host: str, path: str) -> bool:
@@ -173,7 +173,7 @@ def _covers(pattern: str, host: str, path: str) -> bool:
     )
 
 
-def _login(entry: Mapping[str, str]) -> dict[str, str]:
+def _registry_credentials(entry: Mapping[str, str]) -> dict[str, str]:
     user, password = entry.get("username") or "", entry.get("password") or ""
     if not user and entry.get("auth"):
         user, _, password = base64.b64decode(entry["auth"], validate=True).decode().partition(":")
@@ -286,7 +286,7 @@ _USERS: Final = b"root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/
 _GROUPS: Final = b"root:x:0:\nnogroup:x:65534:\n"
 
 
-def _layer(files: Mapping[str, Path | bytes], links: Mapping[str, str]) -> bytes:
+def _build_layer(files: Mapping[str, Path | bytes], links: Mapping[str, str]) -> bytes:
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as layer:
         parents = {str(parent) for name in (*files, *links) for parent in Path(name).parents}
@@ -336,7 +336,7 @@ def write_image(
         user: the user of the processes.
         directory: the working directory.
     """
-    layer = _layer(files, links or {})
+    layer = _build_layer(files, links or {})
     digest = hashlib.sha256(layer).hexdigest()
     variables = {"PATH": "/usr/local/bin:/usr/bin:/bin", **(environment or {})}
     settings = {

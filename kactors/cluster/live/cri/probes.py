@@ -46,10 +46,14 @@ class Prober:
             seconds: the timeout.
         """
         if "exec" in probe:
-            return await self._execute(container_id, probe["exec"].get("command") or (), seconds)
+            return await self._run_exec_probe(
+                container_id, probe["exec"].get("command") or (), seconds
+            )
         return await probe_port(network_of(self.host), ip, ports, probe, seconds)
 
-    async def _execute(self, container_id: str, command: Sequence[str], seconds: float) -> str:
+    async def _run_exec_probe(
+        self, container_id: str, command: Sequence[str], seconds: float
+    ) -> str:
         try:
             answer = await self.client.call(
                 "ExecSync", container_id=container_id, cmd=command, timeout=max(1, round(seconds)),
@@ -84,25 +88,25 @@ class ContainerHealth:
 
     async def probe(self, container_id: str, probe: Object) -> bool:
         """Execute a probe; return whether it succeeds."""
-        why = await self._ask(container_id, probe, float(probe.get("timeoutSeconds") or 1))
+        why = await self._run_probe(container_id, probe, float(probe.get("timeoutSeconds") or 1))
         if why:
-            self._whys[container_id, _key(probe)] = why
+            self._whys[container_id, _probe_key(probe)] = why
         else:
-            self._whys.pop((container_id, _key(probe)), None)
+            self._whys.pop((container_id, _probe_key(probe)), None)
         return not why
 
     def why_unhealthy(self, container_id: str, probe: Object) -> str:
         """Return the error of the last failed probe, and forget it."""
-        return self._whys.pop((container_id, _key(probe)), "")
+        return self._whys.pop((container_id, _probe_key(probe)), "")
 
     async def run_hook(self, container_id: str, handler: Object) -> bool:
         """Run a lifecycle hook; return whether it succeeded."""
         if "sleep" in handler:
             await trio.sleep(float(handler["sleep"].get("seconds") or 0))
             return True
-        return not await self._ask(container_id, handler, _HOOK_SECONDS)
+        return not await self._run_probe(container_id, handler, _HOOK_SECONDS)
 
-    async def _ask(self, container_id: str, probe: Object, seconds: float) -> str:
+    async def _run_probe(self, container_id: str, probe: Object, seconds: float) -> str:
         container = self.table.containers.get(container_id)
         sandbox = None if container is None else self.table.sandboxes.get(container.sandbox_id)
         if container is None or not container.running or sandbox is None:
@@ -111,5 +115,5 @@ class ContainerHealth:
         return await self.prober.ask(container_id, sandbox.ip, ports, probe, seconds)
 
 
-def _key(probe: Object) -> str:
+def _probe_key(probe: Object) -> str:
     return json.dumps(probe, sort_keys=True)

@@ -106,7 +106,7 @@ class CriRuntime(SimulatedRuntime):
         )
         apparmor = without_apparmor(own_runtime=bool(place.cgroup))
         self._follower = Follower(
-            host, client, self._table, self._image_table, self._volumes, self._tell,
+            host, client, self._table, self._image_table, self._volumes, self._notify_pod_changed,
             self.remove_container,
             attrs.evolve(NO_FEATURES, without_apparmor=apparmor),
         )  # fmt: skip
@@ -122,7 +122,7 @@ class CriRuntime(SimulatedRuntime):
         self._host.spawn(rotation.run, name="logs of containers")
         await self._follower.run()
 
-    def _tell(self, pod_uid: str) -> None:
+    def _notify_pod_changed(self, pod_uid: str) -> None:
         if self._notify is not None:
             self._notify(pod_uid)
 
@@ -340,7 +340,7 @@ class CriRuntime(SimulatedRuntime):
             raise ContainerNotStarted("RunContainerError", failure or "the container has gone")
         self.starts += 1
         if not status.running:
-            self._tell(status.pod_uid)
+            self._notify_pod_changed(status.pod_uid)
         return status
 
     def _target(self, pod: Object, container: Object) -> str:

@@ -47,7 +47,7 @@ def namespaces_of(pod: Object, target: str = "") -> Fields:
     return {**options, "target_id": target} if pid == _TARGET else options
 
 
-def _optional(context: Mapping[str, Any], **names: str) -> Fields:
+def _optional_values(context: Mapping[str, Any], **names: str) -> Fields:
     return {
         to: {"value": context[name]} for to, name in names.items() if context.get(name) is not None
     }
@@ -59,7 +59,7 @@ def _group_policy(pod: Object) -> int:
     return int(context.get("supplementalGroupsPolicy") == "Strict")
 
 
-def _selinux(context: Mapping[str, Any]) -> Fields:
+def _selinux_fields(context: Mapping[str, Any]) -> Fields:
     options = context.get("seLinuxOptions")
     return {"selinux_options": options} if options else {}
 
@@ -111,12 +111,12 @@ def sandbox_security(pod: Object) -> Fields:
         "supplemental_groups": extra_groups(pod),
         "supplemental_groups_policy": _group_policy(pod),
         "seccomp": {"profile_type": _RUNTIME_DEFAULT},
-        **_selinux(context),
-        **_optional(context, run_as_user="runAsUser", run_as_group="runAsGroup"),
+        **_selinux_fields(context),
+        **_optional_values(context, run_as_user="runAsUser", run_as_group="runAsGroup"),
     }
 
 
-def _seccomp(context: Mapping[str, Any]) -> Fields:
+def _seccomp_fields(context: Mapping[str, Any]) -> Fields:
     profile = context.get("seccompProfile") or {}
     kind = _PROFILES.get(profile.get("type") or "", _UNCONFINED)
     fields: Fields = {"profile_type": kind}
@@ -155,10 +155,10 @@ def container_security(
         },
         "masked_paths": _MASKED if masks else (),
         "readonly_paths": _READ_ONLY if masks else (),
-        "seccomp": _seccomp(context),
-        **_selinux(context),
+        "seccomp": _seccomp_fields(context),
+        **_selinux_fields(context),
         **_apparmor(pod, container),
-        **_optional(context, run_as_user="runAsUser", run_as_group="runAsGroup"),
+        **_optional_values(context, run_as_user="runAsUser", run_as_group="runAsGroup"),
     }
     if "run_as_user" not in fields:
         if image_uid is None and image_user:

@@ -158,12 +158,14 @@ async def _type(terminal: Terminal, stream: SpdyStream, ends: bool) -> None:
 
 
 async def _resize(terminal: SizedTerminal, stream: SpdyStream) -> None:
+    """Send the terminal's size whenever it changes."""
     with suppress(StreamBroken):
         while True:
             await stream.send(await terminal.next_size())
 
 
 async def _print(stream: SpdyStream, terminal: Terminal, error: bool) -> None:
+    """Copy a stream's data to the terminal."""
     while data := await stream.receive():
         await terminal.write(data, error=error)
 

@@ -124,7 +124,7 @@ class ContainerTable:
                     yield table.pop(gone_id).pod_uid
                     self._added.pop(gone_id, None)
 
-    def _note(self, name: str) -> None:
+    def _record_addition(self, name: str) -> None:
         self._changes += 1
         self._added[name] = self._changes
 
@@ -151,7 +151,7 @@ class ContainerTable:
         )
         if name not in self._removed:
             self.sandboxes[name] = sandbox
-            self._note(name)
+            self._record_addition(name)
         return sandbox
 
     async def read_container(self, name: str, sandbox: str) -> ContainerStatus | None:
@@ -186,7 +186,7 @@ class ContainerTable:
         )
         if name not in self._removed:
             self.containers[name] = container
-            self._note(name)
+            self._record_addition(name)
         return container
 
 
@@ -261,7 +261,7 @@ class Follower:
         """Update the lists regularly and after events, until cancelled."""
         while not self.listed.is_set():
             try:
-                await self._begin()
+                await self._initial_sync()
             except (GrpcError, CommandFailed, OSError):
                 await trio.sleep(_AGAIN_SECONDS)
         self.host.spawn(self._import, name="import images")
@@ -277,7 +277,7 @@ class Follower:
             with suppress(OSError):
                 self.volumes.refresh()
 
-    async def _begin(self) -> None:
+    async def _initial_sync(self) -> None:
         version = await self.client.call("Version", version="v1")
         self.table.runtime = version.runtime_name
         self.info.update(node_info(version.runtime_name, version.runtime_version))

@@ -88,12 +88,12 @@ class PodVolumes:
         self._pods[uid] = pod
         for volume in pod["spec"].get("volumes") or ():
             try:
-                await self._make(pod, volume)
+                await self._create_volume(pod, volume)
             except (OSError, CommandFailed) as problem:
                 raise SandboxFailed(f"volume {volume['name']}: {problem}") from problem
         self.refresh(uid)
 
-    async def _make(self, pod: Object, volume: Object) -> None:
+    async def _create_volume(self, pod: Object, volume: Object) -> None:
         if "hostPath" in volume:
             check_host_path(self.place.seen(volume["hostPath"]["path"]), volume["hostPath"])
             return
@@ -113,12 +113,12 @@ class PodVolumes:
             seen_path.chmod(_OPEN)
         empty = volume.get("emptyDir")
         if new and empty is not None and empty.get("medium") == "Memory":
-            await self._mount_memory(path, empty.get("sizeLimit"))
+            await self._mount_tmpfs(path, empty.get("sizeLimit"))
         group = volume_group(pod)
         if group is not None:
             give_to_group(self.place.seen(path), group)
 
-    async def _mount_memory(self, path: str, limit: str | None) -> None:
+    async def _mount_tmpfs(self, path: str, limit: str | None) -> None:
         options = f"mode={_OPEN:o}" + (f",size={value(limit)}" if limit else "")
         await self.place.run("mount", "-t", "tmpfs", "-o", options, "tmpfs", path)
 
@@ -195,7 +195,7 @@ class PodVolumes:
             claim = volume.get(_CLAIM) or {}
             fixed = "image" in volume or is_written_by_cluster(volume)
             mounts.append({
-                "container_path": _absolute(mount["mountPath"]),
+                "container_path": _as_absolute(mount["mountPath"]),
                 "host_path": path,
                 "readonly": bool(mount.get("readOnly") or claim.get("readOnly") or fixed),
                 "propagation": _PROPAGATION.get(mount.get("mountPropagation") or "", 0),
@@ -287,5 +287,5 @@ def _is_claimed(volume: Object) -> bool:
     return _CLAIM in volume or "ephemeral" in volume
 
 
-def _absolute(path: str) -> str:
+def _as_absolute(path: str) -> str:
     return path if path.startswith("/") else f"/{path}"

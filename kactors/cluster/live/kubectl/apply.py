@@ -56,7 +56,7 @@ async def apply_manifest(client: Client, manifest: Manifest, *, overwrite: bool 
             except NotFound:
                 await objects.create(wanted, field_validation="Strict")
                 return CREATED
-            done = await _change(objects, wanted, current, manifest, overwrite=overwrite)
+            done = await _patch_existing(objects, wanted, current, manifest, overwrite=overwrite)
         except (AlreadyExists, Conflict, OutcomeUnknown) as problem:
             unknown = unknown or isinstance(problem, OutcomeUnknown)
             if number == _TRIES_MAX:
@@ -67,7 +67,7 @@ async def apply_manifest(client: Client, manifest: Manifest, *, overwrite: bool 
     raise AssertionError("the last try returns or raises")
 
 
-async def _change(
+async def _patch_existing(
     objects: ResourceClient,
     wanted: Object,
     current: Object,

@@ -38,23 +38,23 @@ def parse_names(words: Sequence[str]) -> tuple[ObjectArguments, ...]:
         BadName: a kind is unknown, or both forms are mixed.
     """
     if any("/" in word for word in words):
-        return tuple(_pair(word) for word in words)
+        return tuple(_parse_kind_and_name(word) for word in words)
     kinds, *names = words
     resources: dict[str, Resource] = {}
     for kind in kinds.split(","):
-        for resource in REGISTRY.in_category(kind) or (_resource(kind),):
+        for resource in REGISTRY.in_category(kind) or (_resource_named(kind),):
             resources[resource.qualified_name] = resource
     return tuple(ObjectArguments(resource, tuple(names)) for resource in resources.values())
 
 
-def _pair(word: str) -> ObjectArguments:
+def _parse_kind_and_name(word: str) -> ObjectArguments:
     kind, slash, name = word.partition("/")
     if not (kind and slash and name):
         raise BadName(f"{word!r} is not KIND/NAME: give all arguments in that form, or none")
-    return ObjectArguments(_resource(kind), (name,))
+    return ObjectArguments(_resource_named(kind), (name,))
 
 
-def _resource(word: str) -> Resource:
+def _resource_named(word: str) -> Resource:
     try:
         return REGISTRY.by_name(word)
     except UnknownKind as problem:
@@ -124,9 +124,9 @@ def read_manifests(
     """
     for name, line, document in _documents(where):
         location = f"{name}:{line}"
-        for obj in _objects(location, document):
+        for obj in _flatten_lists(location, document):
             try:
-                manifest = _manifest(location, obj, namespace)
+                manifest = _build_manifest(location, obj, namespace)
             except UnknownKindInManifest as problem:
                 if on_unknown is None:
                     raise
@@ -159,7 +159,7 @@ def _documents_of(data: bytes | str, name: str) -> Iterator[tuple[str, int, Any]
         raise BadManifest(f"{name}:{problem.line}: {problem.problem}") from problem
 
 
-def _objects(location: str, document: Any) -> Iterator[Object]:
+def _flatten_lists(location: str, document: Any) -> Iterator[Object]:
     if document is None:
         return
     if not isinstance(document, dict):
@@ -169,12 +169,12 @@ def _objects(location: str, document: Any) -> Iterator[Object]:
         )
     if document.get("kind") == "List" and document.get("apiVersion") == "v1":
         for item in document.get("items") or ():
-            yield from _objects(location, item)
+            yield from _flatten_lists(location, item)
         return
     yield document
 
 
-def _manifest(location: str, document: Object, namespace: str) -> Manifest:
+def _build_manifest(location: str, document: Object, namespace: str) -> Manifest:
     obj: Object = _without_null(document)
     version, kind = obj.get("apiVersion"), obj.get("kind")
     if not (isinstance(version, str) and isinstance(kind, str)):

@@ -85,12 +85,12 @@ class Printer:
             table.append(cells)
         for cells in table:
             self._widths = [max(pair) for pair in zip(self._widths, map(len, cells), strict=True)]
-        return [self._line(cells) for cells in table]
+        return [self._format_row(cells) for cells in table]
 
     def name(self, obj: Object) -> str:
         """Return an object's name, such as ``pod/web``."""
         return label_of(self.resource, name_of(obj))
 
-    def _line(self, cells: list[str]) -> str:
+    def _format_row(self, cells: list[str]) -> str:
         padded = (cell.ljust(width + _GAP) for cell, width in zip(cells, self._widths, strict=True))
         return "".join(padded).rstrip()

@@ -81,13 +81,16 @@ def prepare_node(data: DataDirectory, node: str) -> Path:
     if not archive.exists():
         busybox_image(archive, PAUSE, ["/bin/sh", "-c", _PAUSE_SCRIPT])
     config = _CONFIG.format(
-        socket=SOCKET, pause=PAUSE, plugins=plugin_directory(), snapshotter=_snapshotter(directory)
+        socket=SOCKET,
+        pause=PAUSE,
+        plugins=plugin_directory(),
+        snapshotter=_choose_snapshotter(directory),
     )
     (directory / "containerd.toml").write_text(config, "utf-8")
     return directory
 
 
-def _snapshotter(directory: Path) -> str:
+def _choose_snapshotter(directory: Path) -> str:
     stat = shutil.which("stat")
     if stat is None:
         raise LiveClusterError("there is no program stat: install coreutils")

@@ -51,7 +51,7 @@ class SwitchRules:
     def set(self, owner: str, source: Hosts, target: Hosts, rule: LinkRule) -> None:
         """Add a rule."""
         assert has_live_form(rule), f"{rule} has no live form"
-        self._settings.append(_Setting(owner, _names(source), _names(target), rule))
+        self._settings.append(_Setting(owner, _host_names(source), _host_names(target), rule))
         self._write()
 
     def clear(self, owner: str) -> None:
@@ -71,7 +71,7 @@ class SwitchRules:
 
     def felt(self, owner: str) -> int:
         """Return the number of packets affected by the rules of an owner."""
-        now = self._read().get(_counter(owner), 0) if owner in self._counted else 0
+        now = self._read().get(_counter_name(owner), 0) if owner in self._counted else 0
         return self._felt.get(owner, 0) + now
 
     def text(self) -> str:
@@ -81,21 +81,25 @@ class SwitchRules:
             return "\n".join(lines) + "\n"
         lines.append(f"add table {_TABLE}")
         owners = dict.fromkeys(setting.owner for setting in self._settings)
-        lines += [f"add counter {_TABLE} {_counter(owner)}" for owner in owners]
+        lines += [f"add counter {_TABLE} {_counter_name(owner)}" for owner in owners]
         hook = "type filter hook forward priority filter;"
         lines.append(f"add chain {_TABLE} forward {{ {hook} }}")
         if self._spared:
-            spared = _match("iifname", self._spared) + _match("oifname", self._spared)
+            spared = _interface_match("iifname", self._spared) + _interface_match(
+                "oifname", self._spared
+            )
             lines.append(f"add rule {_TABLE} forward {spared}accept")
         for setting in self._settings:
-            match = _match("iifname", setting.sources) + _match("oifname", setting.targets)
-            counter = f"counter name {_counter(setting.owner)}"
+            match = _interface_match("iifname", setting.sources) + _interface_match(
+                "oifname", setting.targets
+            )
+            counter = f"counter name {_counter_name(setting.owner)}"
             lines.append(
                 f"add rule {_TABLE} forward {match}{_condition(setting.rule)}{counter} drop"
             )
         return "\n".join(lines) + "\n"
 
-    def _nft(self, *arguments: str, given: str = "") -> str:
+    def _run_nft(self, *arguments: str, given: str = "") -> str:
         command = ["nsenter", f"--target={self._pid()}", "--net", "--", "nft", *arguments]
         done = subprocess.run(  # noqa: S603 - its own arguments
             command, input=given, capture_output=True, text=True, check=False
@@ -107,30 +111,30 @@ class SwitchRules:
         """Apply all rules; this resets their counters, whose values are saved before."""
         counts = self._read() if self._counted else {}
         for owner in self._counted:
-            self._felt[owner] = self._felt.get(owner, 0) + counts.get(_counter(owner), 0)
-        self._nft("-f", "-", given=self.text())
+            self._felt[owner] = self._felt.get(owner, 0) + counts.get(_counter_name(owner), 0)
+        self._run_nft("-f", "-", given=self.text())
         self._counted = tuple(dict.fromkeys(setting.owner for setting in self._settings))
 
     def _read(self) -> dict[str, int]:
         """Return the value of each counter."""
-        text = self._nft("-j", "list", "counters")
+        text = self._run_nft("-j", "list", "counters")
         items: list[dict[str, Any]] = json.loads(text)["nftables"] if text else []
         counters = (item["counter"] for item in items if "counter" in item)
         return {counter["name"]: counter["packets"] for counter in counters}
 
 
-def _names(hosts: Hosts) -> tuple[str, ...]:
+def _host_names(hosts: Hosts) -> tuple[str, ...]:
     if hosts == ANY:
         return ()
     return (hosts,) if isinstance(hosts, str) else tuple(sorted(hosts))
 
 
-def _match(word: str, hosts: tuple[str, ...]) -> str:
+def _interface_match(word: str, hosts: tuple[str, ...]) -> str:
     names = ", ".join(f'"{host}"' for host in hosts)
     return f"{word} {{ {names} }} " if hosts else ""
 
 
-def _counter(owner: str) -> str:
+def _counter_name(owner: str) -> str:
     return f"f{crc32(owner.encode()):08x}"
 
 

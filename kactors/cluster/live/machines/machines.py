@@ -96,7 +96,9 @@ class Machines:
         """
         self._nursery = nursery
         remove_groups(self._data.groups)
-        self._machines[_SWITCH] = await self._start(_SWITCH, (*_OF_MASTER,), switch_script())
+        self._machines[_SWITCH] = await self._start_machine_process(
+            _SWITCH, (*_OF_MASTER,), switch_script()
+        )
         await nursery.start(WayOut(self.switch).run)
         for peer in self._settings.peers:
             await self.extend(peer)
@@ -148,7 +150,7 @@ class Machines:
         async with self._lock:
             machine = self._machines.get(host)
             if machine is None or machine.process.returncode is not None:
-                machine = self._machines[host] = await self._make(host)
+                machine = self._machines[host] = await self._create_machine(host)
             return machine.pid
 
     def kill(self, host: str) -> None:
@@ -158,7 +160,7 @@ class Machines:
 
     def freeze(self, host: str, *, frozen: bool) -> bool:
         """Freeze or resume all processes of a host; return whether its machine supports that."""
-        state = self._freezer(host) / "freezer.state"
+        state = self._freezer_path(host) / "freezer.state"
         if not state.exists():
             return False
         state.write_text("FROZEN" if frozen else "THAWED", "ascii")
@@ -166,12 +168,12 @@ class Machines:
 
     def join(self, host: str, pid: int) -> None:
         """Add a process to a host's machine, to be frozen with it."""
-        group = self._freezer(host)
+        group = self._freezer_path(host)
         if group.parent.parent.exists():
             group.mkdir(parents=True, exist_ok=True)
             (group / "cgroup.procs").write_text(str(pid), "ascii")
 
-    def _freezer(self, host: str) -> Path:
+    def _freezer_path(self, host: str) -> Path:
         return Path(f"{_GROUPS}/freezer{self._data.groups}/{host}")
 
     @property
@@ -184,18 +186,18 @@ class Machines:
         machine = self._machines.get(host)
         return 0 if machine is None else machine.pid
 
-    async def _make(self, host: str) -> Machine:
+    async def _create_machine(self, host: str) -> Machine:
         if self._settings.cri_socket and host == GUEST:
             runtime = runtime_process(self._settings.cri_socket)
             prepare_directories(self._data, host)
             self._guest_groups.begin()
             around = ("nsenter", f"--target={runtime}", "--net", "--mount", "--")
-            machine = await self._start(host, around, guest_script())
+            machine = await self._start_machine_process(host, around, guest_script())
         elif host in self._settings.topology.node_names:
             directory = prepare_node(self._data, host)
-            machine = await self._start(host, _OF_NODE, node_script(str(directory)))
+            machine = await self._start_machine_process(host, _OF_NODE, node_script(str(directory)))
         else:
-            machine = await self._start(host, _OF_MASTER, master_script())
+            machine = await self._start_machine_process(host, _OF_MASTER, master_script())
         self.join(host, machine.pid)
         switch = self._machines[_SWITCH].pid
         await _run_in(switch, f"ip link del {host} 2>/dev/null || true")  # of an earlier machine
@@ -204,7 +206,9 @@ class Machines:
         await _run_in(switch, outside)
         return machine
 
-    async def _start(self, host: str, around: tuple[str, ...], script: str) -> Machine:
+    async def _start_machine_process(
+        self, host: str, around: tuple[str, ...], script: str
+    ) -> Machine:
         log = self._data.log_of(f"{host}-machine")
         log.parent.mkdir(parents=True, exist_ok=True)
         with log.open("ab") as file:
@@ -231,6 +235,7 @@ class Machines:
         return Machine(process, pid)
 
     async def _watch(self, host: str, process: trio.Process) -> None:
+        """Wait until a machine's process ends, and report it."""
         await process.wait()
         self._ended(host)
 
@@ -278,9 +283,11 @@ class MachineChild(Child):
         self._machines = machines
 
     async def _command(self) -> list[str]:
+        """Return the command line, with the process ID of the host's machine."""
         return [*await super()._command(), str(await self._machines.ensure(self.name))]
 
     def _started(self, pid: int) -> None:
+        """Add the new process to its machine's control groups."""
         self._machines.join(self.name, pid)
 
 

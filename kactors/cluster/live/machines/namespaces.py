@@ -70,7 +70,7 @@ def listen_in(pid: int, host: str, port: int) -> socket.socket:
     """Return a listening socket in the network namespace of another process. Raises: `OSError`."""
     wanted = os.open(f"/proc/{pid}/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     try:
-        return _call_in([wanted], lambda: _listen(host, port))
+        return _call_in([wanted], lambda: _open_listening_socket(host, port))
     finally:
         os.close(wanted)
 
@@ -96,7 +96,7 @@ def _call_in(namespaces: Sequence[int], function: Callable[[], ResultT]) -> Resu
     return results[0]
 
 
-def _listen(host: str, port: int) -> socket.socket:
+def _open_listening_socket(host: str, port: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     listener = socket.socket(family, socket.SOCK_STREAM)
     try:
@@ -119,10 +119,11 @@ class MachineNetwork(LiveStreamNetwork):
         super().__init__(host)
 
     async def _listeners(self, port: int, host: str) -> Sequence[trio.SocketListener]:
+        """Open listeners; those for loopback addresses open in the original namespace."""
         if not host.startswith(_LOOPBACK):
             return await super()._listeners(port, host)
         address = "127.0.0.1" if host == "localhost" else host
-        listening = in_origin(lambda: _listen(address, port))
+        listening = in_origin(lambda: _open_listening_socket(address, port))
         return [trio.SocketListener(trio.socket.from_stdlib_socket(listening))]
 
 
@@ -130,10 +131,11 @@ class MachineTransport(TcpTransport):
     """The transport of a host with its own namespace, also reachable on loopback."""
 
     async def _listen(self, endpoint: str) -> list[socket.socket]:
+        """Listen at the endpoint, and at its port in the original namespace."""
         inside = await super()._listen(endpoint)
         _, port = split_endpoint(endpoint)
         try:
-            return [*inside, in_origin(lambda: _listen("127.0.0.1", port))]
+            return [*inside, in_origin(lambda: _open_listening_socket("127.0.0.1", port))]
         except OSError as error:
             for listener in inside:
                 listener.close()
@@ -193,6 +195,7 @@ class WayOut:
         await trio.serve_listeners(self._serve, [listener])
 
     async def _serve(self, client: trio.SocketStream) -> None:
+        """Forward a connection if it comes from a node."""
         async with client:
             with suppress(OSError, trio.BrokenResourceError, trio.TooSlowError, ValueError):
                 if ip_address(client.socket.getpeername()[0]) not in _NODES:

@@ -59,7 +59,7 @@ class Flow:
     key: bytes = b""
 
 
-def _attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
+def _netlink_attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
     offset = 0
     while offset + _ATTRIBUTE.size <= len(data):
         size, kind = _ATTRIBUTE.unpack_from(data, offset)
@@ -71,11 +71,13 @@ def _attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 def _end(tuple_: bytes, family: int, side: int) -> tuple[str, int] | None:
     """Return the source (0) or target (1) of a direction; ``None`` unless it is UDP."""
-    parts = dict(_attributes(tuple_))
-    protocol = dict(_attributes(parts[_PROTOCOL]))
+    parts = dict(_netlink_attributes(tuple_))
+    protocol = dict(_netlink_attributes(parts[_PROTOCOL]))
     if protocol[1][0] != _UDP:
         return None
-    address = dict(_attributes(parts[_ADDRESSES]))[_PLACES[socket.AddressFamily(family)][side]]
+    address = dict(_netlink_attributes(parts[_ADDRESSES]))[
+        _PLACES[socket.AddressFamily(family)][side]
+    ]
     return inet_ntop(family, address), int.from_bytes(protocol[2 + side], "big")
 
 
@@ -97,13 +99,13 @@ def read_flows(netlink: socket.socket, family: int) -> list[Flow]:
     Raises:
         OSError: the kernel does not respond.
     """
-    _ask(netlink, _GET, _DUMP, family)
+    _send_netlink_request(netlink, _GET, _DUMP, family)
     flows: list[Flow] = []
     while True:
         for kind, body in _messages(netlink.recv(_RECEIVE)):
             if kind in {_ERROR, _DONE}:
                 return flows
-            parts = dict(_attributes(body[_ABOUT.size :]))
+            parts = dict(_netlink_attributes(body[_ABOUT.size :]))
             to, back = _end(parts[_THERE], family, 1), _end(parts[_BACK], family, 0)
             if to is not None and back is not None:
                 flows.append(Flow(*to, *back, parts[_THERE]))
@@ -131,7 +133,9 @@ def stale_flows(
                 yield flow
 
 
-def _ask(netlink: socket.socket, kind: int, flags: int, family: int, body: bytes = b"") -> None:
+def _send_netlink_request(
+    netlink: socket.socket, kind: int, flags: int, family: int, body: bytes = b""
+) -> None:
     message = _ABOUT.pack(family, 0, 0) + body
     head = _HEAD.pack(_HEAD.size + len(message), kind, _REQUEST | flags, 0, 0)
     netlink.send(head + message)
@@ -156,7 +160,7 @@ def forget_stale(table: ServiceTable, family: str, node_ips: Container[str]) -> 
         netlink.settimeout(_PATIENCE_SECONDS)
         for flow in stale_flows(read_flows(netlink, number), table, node_ips):
             key = _ATTRIBUTE.pack(_ATTRIBUTE.size + len(flow.key), _THERE | 0x8000) + flow.key
-            _ask(netlink, _DELETE, _ACK, number, key)
+            _send_netlink_request(netlink, _DELETE, _ACK, number, key)
             problem = -struct.unpack_from("=i", netlink.recv(_RECEIVE), _HEAD.size)[0]
             if problem not in {0, errno.ENOENT}:  # it may have ended meanwhile
                 raise OSError(problem, os.strerror(problem))

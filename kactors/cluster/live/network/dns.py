@@ -46,6 +46,7 @@ class NodeDns(DnsServer):
                 self.start_soon(self._reply, udp, packet, sender, name="DNS question")
 
     async def _reply(self, udp: trio.socket.SocketType, packet: bytes, sender: Any) -> None:
+        """Answer one DNS query that came by UDP."""
         answer = await self._packets.answer(packet, datagram=True)
         if answer:
             try:
@@ -62,4 +63,5 @@ class NodeDns(DnsServer):
                 await sleep(_AGAIN_SECONDS)
 
     def _connected(self, stream: ByteStream) -> None:
+        """Start a task that serves a TCP connection."""
         self.start_soon(self._packets.serve, stream, name="DNS connection")

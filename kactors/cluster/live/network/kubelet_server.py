@@ -90,16 +90,18 @@ class KubeletHttps(Actor):
             self.start_soon(accept_all, listener, self._begin, name="accept")
 
     def _begin(self, stream: ByteStream) -> None:
+        """Start a task that serves a new connection."""
         self.start_soon(self._serve, stream, name="request to the kubelet")
 
     async def _serve(self, stream: ByteStream) -> None:
+        """Serve one HTTP connection."""
         wall_ns = current_host().clock.wall_ns
         await HttpConnection(stream, self._handle, HttpLimits(), wall_ns).run()
 
     async def _handle(self, exchange: Exchange) -> Response | None:
         """Answer a request; an unexpected exception fails only this request."""
         try:
-            return await self._answer(exchange)
+            return await self._answer_request(exchange)
         except Exception as group:  # noqa: BLE001 - see above
             problem = ungrouped(group)
             if isinstance(problem, StreamError):
@@ -108,7 +110,7 @@ class KubeletHttps(Actor):
                 return None
             return Response(500, f"Internal Error: {problem}\n".encode(), _TEXT)
 
-    async def _answer(self, exchange: Exchange) -> Response | None:
+    async def _answer_request(self, exchange: Exchange) -> Response | None:
         request = exchange.request
         user = await self._user_of(request, exchange.stream.certificate)
         if user is None:

@@ -40,7 +40,7 @@ class PolicyRules(Actor):
         informers = SharedInformerFactory(Client.connect(self, self._config), self.start_soon)
         self.start_soon(self._follow, informers, name="rules of NetworkPolicies")
 
-    def _watch(self, informers: SharedInformerFactory, resource: str) -> SharedInformer:
+    def _watch_resource(self, informers: SharedInformerFactory, resource: str) -> SharedInformer:
         informer = informers.informer(resource)
         informer.add_handler(
             ResourceEventHandlerFuncs(
@@ -52,13 +52,17 @@ class PolicyRules(Actor):
         return informer
 
     async def _follow(self, informers: SharedInformerFactory) -> None:
-        policies = self._watch(informers, "networkpolicies")
+        """Rewrite the node's rules whenever policies, pods or namespaces change."""
+        policies = self._watch_resource(informers, "networkpolicies")
         await policies.wait_for_sync()
         while not policies.indexer.list():
             await self._changed.wait()
             self._changed = Event()
             await sleep(0)
-        pods, namespaces = self._watch(informers, "pods"), self._watch(informers, "namespaces")
+        pods, namespaces = (
+            self._watch_resource(informers, "pods"),
+            self._watch_resource(informers, "namespaces"),
+        )
         await informers.wait_for_cache_sync()
 
         def labels(namespace: str) -> Mapping[str, str]:
@@ -125,12 +129,16 @@ class _Writer:
                 if direction == EGRESS and named:  # each pod has its own meaning of a name
                     candidates = self._peers(policy, peers) if peers else iter(self.pods)
                     for peer in candidates:
-                        yield from self._join(self._set(direction, [peer]), ports, peer)
+                        yield from self._rules_for_ports(
+                            self._address_set_match(direction, [peer]), ports, peer
+                        )
                     continue
                 for address_match in self._places(direction, policy, peers):
-                    yield from self._join([address_match], ports, pod)
+                    yield from self._rules_for_ports([address_match], ports, pod)
 
-    def _join(self, places: Iterable[str], ports: Sequence[Object], pod: Object) -> Iterator[str]:
+    def _rules_for_ports(
+        self, places: Iterable[str], ports: Sequence[Object], pod: Object
+    ) -> Iterator[str]:
         for address_match in places:
             if not ports:
                 yield address_match
@@ -143,7 +151,7 @@ class _Writer:
         if not peers:
             yield ""
             return
-        yield from self._set(direction, self._peers(policy, peers))
+        yield from self._address_set_match(direction, self._peers(policy, peers))
         word = f"{self.ip} {_OTHER[direction]}"
         for peer in peers:
             block = peer.get("ipBlock")
@@ -151,7 +159,7 @@ class _Writer:
                 but = ", ".join(block.get("except") or ())
                 yield f"{word} {block['cidr']} " + (f"{word} != {{ {but} }} " if but else "")
 
-    def _set(self, direction: str, pods: Iterable[Object]) -> Iterator[str]:
+    def _address_set_match(self, direction: str, pods: Iterable[Object]) -> Iterator[str]:
         ips = dict.fromkeys(ip for pod in pods for ip in _ips_of(pod, self.family))
         if ips:
             yield f"{self.ip} {_OTHER[direction]} {{ {', '.join(ips)} }} "

@@ -45,20 +45,21 @@ class ServiceRules(Actor):
         self.start_soon(self._follow, name="rules of Services")
 
     async def _follow(self) -> None:
+        """Rewrite the node's rules whenever Services or host ports change."""
         seen: tuple[int, tuple[HostPort, ...]] | None = None
         while True:
             ports = tuple(getattr(self._life.runtime, "host_ports", tuple)())
             state = (self._life.services.changes, ports)
             if state != seen:
                 try:
-                    await self._write(ports)
+                    await self._write_rules(ports)
                     seen = state
                 except RulesRefused:
                     self._written.clear()
                     await sleep(_AGAIN_SECONDS)
             await sleep(_LOOK_SECONDS)
 
-    async def _write(self, ports: tuple[HostPort, ...]) -> None:
+    async def _write_rules(self, ports: tuple[HostPort, ...]) -> None:
         view = attrs.evolve(self._view, host_ports=ports)
         for family in map(family_of, self._machine.node_ips):
             before = self._written.get(family)
@@ -80,6 +81,7 @@ class ContainerForwarder(ServiceForwarder):
     """
 
     async def _connect(self, location: Location, client: ByteStream) -> None:
+        """Forward a client's connection to its destination."""
         ip, port, _ = location
         if ip in ANY_ADDRESS.values():  # any of the node's own will do
             family = next(candidate for candidate, address in ANY_ADDRESS.items() if address == ip)
@@ -128,6 +130,7 @@ class ServiceHealthChecks(Actor):
         self.start_soon(self._follow, name="health checks of Services")
 
     async def _follow(self) -> None:
+        """Open and close health check ports as Services change."""
         seen = -1
         while True:
             table = self._life.services
@@ -138,15 +141,17 @@ class ServiceHealthChecks(Actor):
                     await self._listeners.pop(port).aclose()
                 for port in sorted(self._services.keys() - self._listeners.keys()):
                     with suppress(StreamError):  # another program has that port
-                        await self._listen(port)
+                        await self._open_listener(port)
             await sleep(_LOOK_SECONDS)
 
-    async def _listen(self, port: int) -> None:
+    async def _open_listener(self, port: int) -> None:
         listener = await network_of(self.host).listen(port, host=self._machine.node_ip)
         self._listeners[port] = listener
         self.start_soon(self._accept, port, listener, name=f"health checks at {port}")
 
     async def _accept(self, port: int, listener: Listener) -> None:
+        """Accept connections at a health check port."""
+
         def begin(stream: ByteStream) -> None:
             self.start_soon(self._serve, port, stream, name="health check")
 
@@ -154,6 +159,7 @@ class ServiceHealthChecks(Actor):
             await accept_all(listener, begin)
 
     async def _serve(self, port: int, stream: ByteStream) -> None:
+        """Serve one HTTP connection."""
         wall_ns = current_host().clock.wall_ns
         await HttpConnection(stream, partial(self._answer, port), HttpLimits(), wall_ns).run()
 

@@ -133,7 +133,7 @@ class _Writer:
             if port.internal_local:
                 self._choose(everywhere, rule, categories.cluster)
             if port.external_local:  # what comes from here may go anywhere, see `route`
-                lines += [f"{self.ip} saddr {cidr} goto {everywhere}" for cidr in self._pods()]
+                lines += [f"{self.ip} saddr {cidr} goto {everywhere}" for cidr in self._pod_cidrs()]
                 lines.append("fib saddr type local jump mark-for-masquerade")
                 lines.append(f"fib saddr type local goto {everywhere}")
             else:
@@ -161,13 +161,13 @@ class _Writer:
             key = f"{protocol} . {port.node_port}"
             (self.node_ports if lines else self.refused_ports).append(f"{key} : {verdict}")
 
-    def _pods(self) -> Iterator[str]:
+    def _pod_cidrs(self) -> Iterator[str]:
         return (cidr for cidr in self.node.pods if family_of(cidr) == self.family)
 
     def _choose(self, name: str, rule: Rule, endpoints: Sequence[Endpoint]) -> None:
         """Add a chain that chooses one of several endpoints."""
         port = rule.port
-        chosen = [self._endpoint(rule, endpoint) for endpoint in endpoints]
+        chosen = [self._endpoint_chain(rule, endpoint) for endpoint in endpoints]
         lines = ["jump mark-for-masquerade"] if self.node.masquerade else []
         if port.affinity_seconds:
             lines += [f"{self.ip} saddr @{chain} goto {chain}" for chain in chosen]
@@ -175,7 +175,7 @@ class _Writer:
         lines.append(f"numgen random mod {len(chosen)} vmap {{ {targets} }}")
         self.chains[name] = lines
 
-    def _endpoint(self, rule: Rule, endpoint: Endpoint) -> str:
+    def _endpoint_chain(self, rule: Rule, endpoint: Endpoint) -> str:
         port = rule.port
         identity = f"{port.service}/{port.name}/{port.protocol}/{port.port}"
         ip = endpoint.ip.replace(".", "-").replace(":", "-")
@@ -226,10 +226,10 @@ def service_rules(
                 writer.add(rule)
     names = frozenset([("set", name) for name in writer.sets])
     names |= frozenset([("chain", name) for name in writer.chains])
-    return Rules(_text(writer, names, before), names)
+    return Rules(_ruleset_text(writer, names, before), names)
 
 
-def _text(
+def _ruleset_text(
     writer: _Writer, names: frozenset[tuple[str, str]], before: frozenset[tuple[str, str]] | None
 ) -> str:
     ip, address = writer.ip, _ADDRESS[writer.family]
