@@ -219,4 +219,4 @@ def _show_summary(campaign: Campaign, wall_s: float) -> None:
     if len(missed) > _PROBES_SHOWN:
         click.echo("  ... (all of them with --report or --json)")
     ratio = campaign.virtual_s / wall_s if wall_s else 0.0
-    click.echo(f"{campaign.virtual_s:.0f} virtual s in {wall_s:.0f} s: {ratio:.0f} times as fast")
+    click.echo(f"{campaign.virtual_s:.0f} virtual s in {wall_s:.0f} s: {ratio:.1f} times as fast")

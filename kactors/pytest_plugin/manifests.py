@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from kactors.api.objects import Object
+from kactors.api.objects import Object, deep_copy
 from kactors.errors import KactorsError
-from kactors.wire.documents import MalformedDocument, read_documents
+from kactors.scenario.manifest_files import files_in, objects_in
 
 
 def read_manifests(source: str | Path | Object, folder: Path) -> Iterator[Object]:
-    """Yield the objects of a YAML or JSON file, or the given object itself.
+    """Yield the objects of a YAML or JSON file, of a folder of them, or the given object itself.
 
     Args:
         source: a path, relative to the test's directory or the working directory; or an object.
@@ -21,17 +21,8 @@ def read_manifests(source: str | Path | Object, folder: Path) -> Iterator[Object
     if not isinstance(source, str | Path):
         yield source
         return
-    path = folder / source
-    if not path.is_file():
-        path = Path(source)
-    if not path.is_file():
+    path = folder / source if (folder / source).exists() else Path(source)
+    if not path.exists():
         raise KactorsError(f"there is no file {source} in {folder} or {Path.cwd()}")
-    try:
-        documents = [document.value for document in read_documents(path.read_bytes())]
-    except MalformedDocument as problem:
-        raise KactorsError(f"{path}:{problem.line}: {problem.problem}") from problem
-    for obj in documents:
-        if obj and obj.get("kind") == "List":
-            yield from obj["items"]
-        elif obj:
-            yield obj
+    for file in files_in(path):
+        yield from map(deep_copy, objects_in(file, strict=True))

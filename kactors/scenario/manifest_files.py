@@ -42,14 +42,18 @@ def files_in(path: Path) -> list[Path]:
     return [path]
 
 
-def objects_in(file: Path) -> tuple[Object, ...]:
+def objects_in(file: Path, *, strict: bool = False) -> tuple[Object, ...]:
     """Return the objects of a file, which must not be changed.
+
+    Args:
+        strict: whether to refuse duplicate keys, as today's kubectl does. Older ones took the
+            last, and manifests of those years rely on it.
 
     Raises:
         InvalidScenario: the file is malformed, or has something other than objects.
     """
     try:
-        return _parsed(file.read_bytes())
+        return _parsed(file.read_bytes(), strict)
     except OSError as problem:
         raise InvalidScenario(f"{file}: {problem.strerror}") from problem
     except MalformedDocument as problem:
@@ -57,8 +61,8 @@ def objects_in(file: Path) -> tuple[Object, ...]:
 
 
 @lru_cache(maxsize=256)  # each workload of an operator reads its definitions, which take seconds
-def _parsed(data: bytes) -> tuple[Object, ...]:
-    documents = read_documents(data, repeated=[])  # older kubectl took duplicate keys, too
+def _parsed(data: bytes, strict: bool) -> tuple[Object, ...]:
+    documents = read_documents(data, repeated=None if strict else [])
     return tuple(
         obj
         for document in documents

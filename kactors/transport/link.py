@@ -415,7 +415,7 @@ class LinkRules:
             link.reseed(seed)
 
     def links(self) -> tuple[Link, ...]:
-        """Exempt messages between these hosts from all rules, present and future."""
+        """Return the links that have been used so far."""
         return tuple(self._links.values())
 
     def set(self, owner: str, source: Hosts, target: Hosts, rule: LinkRule) -> None:
@@ -456,7 +456,7 @@ class LinkRules:
         return counter.messages if counter is not None else 0
 
     def spare(self, hosts: Collection[str]) -> None:
-        """Let no rule meet messages between these hosts, from now on, whatever sets it."""
+        """Exempt messages between these hosts from all rules, present and future."""
         self._spared = frozenset(hosts)
         self._tell(list(self._links.values()))
 

@@ -87,7 +87,9 @@ class _World:
         self.hosts = {name: SimpleNamespace(machine=machine) for name, machine in hosts.items()}
         self.probes = Probes(seed, buggify=False)
         self.recorder = None
-        self.network = SimpleNamespace(digest=SimpleNamespace(hexdigest=str, events=0))
+        # Modelled load and simulated connections exist only in simulated clusters.
+        self.hardware: dict[str, Any] = {}
+        self.network = SimpleNamespace(digest=SimpleNamespace(hexdigest=str, events=0), tcp=None)
         self.simulation = SimpleNamespace(kernel=self)
         self._cluster = cluster
 

@@ -4,10 +4,9 @@ Source: as `kactors.scenario.runner.run`, whose phases, goals and oracles these 
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import attrs
 import trio  # noqa: TID251 - live-only module
@@ -32,23 +31,17 @@ from kactors.images.names import full_reference
 from kactors.scenario.live.cluster import LiveCluster
 from kactors.scenario.live.forms import live_scenario
 from kactors.scenario.live.target import ClusterTarget
-from kactors.scenario.load.usage import UsageSampler
-from kactors.scenario.oracle import Oracle, Scene
+from kactors.scenario.oracle import Oracle
 from kactors.scenario.oracles.endpoints import EndpointsMatch
 from kactors.scenario.oracles.identity import OneIdentity
 from kactors.scenario.oracles.jobs import JobCompletions
 from kactors.scenario.oracles.linearizability import Linearizability
 from kactors.scenario.oracles.over_commit import OverCommit
 from kactors.scenario.runner.outcome import Outcome
-from kactors.scenario.runner.programs import Programs
 from kactors.scenario.runner.run import resume
-from kactors.scenario.runner.run_environment import RunEnvironment, beginning_of
-from kactors.scenario.runner.timeline import HostSpans, Sampler, Timeline
-from kactors.scenario.runner.view import ScenarioClock
+from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
-from kactors.scenario.script.administrator import Administrator
 from kactors.scenario.script.steps import Apply, SetImage
-from kactors.scenario.why.connections import FailedConnections
 
 #: The oracles that need no look into components; the others are named as left out.
 ORACLES: Final[tuple[type[Oracle], ...]] = (
@@ -90,37 +83,16 @@ class _NoRestarter:
 class LiveEnvironment(RunEnvironment):
     """The environment of a run on a live cluster."""
 
-    def __init__(  # the one of a simulated cluster makes it; this one finds it
+    def __init__(  # without the base class's, which would make a simulated cluster
         self, scenario: Scenario, seed: int, cluster: LiveCluster, target: ClusterTarget,
         options: LiveOptions,
     ) -> None:  # fmt: skip
         untyped: Any = cluster
-        self.scenario, self.seed, self.beginning = scenario, seed, beginning_of(seed)
-        self.cluster, self.world, self.truth = untyped, untyped.world, untyped.truth
-        self.keep_going, self.interrupted, self.is_up = options.keep_going, False, False
-        self.begun_s = self.wall_s = 0.0
-        self.traffic, self.violations, self.findings = {}, [], []
+        self._observe(scenario, seed, untyped, untyped.truth, ORACLES)
+        self.keep_going, self._paranoid = options.keep_going, False
         self._each_second = lambda _: options.progress(self.progress)
-        self._paranoid, self._open = False, ExitStack()
+        self._restarter = cast("Any", _NoRestarter())
         self._target = target
-        self.clock = ScenarioClock(untyped, untyped.truth)
-        self.scene = Scene(untyped, untyped.truth, self._found, scenario.hosts)
-        self.oracles = [oracle(self.scene) for oracle in ORACLES]
-        zones = {name: untyped.world.hosts[name].machine.zone for name in scenario.hosts}
-        self.timeline = Timeline(hosts=scenario.hosts, zones=zones)
-        self._sampler = Sampler()
-        self.host_spans = HostSpans(untyped.world, self.clock, scenario.hosts)
-        self.injectors, self.records = [], self._recorded()
-        self.admin = Administrator(untyped, self.clock, self.timeline.steps.append)
-        restarter: Any = _NoRestarter()
-        self._restarter = restarter
-        # Programs, modelled load and simulated connections exist only in simulated clusters.
-        self.programs, self._workload_applied = (
-            Programs(untyped, untyped.truth, (), self._open),
-            False,
-        )
-        self.load, self._usage = {}, UsageSampler({})
-        self.connections = FailedConnections(None, self.records)
 
     @property
     def progress(self) -> str:

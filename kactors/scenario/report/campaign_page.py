@@ -64,7 +64,7 @@ def _head(campaign: Campaign, held: str, wall_s: float) -> str:
         f"{campaign.virtual_s / 3600:.1f} virtual hours in {wall_s / 60:.1f} minutes",
     ]
     if wall_s:
-        facts.append(f"{campaign.virtual_s / wall_s:.0f} times as fast as real time")
+        facts.append(f"{campaign.virtual_s / wall_s:.1f} times as fast as real time")
     parts = [
         tag("h1", tag("span", verdict, class_="verdict") + " " + escape(held)),
         tag("p", " · ".join(facts), class_="facts"),

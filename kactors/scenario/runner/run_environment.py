@@ -112,35 +112,42 @@ class RunEnvironment:
         each_second: Callable[["RunEnvironment"], bool] | None = None,
         takes_images: bool = False,
     ) -> None:
-        self.scenario = scenario
-        self.interrupted = False
-        self._each_second = each_second
-        self.keep_going = keep_going
-        self.seed = seed
-        self.beginning = beginning_of(seed)
-        self._paranoid = paranoid
-        self._open = ExitStack()
-        probes = Probes(self.beginning, buggify=False)
-        self.cluster = cluster = SimulatedCluster(
+        beginning = beginning_of(seed)
+        cluster = SimulatedCluster(
             scenario.topology,
-            self.beginning,
+            beginning,
             controllers=scenario.controllers,
             plugins=scenario.plugins,
             images=scenario.images if scenario.images or takes_images else None,
             trace=trace,
             digest=digest,
-            probes=probes,
+            probes=Probes(beginning, buggify=False),
         )
-        self.world = cluster.world
-        self.truth = GroundTruth(cluster)
-        self.programs = Programs(cluster, self.truth, scenario.programs, self._open)
+        self._observe(scenario, seed, cluster, GroundTruth(cluster), oracles)
+        self.keep_going, self._paranoid, self._each_second = keep_going, paranoid, each_second
+        self._restarter = ProcessRestarter(self.world)
+
+    def _observe(
+        self,
+        scenario: Scenario,
+        seed: int,
+        cluster: SimulatedCluster,
+        truth: GroundTruth,
+        oracles: Sequence[Callable[[Scene], Oracle]],
+    ) -> None:
+        """Attach oracles and records to a cluster; runs on live clusters share this."""
+        self.scenario, self.seed, self.beginning = scenario, seed, beginning_of(seed)
+        self.cluster, self.world, self.truth = cluster, cluster.world, truth
+        self.interrupted = False
+        self._open = ExitStack()
+        self.programs = Programs(cluster, truth, scenario.programs, self._open)
         self._workload_applied = False
         self.traffic: dict[str, Traffic] = {}
         self.clock = ScenarioClock(cluster, self.truth)
         self.injectors: list[Injector] = []
         self.violations: list[Violation] = []
         self.findings: list[Finding] = []
-        self.scene = Scene(cluster, self.truth, self._found, scenario.hosts)
+        self.scene = Scene(cluster, self.truth, self._record_finding, scenario.hosts)
         self.oracles: list[Oracle] = []
         for oracle in oracles:
             self.watch(oracle)
@@ -150,30 +157,29 @@ class RunEnvironment:
         )
         self._sampler = Sampler()
         self.load: dict[str, LoadLog] = {}
-        masters = scenario.topology.master_names
-        self._usage = UsageSampler({name: self.world.hardware[name] for name in masters})
+        masters, hardware = scenario.topology.master_names, self.world.hardware
+        self._usage = UsageSampler({name: hardware[name] for name in masters if name in hardware})
         self.host_spans = HostSpans(self.world, self.clock, scenario.hosts)
-        self.records = self._recorded()
+        self.records = self._make_records()
         self.connections = FailedConnections(self.world.network.tcp, self.records)
         self.admin = Administrator(cluster, self.clock, self.timeline.steps.append)
-        self._restarter = ProcessRestarter(self.world)
         self.is_up = False
         self.begun_s = self.wall_s = 0.0
 
-    def _recorded(self) -> Records:
+    def _make_records(self) -> Records:
         kernel = self.world.simulation.kernel
         masters = self.scenario.topology.master_names
         records = Records(self.clock, lambda: kernel.now_ns, masters)
         records.faults = self._fault_periods
         records.host_spans = self.host_spans.finish
         records.overloads = lambda: self._usage.overloads(self.view())
-        self.cluster.observer.on_made.append(self._made)
+        self.cluster.observer.on_made.append(self._connect_noisy_client)
         self.truth.on_change.append(records.changed)
         self.cluster.observer.on_made.append(records.made)
         return records
 
-    def _made(self, host: str, actor: Actor) -> None:
-        """Tell a noisy client the scenario's time, and end the run if it has no rights."""
+    def _connect_noisy_client(self, host: str, actor: Actor) -> None:
+        """Give a new `NoisyClient` the scenario's clock, and end the run if it is forbidden."""
         del host
         if isinstance(actor, NoisyClient):
             actor.scenario_time = lambda: self.clock.now_s if self.is_up else None
@@ -350,7 +356,7 @@ class RunEnvironment:
         )
         failures = (*self.programs.panics(), *self.programs.failures(self.world.time, calm=calm))
         for signature, text in failures:
-            self._found(Finding("program", signature, text, self.scene.now_ns))
+            self._record_finding(Finding("program", signature, text, self.scene.now_ns))
 
     def view(self) -> View:
         """Return the view of the cluster as it is now."""
@@ -384,7 +390,7 @@ class RunEnvironment:
         """True if the run must end now, after a violation or an interruption."""
         return self.interrupted or (bool(self.violations) and not self.keep_going)
 
-    def _found(self, finding: Finding) -> None:
+    def _record_finding(self, finding: Finding) -> None:
         signature = f"{finding.oracle}: {finding.signature}"
         if self.keep_going and any(
             violation.signature == signature for violation in self.violations
