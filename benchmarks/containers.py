@@ -113,7 +113,7 @@ def lay_out(folder: Path) -> Iterator[Image]:
         shutil.copytree(tree, f"{root}{tree}", symlinks=True)
     Path(f"{root}{POSTGRES}/lib").mkdir()
     make_database(root / "data")
-    start = [f"{POSTGRES}/bin/postgres", "-D", "/data", "-h", "*", "-k", "/tmp"]  # noqa: S108
+    start = [f"{POSTGRES}/bin/postgres", "-D", "/data", "-h", "*", "-k", "/tmp"]  # noqa: S108 - in the pod
     yield Image(names=["postgres"], root=root, command=start, user=str(USER))
 
     root = with_programs(folder / "go")

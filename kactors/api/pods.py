@@ -227,7 +227,7 @@ HostPort = tuple[str, str, int]
 
 
 #: The name of every address; nothing is bound here.
-ANY_ADDRESS = "0.0.0.0"  # noqa: S104
+ANY_ADDRESS = "0.0.0.0"  # noqa: S104 - compared, never bound
 
 
 def host_ports(spec: Object) -> tuple[HostPort, ...]:

@@ -398,7 +398,9 @@ class Api:
         if resource.kind == "Pod" and subresource in CONNECTIONS and verb in {"get", "create"}:
             if subresource == "log" and verb == "create":
                 raise UnknownMethod()
-            if subresource != "log":  # the right to read is none to type
+            # WebSockets connect with GET, so the right to get would be enough to run commands
+            # (https://github.com/kubernetes/kubernetes/issues/78741).
+            if subresource != "log":
                 self.authorizer.check(attributes_of(user, "create", request))
                 await self._admit_connection(user, resource, request, notes)
             target = request.namespace, request.name
@@ -423,6 +425,7 @@ class Api:
             response = await self._on_object(write, request)
             return await self.meter.respond(user, resource, request, response)
         except ApiError as refusal:
+            # Warnings reach the client with a refusal, too; they often explain it.
             refusal.warnings = (*write.warnings, *refusal.warnings)
             raise
 

@@ -317,11 +317,12 @@ class ApiServer(Actor):
                 return await create_all(self.api, self._handlers.answer, request)
             response = await self._handlers.answer(request)
         except Exception:
+            # A simulation reports our bug. A live server logs it, and serves the other requests.
             if self.config.fault_log is None:
                 raise
             request_text = f"{request.verb} {request.resource} {request.namespace}/{request.name}"
             self.config.fault_log(f"{self.address}: {request_text}: {traceback.format_exc()}")
-            fault = InternalError("this request has met a fault of the apiserver's")
+            fault = InternalError("internal error while handling the request: see the log")
             return ApiResponse(fault.code, encode(fault.status()))
         if response.code in _REFUSED:
             self._process.charge(costs.REFUSAL, "refused requests")

@@ -212,6 +212,7 @@ class Storage:
                 Put(rewrite.key, rewrite.body, rewrite.lease) for rewrite in claims.rewrite
             )
             reads += tuple(Range(claim, keys_only=True) for claim in claims.take)
+        # A dry run still compares in etcd, so that it meets the same conflicts as the write.
         if dry_run:
             answer = await self.etcd.txn(Txn(compare, (), reads))
         else:

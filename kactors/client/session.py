@@ -147,6 +147,7 @@ class Session:
         while (left := end - current_time()) > MOMENT:
             patience = min(left, config.read_timeout if reads else config.write_timeout)
             if guard is not None and not reads:
+                # A leader's write must not outlast its lease.
                 patience = min(patience, guard())
             attempt = self.balancer.begin()
             try:
@@ -159,6 +160,7 @@ class Session:
                 if isinstance(again.problem, ApiError) or not isinstance(problem, ApiError):
                     problem = again.problem  # an apiserver's error is more useful than a timeout
             if self.balancer.all_suspected():
+                # No back-off while another replica is left: failing over should be immediate.
                 backoff = backoff or Backoff(self._jitter, _PAUSE_FIRST, _PAUSE_LONGEST)
                 pause = max(pause, backoff.next(), wanted)
             if pause >= end - current_time():

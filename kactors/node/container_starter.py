@@ -122,6 +122,7 @@ class ContainerStarter:
             node.tell(pod, WARNING, "Failed", f"Error: {error}")
             return CONFIG_RETRY_SECONDS
         self.waiting.pop(name, None)
+        # One dead container stays, for `lastState` and `kubectl logs --previous`.
         self._remove_older(uid, name, attempt - 1)
         self._record_detailed_event(pod, "Created", "Container created")
         node.tell(pod, NORMAL, "Started", "Container started")

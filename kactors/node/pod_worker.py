@@ -191,6 +191,7 @@ class PodWorker:
         if actions.kill_pod or is_terminal(status):
             self._end()
             return 0.0
+        # Cancelled when the pod has to end, so that a hanging pull or mount does not delay that.
         with cancel_scope() as self._busy:
             pause = await self._act(pod, view, actions)
         dropped, self._busy = self._busy.cancelled_caught, None
@@ -222,9 +223,8 @@ class PodWorker:
             self._stop(kill)
         killed = self._killed(view) if self._redefined else []
         for killed_container in killed:
-            del self._redefined[
-                killed_container.id
-            ]  # this is its restart; after it, the exit code decides
+            # This is its restart; after it, the exit code decides.
+            del self._redefined[killed_container.id]
         pause = inf
         if not self._mounts.ready or (actions.start and not self._mounts.volumes):
             pause = await self._mounts.mount(self.pod)

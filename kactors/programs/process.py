@@ -297,6 +297,8 @@ class Process:
             forget_executors(self.own_threads)
             self.own_threads.clear()
             self.globals.space.end()
+            # Now, while its effects are ignored: later, finalizers of the dead program would run at
+            # a moment that the seed does not decide.
             gc.collect()
 
 

@@ -293,6 +293,7 @@ class Cluster:
             fault = self.faults.waits_for(now_ns)
             self._second()
             self.check_programs()
+            # Time under a fault does not count against the timeout, which is for the recovery.
             if fault and faults_left_s:
                 faults_left_s -= 1
                 self._settling.second(quiet)

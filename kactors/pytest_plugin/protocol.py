@@ -406,6 +406,8 @@ class _Campaign:
             description: a sentence that tells which run it is.
             last: the same run, repeated with its HTML report; by default it is repeated here.
         """
+        # The search runs without recording a report. Running again gives one, and shows whether the
+        # failure repeats.
         last = last or self._run(run.replay, with_report=True)
         if last.signature != run.signature or last.facts.digest != run.facts.digest:
             description += (

@@ -204,6 +204,7 @@ def promotable(raft: "Raft") -> bool:
 
 def campaign(raft: "Raft", *, transfer: bool = False) -> None:
     """Start an election, with a pre-vote first unless the leader itself requested the transfer."""
+    # A transfer skips the pre-vote: the others still hear their leader, and would refuse it.
     if raft.config.pre_vote and not transfer:
         become_pre_candidate(raft)
         _ask_pre_votes(raft)
@@ -300,6 +301,8 @@ def on_request_vote(raft: "Raft", message: RequestVote, sender: int) -> None:
     """
     learn_commit(raft, message.commit_index, message.commit_term)
     granted = grants_vote(raft, message, sender)
+    # Only a granted vote resets the timer. Otherwise a candidate with a short log could keep the
+    # members that can win from ever campaigning.
     if granted:
         raft.vote = sender
         raft.elapsed = 0
@@ -323,6 +326,7 @@ def grants_vote(raft: "Raft", message: RequestVote, candidate: int) -> bool:
 
 def vote_is_free(raft: "Raft", candidate: int) -> bool:
     """Return whether this member has not voted for another candidate in this term."""
+    # The same candidate gets the vote again, because the first reply may have been lost.
     return raft.vote == candidate or (raft.vote is None and raft.leader is None)
 
 

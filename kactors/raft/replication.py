@@ -199,6 +199,7 @@ def replicated_index(raft: "Raft") -> int:
     progress = raft.progress
 
     def match_index(voter: int) -> int:
+        # A member that has lost its disk may follow a deposed leader; see `recovery`.
         return 0 if progress[voter].recovering else progress[voter].match_index
 
     return quorum.agreed(raft.membership.active, match_index)
@@ -249,6 +250,8 @@ def on_append_entries(raft: "Raft", message: AppendEntries, sender: int) -> None
     if not log.matches(prev_index, message.prev_log_term):
         refuse(raft, sender, message)
         return
+    # Only entries that differ replace ours. A late copy of an old append must not truncate entries
+    # that we have acknowledged since.
     news = log.after_match(message.entries)
     if news:
         log.append(news)
@@ -268,6 +271,8 @@ def acknowledge(raft: "Raft", leader: int, index: int) -> None:
 def refuse(raft: "Raft", leader: int, message: AppendEntries) -> None:
     """Reject an append, with a hint at which index the logs may match."""
     prev_index = message.prev_log_index
+    # With the term, the leader skips a whole run of differing entries, instead of one for each
+    # round trip.
     hint_index, hint_term = raft.log.meeting_point(
         min(prev_index, raft.log.last_index), message.prev_log_term
     )
@@ -351,6 +356,7 @@ def on_heartbeat_reply(raft: "Raft", message: HeartbeatReply, sender: int) -> No
         return
     if not note_contact(raft, progress, message.disk, message.round):
         return
+    # A probe or its reply may have been lost, and nothing else would send another.
     progress.paused = False
     if progress.state is ProgressState.SNAPSHOT:
         snapshot.nudge(progress)

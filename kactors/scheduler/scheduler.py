@@ -241,6 +241,8 @@ class Scheduler(Actor):
         if context.election is not None:
             identity = f"{self.host.name}_{self.name}_{self.host.incarnation}.{self.life.number}"
             self._elector = LeaderElector(client, context.election, identity, recorder=recorder)
+            # Only writes go through the elector's client. Informers and events also run while
+            # another replica leads.
             client = self._elector.client
         self.core = self._new_core()
         self._observe(informers)

@@ -290,6 +290,7 @@ class Wal:
             segments = self._end.segments
             while len(segments) > 1 and segments[1].first <= number:
                 await self._disk.delete(join(self._directory, segments[0].name))
+                # After each file, oldest first: a crash must not leave a gap between segments.
                 await self._disk.sync_directory(self._directory)
                 del segments[0]
 
@@ -344,6 +345,8 @@ class Wal:
             self._check_usable()
         turn.begin()
         try:
+            # The batch has records of other tasks, which the cancellation of this one must not
+            # lose.
             with cancel_scope(shield=True):
                 await work()
         except (OSError, RuntimeInterfaceError) as error:
@@ -364,6 +367,7 @@ class Wal:
     async def _write(self) -> None:
         """Write what is queued by now, beginning segments as needed."""
         queue, end = self._queue, self._end
+        # Counted once: a steady stream of appends would otherwise keep this write from its sync.
         waiting = len(queue)
         while waiting > 0:
             if end.offset + queue[0].framed_bytes > self._segment_bytes and not end.empty:

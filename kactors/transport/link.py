@@ -162,6 +162,7 @@ class AppliedRule:
 
     def meet(self, fate: _Fate, now_ns: int, kind: int, size: int) -> None:
         """Apply the rule to a message; the same numbers are drawn whatever other rules did."""
+        # Three statements, not one `or`: each effect has to draw its numbers.
         slowed = self._slow(fate, now_ns, kind, size)
         lost = self._lose(fate, kind)
         repeated = self._repeat(fate, kind)
@@ -227,6 +228,7 @@ class AppliedRule:
             return 0
         chance = self._chance(purpose, kind)
         hit = chance.chance(probability)
+        # Drawn also without a hit, so that a changed probability does not shift later delays.
         later_ns = 1 + int(chance.random() * self.setting.rule.spread * _NS)
         return later_ns if hit else 0
 
@@ -290,6 +292,7 @@ class Link:
             return source()
         assert isinstance(latency, Distribution), "only these are drawn in blocks"
         ahead = self.ahead[kind] = array("q", latency.at(source.block()))
+        # Reversed, because taking from the end of an array moves nothing.
         ahead.reverse()
         return ahead.pop()
 
@@ -462,6 +465,8 @@ class LinkRules:
 
     def _changed(self, setting: OwnedRule) -> None:
         sources, targets = setting.sources, setting.targets
+        # Whichever is fewer, the links or the pairs: a fault between two hosts must not visit all
+        # links of a large cluster.
         if sources is None or targets is None or len(sources) * len(targets) > len(self._links):
             met = [
                 link for link in self._links.values() if setting.covers(link.source, link.target)

@@ -76,6 +76,7 @@ class JobStrategy(Strategy):
             return
         labels = part(part(part(spec, "template"), "metadata"), "labels")
         by_default = not labels_of(obj) or obj["metadata"]["labels"] is labels
+        # Upstream keeps the labels without a prefix, by which existing tools select pods.
         for prefix in ("", "batch.kubernetes.io/"):
             labels.setdefault(f"{prefix}controller-uid", uid_of(obj))
             labels.setdefault(f"{prefix}job-name", name_of(obj))

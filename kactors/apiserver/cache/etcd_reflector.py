@@ -149,6 +149,8 @@ class EtcdReflector:
         revision, start = 0, b""
         while True:
             page = await self._storage.page(ROOT, start=start, limit=_PAGE, revision=revision)
+            # Later pages are read at the revision of the first, so that together they are one
+            # state.
             revision = page.revision
             for item in page.items:
                 prefix = self._prefix_of(item.key)
@@ -188,6 +190,8 @@ class EtcdReflector:
         """Watch all keys and apply their changes, until the watch fails with a gap."""
         key, range_end = _ALL_KEYS
         while True:
+            # One watch for all keys, where upstream has one for each resource: all caches are then
+            # at one revision, and the cache of a quiet resource never lags behind.
             request = Watch(key, range_end, self.revision + 1, fragment=True)
             self._watch = watch = self._storage.etcd.watch(request)
             try:
@@ -206,6 +210,7 @@ class EtcdReflector:
     def _apply(self, event: Event) -> None:
         kv = event.kv
         prefix = self._prefix_of(kv.key)
+        # A new cache begins one revision earlier, so that its watches include this event.
         cache = self.follower(prefix, kv.mod_revision - 1)
         if cache is not None:
             written = stored(kv) if event.type is EventType.PUT else None

@@ -118,6 +118,7 @@ class WatchCache:
 
     def replace(self, objects: Iterable[Stored], revision: int) -> None:
         """Replace all objects with the state at ``revision``, and end all watches."""
+        # Open watches would miss the changes between the old state and this one.
         self.watchers.close_all()
         self._ring.clear()
         self._triggered.clear()
@@ -163,6 +164,7 @@ class WatchCache:
         ring, limits = self._ring, self._limits
         ring.append(change)
         old = change.at - limits.fresh_seconds
+        # Trimmed only by a change, as upstream's: a quiet resource keeps its history.
         while len(ring) > limits.most or (len(ring) > limits.least and ring[0].at < old):
             self.floor = ring.popleft().revision
 
@@ -221,6 +223,7 @@ class WatchCache:
     def since(self, revision: int) -> Iterable[Change]:
         """Return the stored changes after a revision, oldest first."""
         later: list[Change] = []
+        # From the end, because most clients resume close to the present.
         for change in reversed(self._ring):
             if change.revision <= revision:
                 break
@@ -300,6 +303,8 @@ def check_fields(resource: Resource, fields: FieldSelector) -> None:
     """
     for name in fields.fields():
         if name not in resource.field_labels:
+            # Upstream has one message for kinds with only the default fields, and one for the
+            # others.
             if len(resource.field_labels) == 2:
                 known = 'only "metadata.name", "metadata.namespace"'
                 raise BadRequest(f'"{name}" is not a known field selector: {known}')

@@ -97,6 +97,8 @@ class Watcher:
         if event is None:
             return
         if len(self._events) - self._caught_up >= self._waiting_max:
+            # Closed, as upstream's: waiting for one reader would delay all others, and dropping an
+            # event would go unnoticed. The client resumes from its last event.
             self.too_slow = True
             self.close()
             return
@@ -185,6 +187,7 @@ def scopes_of(change: Change) -> Sequence[Place]:
     if namespace:
         scopes += ((namespace, "", None), (namespace, name, None))
     scopes += _trigger_keys(namespace, trigger)
+    # Watchers of the old value have to see the object leave, as a deletion.
     if before is not None and before.trigger != trigger:
         scopes += _trigger_keys(namespace, before.trigger)
     return scopes

@@ -78,6 +78,8 @@ async def answer_converted(
         return await _patch(converter, request, moved, answer)
     if fields is None:
         return await _answered(converter, await answer(moved))
+    # The selector names fields of this version, which the stored objects lack. So it is applied
+    # after the conversion.
     if request.verb == "deletecollection":
         return await _delete_selected(converter, fields, moved, answer)
     return _selected(fields, await _answered(converter, await answer(moved)))

@@ -133,11 +133,13 @@ async def serve(
     mark = current_time() + times.bookmark_seconds
     while True:
         events = watcher.take()
+        # Most watchers of a resource get the same few events, whose batch is then encoded once.
         if 0 < len(events) <= _FEW and sum([len(event.body) for event in events]) <= _FEW_BYTES:
             await out.send(_shared_batch(tuple(events)))
         elif events:
             for batch in _batches(events):
                 await out.send(batch)
+        # Only after its events: a closed watcher still delivers what it has queued.
         elif watcher.closed:
             return
         elif (now := current_time()) >= min(mark, ends):

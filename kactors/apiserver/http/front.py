@@ -141,7 +141,9 @@ class HttpFront(Actor):
             self.config.log(f"{request.method} {request.target}: {format_exception(problem)}")
             if exchange.answered:
                 return None
-            return refusal(InternalError("this request has met a fault of the apiserver's"), accept)
+            return refusal(
+                InternalError("internal error while handling the request: see the log"), accept
+            )
 
     async def _handle_exchange(self, exchange: Exchange) -> Response | None:
         request = exchange.request
@@ -258,6 +260,8 @@ class HttpFront(Actor):
             warnings += [text for _, text in annotation_problems(decode(answer.body))]
         if warnings:
             answer = evolve(answer, warnings=(*warnings, *answer.warnings))
+        # The apiserver splits a long list to bound its messages, but this client asked for no
+        # pages.
         if verb == "list" and answer.continue_token and not _PAGED.intersection(query):
             answer = await self._whole_list(asked, answer)
         if target.subresource in CONNECTIONS and target.resource == "pods" and answer.code == _OK:

@@ -87,6 +87,7 @@ class OtherPaths:
         path, _, query = request.target.partition("?")
         accept = request.header(b"accept")
         is_health = self._health.covers(segments)
+        # Load balancers and probes need an answer also while the apiserver cannot authorize.
         if is_health and not token:
             return await self._health.answer(segments, query)
         asked = CheckPath(unquote(path), request.method.lower(), token, impersonation_in(request))

@@ -180,6 +180,7 @@ def _yaml(body: bytes, repeated: list[tuple[int, str]] | None) -> Any:
         return orjson.loads(body)  # which clients send as YAML, too
     except orjson.JSONDecodeError:
         pass
+    # Estimated before parsing, which is slow enough to stall all other requests.
     if body.count(b"\n") + body.count(b",") > _YAML_MAX:
         raise RequestEntityTooLarge(f"YAML of more than {_YAML_MAX} lines: send it as JSON")
     try:

@@ -93,7 +93,7 @@ def place_of(segments: Sequence[str]) -> Place | None:
 
 
 #: Begins the protocol of a WebSocket that is a token in base64.
-TOKEN_PROTOCOL: Final = "base64url.bearer.authorization.k8s.io."  # noqa: S105
+TOKEN_PROTOCOL: Final = "base64url.bearer.authorization.k8s.io."  # noqa: S105 - a prefix
 
 
 _IDENTITIES: Final = 1000

@@ -139,6 +139,8 @@ class FieldManager:
             managers = Managers.read(live["metadata"].get("managedFields") or ())
             managers = managers or first_apply(shape, live, writer, _unset(self.resource))
             managers = reconciled(self.versions, managers)
+        # kubectl may take over the fields of its own client-side apply without conflicts, so that
+        # users can switch to --server-side.
         allowed = _from_last_applied(shape, live) if self.name == _KUBECTL else frozenset()
         result, managers = applied(
             shape,

@@ -179,6 +179,8 @@ class ObjectStore:
         request, generated = await self._prepare_new(write, obj)
         write.name = name_of(obj)
         lease = await self._lease(write)
+        # Generated names collide from some thousand objects on, and clients do not expect that
+        # (https://github.com/kubernetes/kubernetes/issues/115489).
         names = _NAME_ATTEMPTS if generated else 1
         while True:
             body = _encode(write, await self._complete(write, request, obj))
@@ -242,6 +244,8 @@ class ObjectStore:
         await self._admit(write, request)
         write.drop_repeated_owners(obj, admitted=True)
         await self._escalation.check(write.user, resource, write.namespace, obj, None)
+        # After mutating admission, as upstream: a webhook sees no generated name, and may still
+        # change the prefix.
         generated = fill_name(obj, backend.chance.below)
         fill_system_fields(obj, uid=backend.uid(), now_ns=backend.wall_ns())
         user = write.user
@@ -375,6 +379,7 @@ class ObjectStore:
         request = write.admission(Operation.UPDATE, new, old)
         await self._admit(write, request)
         write.drop_repeated_owners(new, admitted=True)
+        # After mutating admission, so that it checks the rules that will be stored.
         await self._escalation.check(write.user, write.resource, write.namespace, new, old)
         check_version(write, new, old)
         status = write.subresource == "status"

@@ -153,6 +153,7 @@ class EndpointSliceController(SliceWriter):
         selector = field(service, "spec", "selector")
         if not selector or field(service, "spec", "type") == "ExternalName":
             return None  # it has endpoints of others, or none
+        # Until the cache shows our last writes, a plan would create the same slices again.
         if self.own_writes.behind(key):
             return self.behind_seconds
         existing = self.slices_of(key)

@@ -110,6 +110,7 @@ class JobController(ObjectController):
         if job["spec"].get("managedBy") not in {None, MANAGED_BY}:
             return None
         if self.own_writes.behind(key):
+            # With an old status, finished pods would be counted twice, or replaced.
             raise StaleCache(key)
         if self._sure.get(key) != uid_of(job) and not await self._make_sure(key, job):
             return BEHIND_SECONDS
@@ -124,6 +125,8 @@ class JobController(ObjectController):
             self._failures[uid_of(job)] = step.failures
         problem = await self._manage(key, job, step)
         if problem is not None:
+            # The status is written in spite of the error, but must not count actions that have
+            # failed.
             step = plan(job, pods, self.now_ns(), complete=complete, failures=failures, acts=False)
         await self._account(key, job, step, pods, acts=satisfied and problem is None)
         if problem is not None:

@@ -306,7 +306,9 @@ class Driver:
         applied = 0
         while applied < _APPLIED_PER_TURN and (ready := raft.ready()) is not None:
             self._take(ready)
-            if raft.role is Role.LEADER:  # others wait for nothing of ours, but for answers
+            # A leader's entries are sent already, so its clients' answers come before its own
+            # write. A follower writes first, because the leader waits for that.
+            if raft.role is Role.LEADER:
                 self._follow_up(ready)
                 durable = self._write_now()
             else:
@@ -346,6 +348,8 @@ class Driver:
             self._chunks.update(dict.fromkeys(ready.chunk_requests))
             self._chunk_reader.set()
         if ready.writes or ready.messages:
+            # Even a `Ready` that needs no sync waits behind earlier ones: its messages may confirm
+            # what those write.
             if ready.must_sync or ready.chunks or self._writing or self._unwritten:
                 self._unwritten.append(ready)
             else:

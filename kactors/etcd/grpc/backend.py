@@ -103,6 +103,7 @@ class Backend:
         self._waiting[asked] = None
         asked.send(self.member)
         if not self._keeps_time:
+            # One task counts the timeouts of all calls, which is cheaper than a timer for each.
             self._keeps_time = True
             self.actor.start_soon(self._keep_time, name="time of requests")
 

@@ -85,6 +85,8 @@ def admit(
         return _predicate("NodePorts")
     tolerations = pod["spec"].get("tolerations") or ()
     taints = ((node.get("spec") or {}).get("taints")) or ()
+    # Only NoExecute counts here: NoSchedule is the scheduler's matter, and a pod with nodeName may
+    # ignore it. Static pods are exempt, as upstream.
     if not _is_static(pod) and find_untolerated(taints, tolerations, _executes) is not None:
         return _predicate("TaintToleration")
     if features.without_apparmor and _requires_apparmor(pod):

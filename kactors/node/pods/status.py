@@ -185,6 +185,8 @@ def generate_pod_status(
     if runtime.sandbox is not None:
         ips = runtime.sandbox.ips
         status["podIP"], status["podIPs"] = ips[0], [{"ip": ip} for ip in ips]
+    # A finished pod keeps its last address in the status, as upstream's does, though the address
+    # may be reused.
     elif is_terminal(status) and old.get("podIP"):
         status["podIP"], status["podIPs"] = old["podIP"], old["podIPs"]
     if failure is not None and not ending:
@@ -192,6 +194,8 @@ def generate_pod_status(
     elif old.get("phase") == status["phase"]:
         status.update({name: old[name] for name in ("reason", "message") if name in old})
     status["conditions"] = pod_conditions(pod, status, runtime, old, format_time(now_ns))
+    # The phase stays until all containers have stopped. The scheduler would give their resources to
+    # a pod that this node then rejects (https://github.com/kubernetes/kubernetes/issues/106884).
     if ending and is_terminal(status):
         status["phase"] = old.get("phase") or "Pending"
     if failure is not None and failure.disruption and not ending:

@@ -290,6 +290,7 @@ class DataPlane:
                 return await self._time_out(endpoint, attempt.problem, until)
         sent = Connect(source_ip, destination.ip, destination.port, protocol, seconds)
         if not await self._may_leave(sent):
+            # Network plugins drop such packets, so the client times out instead of being refused.
             attempt.problem = "a NetworkPolicy forbids it"
             return await self._time_out(endpoint, attempt.problem, until)
         end = await self._deliver(sent, attempt)

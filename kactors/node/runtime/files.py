@@ -87,4 +87,4 @@ class ContainerFiles:
         path = normpath(path)
         if path in self.mounts:
             return "" not in self.mounts[path].files
-        return path in {"/", "/tmp"} or any(self.below(path))  # noqa: S108
+        return path in {"/", "/tmp"} or any(self.below(path))  # noqa: S108 - the container's

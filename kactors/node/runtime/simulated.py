@@ -322,10 +322,12 @@ class SimulatedRuntime:
         uid, name = uid_of(pod), container["name"]
         init = any(init is container for init in pod["spec"].get("initContainers") or ())
         behaviour = behaviour_of(pod, name, init=init and container.get("restartPolicy") is None)
+        # A stream for each attempt: a container's fate must not depend on the order of starts.
         random = self._random("container", uid, name, attempt)
         fate = draw_fate(behaviour, random, memory_limit=memory_limit_of(pod, container))
         await sleep(random.uniform(0.05, 0.2))
         if sandbox_id not in self._sandboxes:
+            # The pod may have been killed during the sleep.
             raise NoSuchContainer(f"{name} cannot be started: {sandbox_id} is gone")
         self._numbers += 1
         self.starts += 1

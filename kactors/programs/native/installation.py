@@ -247,7 +247,7 @@ def _normalized(path: str) -> Path:
 
 def _exists(path: Path) -> bool:
     """Unlike `Path.exists`, return False for a name that is too long or a folder that is closed."""
-    return os.path.exists(path)  # noqa: PTH110
+    return os.path.exists(path)  # noqa: PTH110 - see above
 
 
 def _is_in(path: Path, folders: Sequence[Path]) -> bool:

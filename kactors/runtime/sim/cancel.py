@@ -57,7 +57,7 @@ class SimCancelScope:
     def __init__(self, kernel: Kernel, deadline: float = math.inf, *, shield: bool = False) -> None:
         self._kernel = kernel
         # Only nan differs from itself: any other deadline costs no call.
-        self._deadline = deadline if deadline == deadline else _checked(deadline)  # noqa: PLR0124
+        self._deadline = deadline if deadline == deadline else _checked(deadline)  # noqa: PLR0124 - false for NaN
         self._shield = shield
         self._cancel_called = False
         self._entry: Entry | None = None

@@ -89,6 +89,7 @@ class EventQueue:
 
     def call_off(self, entry: Entry) -> None:
         """Cancel an event."""
+        # The entry stays in the heap, from which only the first can be removed cheaply.
         if entry[3] is not None:
             entry[3] = entry[4] = None
             self.called_off = called_off = self.called_off + 1
@@ -122,6 +123,7 @@ class EventQueue:
         for entry, local_ns in mine:
             before_ns, true_ns = entry[0], max(self.now_ns, clock.true_ns_of(local_ns))
             entry[0] = true_ns
+            # The tie is the time XOR the task's key, which the entry does not store.
             entry[1] ^= before_ns ^ true_ns
         heapify(self._heap)
 

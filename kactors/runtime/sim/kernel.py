@@ -79,6 +79,7 @@ class Kernel(EventQueue):
         self._round = 0
         self._round_at_ns = 0
         self._step = self.step  # bound once: every timer refers to it
+        # Partials instead of methods: these are called for nearly every wait, and save a frame.
         self.cancel_scope = partial(SimCancelScope, self)
         self.waiter = partial(SimWaiter, self)
         self._steps_at_one_instant_max = steps_at_one_instant_max
@@ -122,6 +123,7 @@ class Kernel(EventQueue):
             if task.waiter is not None:
                 task.waiter.give_up()
             task.unpark()
+            # Not thrown here: the task would run inside the step of the one that cancels it.
             task.throw_when_resumed(Cancelled())
             self.ready.append(task)
 
@@ -129,6 +131,7 @@ class Kernel(EventQueue):
         """Run a task until it yields or ends; also called by the timer of a sleep."""
         task.entry = None
         if task.stopped:
+            # A paused host keeps the task until it resumes, so pausing need not touch the queue.
             task.host.hold(task)
             return
         self.task = task
@@ -194,6 +197,7 @@ class Kernel(EventQueue):
         self._until_ns = until_ns
         before = current.use(self)
         hooks = sys.get_asyncgen_hooks()
+        # Inside trio or asyncio, their hooks would finalize our generators on their own loop.
         sys.set_asyncgen_hooks(firstiter=None, finalizer=partial(close_generator, self))
         try:
             with rare_collections(), watchdog(self, self._step_seconds_max):
@@ -227,6 +231,8 @@ class Kernel(EventQueue):
         while True:
             if stop is not None and stop():
                 return True
+            # Ready tasks come before events, also of this instant: a chain of wake-ups is complete
+            # before the next message is delivered.
             if self.ready:
                 repeated += self._run_batch()
                 if repeated > repeated_max:
@@ -256,6 +262,7 @@ class Kernel(EventQueue):
 
     def _run_batch(self) -> int:
         """Run all ready tasks once, in an order determined by the seed; return their number."""
+        # Tasks that this batch wakes go into the next one, so that none can starve the others.
         batch = self.ready
         self.ready = []
         self.steps += len(batch)
@@ -263,6 +270,8 @@ class Kernel(EventQueue):
             if self._round_at_ns != self.now_ns:
                 self._round_at_ns, self._round = self.now_ns, 0
             self._round += 1
+            # Sorted by keys, not shuffled with a random stream: one more task on another host must
+            # not change the order of these two, or shrinking would lose its failure (ADR 3).
             salt = (self.now_ns + self._round) * TIE_FACTOR & TIE_MASK
             batch.sort(key=lambda task: salt ^ task.tie_key)
         step = self.step
@@ -273,6 +282,8 @@ class Kernel(EventQueue):
                 done += 1
                 step(task)
         except BaseException:
+            # The run may continue after `halt` or an error, and must not lose the rest of the
+            # batch.
             self.ready[:0] = batch[done:]
             raise
         finally:
@@ -324,6 +335,7 @@ class Kernel(EventQueue):
             elapsed = true_ns - self.now_ns
             true_ns = clock.true_ns_of(clock.local_ns(self.now_ns) + elapsed)
         self.sequence = sequence = self.sequence + 1
+        # `call_at`, written out: sleeps are the most frequent events.
         task.entry = entry = [
             true_ns,
             true_ns ^ task.tie_key,

@@ -355,6 +355,7 @@ class Course:
             if environment.ends:
                 return
             waiting = list(unsettled(view, environment.scenario.goals))
+            # One settled second proves little: controllers act on timers and retries.
             held = 0 if waiting else held + 1
             may_finish = held >= _HELD_S and not (
                 self.goal_checker.waits or self.clients.waits or environment.admin.pending

@@ -136,6 +136,7 @@ class VectorAlgorithm:
             self._fail(shortcut, state, pod, signature)
         self.counted["vector"] += 1
         start, count = self.scalar.next_start, len(feasible)
+        # Kept as the plain algorithm would, so that both choose the same nodes for later pods.
         self.scalar.next_start = (start + evaluated) % count
         if refused >= 0 and (refused - start) % count >= evaluated:
             evaluated += 1  # the node that the pod was nominated to was looked at as well

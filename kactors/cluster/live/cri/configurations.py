@@ -121,6 +121,7 @@ class Configurations:
             await self.images.mount(volume["image"]["reference"], path)
         recursive = self.features().recursive_read_only
         mounts = self.volumes.mounts(pod, container, environment, recursive=recursive)
+        # A container's own mount at this path takes precedence, as upstream.
         if _HOSTS not in {mount["container_path"] for mount in mounts}:
             ips = () if pod["spec"].get("hostNetwork") else sandbox.ips
             text = hosts_file(pod, ips, self._read(_HOSTS), self.settings.zone)

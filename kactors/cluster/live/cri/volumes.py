@@ -190,6 +190,8 @@ class PodVolumes:
             path = self.path(uid_of(pod), volume)
             part = part_of_volume(mount, environment)
             if part:
+                # Resolved here, because a link in the volume could lead the runtime to any file of
+                # the node.
                 inside = resolve_part(self.place.seen(path), part, mount["name"], container["name"])
                 path = f"{path}/{inside}".rstrip("/")
             claim = volume.get(_CLAIM) or {}

@@ -78,7 +78,7 @@ def _on_machine(
     """Return the files and the command for an entry of a file that maps images to commands."""
     ports = container.get("ports") or [{"containerPort": image.port}]
     # As in live clusters, where each pod has a loopback address of its own.
-    variables = {"HOST": "0.0.0.0", "PORT": str(ports[0]["containerPort"])}  # noqa: S104
+    variables = {"HOST": "0.0.0.0", "PORT": str(ports[0]["containerPort"])}  # noqa: S104 - in the pod
     variables |= {name: text for name, text in launch.environment.items() if name != "PATH"}
     start = Path(image.directory) if image.directory else Path.cwd()
     words = [expand(word, variables) for word in launch.words]
