@@ -65,6 +65,7 @@ class Receiver:
         meant = envelope[4]
         if meant and meant != self._incarnation:
             self._dead_letters.add_envelope("for an earlier life", envelope)
+            # The refusal has no number: this life reuses the numbers, and its own stream would end.
             self._system.streams.refuse_for_earlier_life(envelope)
             return
         way = self._ways.get(envelope[0])

@@ -200,6 +200,7 @@ class Observer:
         """
         end = connection.end
         try:
+            # Not copies: those took 2 % of all function calls of a run with traffic.
             pod = self._shared_object("pods", end.pod, end.namespace)
             namespace, _, name = connection.service.rpartition("/")
             service = self._shared_object("services", name, namespace) if name else None

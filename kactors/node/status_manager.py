@@ -155,6 +155,8 @@ class StatusManager:
         entry.pod = pod
         if entry.over and is_being_deleted(pod):
             self._mark(uid or uid_of(pod))
+        # The node controller marks pods as unready while their node is silent. They would stay so,
+        # because the kubelet's own status has not changed.
         elif entry.sent == entry.version and not covers(pod.get("status") or {}, entry.status):
             entry.version += 1
             entry.retry_at = current_time() + RETRY_SECONDS

@@ -107,6 +107,8 @@ class RaftLog:
     @property
     def durable_commit_index(self) -> int:
         """The last index that is committed and that this member may acknowledge."""
+        # Never beyond what is durable: a write torn between hard state and entries would leave a
+        # commit index over entries that were to be replaced.
         return min(self.commit_index, self.offset - 1)
 
     @property

@@ -293,6 +293,7 @@ class SchedulerCore:
         for framework in self.frameworks.values():
             for plugin in framework.plugins.post_filter:
                 plugin.post_filter_failed(uid)
+        # Without a back-off the pod would be tried and refused again at once, for ever.
         self.queue.back_off(uid, now_ns)
 
     def next_wake_ns(self) -> int | None:

@@ -421,6 +421,7 @@ class SimFile:
         """Write, or a part of it if the disk fails or is full."""
         disk, faults = self._disk, self._disk.faults
         if disk._strikes("write_error", faults.write_error_per_million):
+            # A write that fails may have changed its first sectors, as on real disks.
             into = offset % SECTOR_BYTES
             sectors = disk._draw("write_error").below(sector_count(into + len(data)) + 1)
             self._put(offset, data[: max(0, sectors * SECTOR_BYTES - into)])

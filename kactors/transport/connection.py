@@ -77,6 +77,7 @@ class SendQueue:
         size = self._bytes + len(frame)
         room = self._bytes_max
         if self._frames and len(frame) > BATCH_BYTES:
+            # A quarter stays free for small frames, so that large ones cannot crowd out heartbeats.
             room = room // 4 * 3
         if size > room or len(self._frames) >= self._frames_max:
             return False

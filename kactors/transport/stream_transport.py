@@ -142,6 +142,7 @@ class StreamTransport(ABC):
             InvalidEnvelopeError: a field is out of its range, or the source is another host,
                 for which the peer would end the connection; a bug of the caller.
         """
+        # The peer would close the connection over a false source, far from the bug.
         if envelope.source.host != self.host:
             raise InvalidEnvelopeError(
                 f"{self.host!r} cannot send for {envelope.source.host!r}: each host has its own "

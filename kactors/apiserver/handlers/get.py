@@ -150,6 +150,8 @@ async def read_page(
 ) -> ListPage:
     """Return one page of a list; the arguments and errors are those of `list_objects`."""
     selection = select(resource, namespace, options.labels, options.fields)
+    # Upstream's rule from before resourceVersionMatch: a limit and a revision mean exactly that
+    # revision. With NotOlderThan they must not, or a client would get 410 again and again.
     legacy = not options.match and bool(options.limit) and bool(options.revision)
     exact = options.match == EXACT or legacy
     newest = options.revision is None

@@ -122,6 +122,8 @@ class Rows:
         shown: Object | None = None
         if self._include == "Object":
             shown = obj
+        # This bookmark keeps its metadata, which tells a watch that its initial events are
+        # complete.
         elif self._include != "None" or INITIAL_EVENTS_END in annotations_of(obj):
             shown = partial(obj, self._version)
         row: Object = {"cells": cells, "object": shown}

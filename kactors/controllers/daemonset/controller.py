@@ -80,6 +80,7 @@ class DaemonSetController(ObjectController):
         ).lister
         nodes = self.observes("nodes", lambda _: ())
         self.nodes = nodes.lister
+        # No handler for deleted nodes, as upstream: the deletion of their pods updates the counts.
         self.listen(nodes, ResourceEventHandlerFuncs(add=self._on_new, update=self._if_moved))
         self.on_leading()
         self.listen(pods, PodExpectations(lambda: self.expectations, "DaemonSet"))

@@ -28,6 +28,7 @@ def claims_of_pod(pod: Object) -> Iterator[str]:
 
 def _uses(pod: Object, claim: Object) -> bool:
     """Return whether a pod uses a claim; source: ``podUsesPVC``."""
+    # A pod that has ended counts, too, as upstream: it holds its claims until it is deleted.
     return bool(node_of(pod)) and name_of(claim) in claims_of_pod(pod)
 
 

@@ -173,6 +173,7 @@ class Watchers:
             Compacted: the start revision is negative.
             EmptyWatchRange: the range contains no keys.
         """
+        # etcd reports a negative revision as compacted, also before the first compaction.
         if request.start_revision < 0:
             raise Compacted(self.mvcc.compacted)
         keys = KeyRange.of(request.key or b"\0", request.range_end)

@@ -69,6 +69,7 @@ class Task:
         tie_key: int,
     ) -> None:
         self.coroutine = coroutine
+        # Replaced to raise an exception, so that a step need not check for one.
         self.send: Callable[[None], object] = coroutine.send
         self.name = name
         self.host = host

@@ -118,6 +118,7 @@ def _workloads(view: View, core: Collection[str]) -> Iterator[Awaited]:
     lost = sum(name not in core for name in view.cluster.topology.node_names)
     for resource in ("deployments", "statefulsets", "replicasets", "daemonsets", "jobs"):
         for obj in view.truth.objects(resource).values():
+            # Nobody may replace a StatefulSet's pod on a node that is never healed.
             if resource == "statefulsets" and held_up(
                 obj, view.truth.objects("pods").values(), core
             ):

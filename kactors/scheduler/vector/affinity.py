@@ -105,6 +105,8 @@ class AffinityCounts:
             for meant in self._meant.values():
                 meant.counts.rearrange(change, meant.count)
             for row in change.fresh:
+                # Pods can be on a node before it is known, and no later event announces their
+                # terms.
                 for pod in change.nodes[row].pods_with_affinity.values():
                     other._see(pod.needs)
         return other

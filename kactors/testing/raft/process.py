@@ -233,6 +233,8 @@ class Process:
                 return
             if not world.drain_ns:
                 self._settle()
+            # No further drain after a drain: those found nothing, and were most events of a
+            # schedule.
             elif not self._draining and action != self._settle:
                 self._draining = True
                 world.after(world.drain_ns, self._drain, self.boot)
