@@ -21,7 +21,6 @@ from kactors.api.meta import (
     annotations_of,
     generation_of,
     is_being_deleted,
-    is_true,
     labels_of,
     name_of,
     namespace_of,
@@ -169,10 +168,18 @@ class History:
         content = {
             "deleted": is_being_deleted(obj),
             "labels": dict(labels_of(obj)),
+            # Without these, the object would stay behind, or go too early, in a later deletion.
+            "owners": [
+                owner.get("kind") for owner in field(obj, "metadata", "ownerReferences") or ()
+            ],
+            "finalizers": list(field(obj, "metadata", "finalizers") or ()),
         }
         if isinstance(status, dict):  # a custom resource may have anything
             content["status"] = {key: status[key] for key in _STATUS if key in status}
-        content["ready"] = isinstance(status, dict) and _is_ready(obj)
+        met = _true_conditions(status)
+        content["ready"] = "Ready" in met
+        if plural not in _BUILT_IN:
+            content["conditions"] = dict.fromkeys(met, True)
         if plural not in _NAMES_ONLY:
             content |= {key: value for key, value in obj.items() if key not in _NOT_CONTENT}
         if plural == "secrets":
@@ -209,12 +216,14 @@ class History:
         return _ADDRESS.sub(lambda ip: "<address>" if ip[0] in self._addresses else ip[0], text)
 
 
-def _is_ready(obj: Object) -> bool:
-    conditions = obj["status"].get("conditions")
-    usual = isinstance(conditions, list) and all(
-        isinstance(condition, dict) for condition in conditions
-    )
-    return usual and is_true(obj, "Ready")
+def _true_conditions(status: object) -> list[str]:
+    """Return the types of the conditions that hold; a custom status may be anything."""
+    conditions = status.get("conditions") if isinstance(status, dict) else None
+    return [
+        str(condition.get("type"))
+        for condition in (conditions if isinstance(conditions, list) else ())
+        if isinstance(condition, dict) and condition.get("status") == "True"
+    ]
 
 
 def _is_left_out(plural: str, obj: Object) -> bool:

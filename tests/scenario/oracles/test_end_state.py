@@ -8,6 +8,7 @@ import attrs
 import pytest
 
 from kactors.api.objects import Object
+from kactors.cluster.cert_manager import cert_manager_definitions
 from kactors.scenario import FaultPlan
 from kactors.scenario.oracles.end_state import EndRecorder, References, SameEnd
 from kactors.scenario.runner.end_state import EndState
@@ -191,6 +192,33 @@ def test_the_values_of_secrets_are_compared_but_not_shown() -> None:
     assert "Secret db has data.user '<digest " in text
     assert "admin" not in text
     assert "YWRtaW4" not in text
+
+
+@pytest.mark.parametrize(
+    ("metadata", "said"),
+    [
+        ({"ownerReferences": [{"kind": "Database"}]}, "owners[] None; without faults 'Database'"),
+        ({"finalizers": ["example.com/data"]}, "finalizers[] None; without faults 'example.com"),
+    ],
+)
+def test_a_missing_owner_or_finalizer_is_a_difference(metadata: Object, said: str) -> None:
+    without = reference(made("Secret", "db", metadata=metadata))
+    assert said in compared(without, made("Secret", "db"))[0]
+
+
+def issuer(**conditions: str) -> tuple[Object, Object]:
+    """Return a custom resource with some conditions, after its definition."""
+    status = {"conditions": [{"type": name, "status": value} for name, value in conditions.items()]}
+    resource = {**made("Issuer", "ca", status=status), "apiVersion": "cert-manager.io/v1"}
+    return cert_manager_definitions()[1], resource
+
+
+def test_the_same_conditions_of_a_custom_resource_have_to_be_true() -> None:
+    without = reference(*issuer(Available="True"))
+
+    assert compared(without, *issuer(Available="True", Degraded="False")) == []
+    (text,) = compared(without, *issuer(Available="False"))
+    assert "Issuer ca has conditions.Available None; without faults True" in text
 
 
 def after_making_again(obj: Object, *others: Object) -> list[str]:
