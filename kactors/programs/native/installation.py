@@ -28,6 +28,10 @@ _COMMAND: Final = re.compile(
 )
 _ABSOLUTE_PATH: Final = re.compile(r"(?<![\w./~$})-])/[\w.+@%-][^\s,:;'\"=<>|&()]*")
 _SCRIPT_BYTES: Final = 65_536
+#: Computing takes no virtual time, so a JVM's optimizing compiler finishes all that it is given,
+#: which doubles the cost of a start; and the sampler for jstat wakes twenty times a second. They
+#: are not in JAVA_TOOL_OPTIONS, which the JVM announces where scripts look for its version.
+_JAVA_OPTIONS: Final = ("-XX:TieredStopAtLevel=1", "-XX:-UsePerfData")
 
 
 class Installation:
@@ -77,7 +81,8 @@ class Installation:
             for word in command[1:]:
                 self._add_commands(word)
                 self._add_script(Path(word))
-        self.words = [self._as_seen(word) for word in (str(file), *command[1:])]
+        options = _JAVA_OPTIONS if file.name == "java" else ()  # the user's come later, and win
+        self.words = [self._as_seen(word) for word in (str(file), *options, *command[1:])]
         search = ":".join((*map(self._as_seen, self._search), SEARCH_PATH))
         self.environment = {"PATH": search, **{k: self._as_seen(v) for k, v in variables.items()}}
         named = [v for k, v in variables.items() if k in assigned or k.endswith(("PATH", "_HOME"))]

@@ -166,6 +166,16 @@ def test_the_shim_of_a_version_manager_stands_for_its_choice(
     assert list(installation.shown) == [str(root / "versions/3")]
 
 
+@pytest.mark.skipif(not shutil.which("java"), reason="there is no java")
+@pytest.mark.parametrize(("given", "level"), [("", "1"), ("-XX:TieredStopAtLevel=4", "4")])
+def test_java_uses_its_quick_compiler_unless_told_otherwise(run, given, level) -> None:
+    program = run(f"java {given} -XX:+PrintFlagsFinal -version")
+
+    rows = [line.split() for line in program.output.splitlines()]
+    flags = {row[1]: row[3] for row in rows if row[2:3] == ["="]}
+    assert (flags["TieredStopAtLevel"], flags["UsePerfData"]) == (level, "false")
+
+
 def test_compiled_python_modules_stay_valid(run: Run, start: Path) -> None:
     (start / "module.py").write_text("")
     subprocess.run([sys.executable, "-Sm", "py_compile", "module.py"], check=True)
