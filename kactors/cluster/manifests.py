@@ -162,10 +162,12 @@ async def ensure_exists(client: Client, manifest: Object) -> bool:
 
 
 async def _located(client: Client, manifest: Object) -> tuple[ResourceClient, Object]:
-    """Return the client of a manifest's resource, and the manifest with its namespace."""
+    """Return the client of a manifest's resource, and the manifest with its namespace, if any."""
     resource, namespaced = await resource_of(client, manifest)
-    if namespaced and not namespace_of(manifest):
+    if namespaced != bool(namespace_of(manifest)):
         metadata = {**manifest["metadata"], "namespace": DEFAULT_NAMESPACE}
+        if not namespaced:  # charts often give ClusterRoles a namespace, which kubectl ignores
+            del metadata["namespace"]
         manifest = {**manifest, "metadata": metadata}
     return client.resource(resource), manifest
 

@@ -160,6 +160,21 @@ def test_a_cluster_that_never_comes_up_is_told_so() -> None:
     assert "deployments/web" in outcome.violations[0].text
 
 
+def test_an_object_of_the_workload_that_cannot_be_applied_is_named() -> None:
+    lost = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "a", "namespace": "absent"}}
+    outcome = outcome_of(workload=(lost,), come_up_s=15, goals=())
+    assert outcome.violations[0].text == (
+        'the cluster never came up: Apply Secret a fails: namespaces "absent" not found'
+    )
+
+
+def test_the_namespace_of_an_object_that_cannot_have_one_is_ignored() -> None:
+    metadata = {"name": "a", "namespace": "default"}
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole"}
+    outcome = outcome_of(workload=({**role, "metadata": metadata},), chaos_s=1, goals=())
+    assert not outcome.violations
+
+
 def test_a_cluster_must_settle_in_time() -> None:
     fields: dict[str, Any] = {
         "script": (Scale("web", replicas=200, at_s=1),), "converge_s": 15, "goals": (),

@@ -293,6 +293,10 @@ class RunEnvironment:
                     self.admin.apply(self.workload, patience_s=scenario.come_up_s)
                 continue
             waiting = [] if self.admin.pending else list(unsettled(view, scenario.goals))
+            waiting += [
+                Awaited("workload", f"{step} fails: {problem}")
+                for step, problem in self.admin.problems.items()
+            ]
             waiting += [Awaited("programs", text) for text in self.programs.waiting]
             held = held + 1 if not waiting and not self.admin.pending else 0
             if held >= _UP_HELD_S:

@@ -58,6 +58,7 @@ class Administrator:
 
     Attributes:
         pending: the number of unfinished steps.
+        problems: the last error of each step that is still repeated, by its summary.
         refused: the error of a step that apiservers always refuse, which ends the run.
     """
 
@@ -68,6 +69,7 @@ class Administrator:
         note: Callable[[Performed], None],
     ) -> None:
         self.pending = 0
+        self.problems: dict[str, str] = {}
         self.refused: InvalidScenario | None = None
         self._cluster = cluster
         self._clock = clock
@@ -114,7 +116,9 @@ class Administrator:
                     problem = str(refusal)
                     break
                 if not done:
+                    self.problems[step.summary] = problem
                     await sleep(_PAUSE_S)
+        self.problems.pop(step.summary, None)
         if self.refused is not None:
             return
         self.pending -= 1
