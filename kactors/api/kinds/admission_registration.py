@@ -11,11 +11,9 @@ from kactors.api.strategy import Rules, Strategy
 from kactors.api.validation.admission_policies import (
     validate_mutating_policy,
     validate_mutating_policy_binding,
-    validate_mutating_policy_update,
     validate_policy_status,
     validate_validating_policy,
     validate_validating_policy_binding,
-    validate_validating_policy_update,
 )
 from kactors.api.validation.webhooks import (
     static_name_warnings,
@@ -75,7 +73,7 @@ class MutatingAdmissionPolicyStrategy(Strategy):
 
     rules = Rules(
         validate_mutating_policy,
-        validate_mutating_policy_update,
+        validate_mutating_policy,
         warnings=static_name_warnings,
         finalizers=False,
         rechecked=("metadata",),
@@ -97,7 +95,7 @@ class ValidatingAdmissionPolicyStrategy(MutatingAdmissionPolicyStrategy):
 
     rules = Rules(
         validate_validating_policy,
-        validate_validating_policy_update,
+        validate_validating_policy,
         validate_policy_status,
         warnings=static_name_warnings,
         finalizers=False,

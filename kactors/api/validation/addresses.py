@@ -15,6 +15,7 @@ from typing import Final, TypeAlias
 
 from kactors.api.field_errors import FieldError, invalid
 from kactors.api.names import NOT_AN_ADDRESS
+from kactors.api.validation import rules as k8s
 
 Address: TypeAlias = ipaddress.IPv4Address | ipaddress.IPv6Address
 Network: TypeAlias = ipaddress.IPv4Network | ipaddress.IPv6Network
@@ -64,7 +65,7 @@ def _has_zeros(text: str) -> bool:
     return ":" not in text and _ZEROS.search(text) is not None
 
 
-def validate_address(path: str, text: str, known: Collection[str] = ()) -> list[FieldError]:
+def validate_address(text: str, path: str, known: Collection[str] = ()) -> list[FieldError]:
     """Return what is wrong with an address in a field to which the strict rules do not apply.
 
     Args:
@@ -81,15 +82,15 @@ def validate_address(path: str, text: str, known: Collection[str] = ()) -> list[
     return []
 
 
-def validate_canonical_address(path: str, text: str) -> list[FieldError]:
+def validate_canonical_address(text: str, path: str) -> list[FieldError]:
     """Return what is wrong with an address that must be in canonical form."""
-    errors = validate_address(path, text)
+    errors = validate_address(text, path)
     if not errors and (form := str(parse_address(text))) != text:
         errors.append(invalid(path, text, f'must be in canonical form ("{form}")'))
     return errors
 
 
-def validate_network(path: str, text: str, known: Collection[str] = ()) -> list[FieldError]:
+def validate_network(text: str, path: str, known: Collection[str] = ()) -> list[FieldError]:
     """Return what is wrong with a CIDR in a field to which the strict rules do not apply."""
     if text in known:
         return []
@@ -106,16 +107,16 @@ def validate_network(path: str, text: str, known: Collection[str] = ()) -> list[
     return []
 
 
-def validate_canonical_network(path: str, text: str) -> list[FieldError]:
+def validate_canonical_network(text: str, path: str) -> list[FieldError]:
     """Return what is wrong with a CIDR that must be in canonical form."""
-    errors = validate_network(path, text)
+    errors = validate_network(text, path)
     parsed = parse_network(text)
     if not errors and parsed is not None and str(parsed[1]) != text:
         errors.append(invalid(path, text, f'must be in canonical form ("{parsed[1]}")'))
     return errors
 
 
-def validate_reachable_address(path: str, text: str) -> list[FieldError]:
+def validate_reachable_address(text: str, path: str) -> list[FieldError]:
     """Return why an address is not reachable from other hosts, for example a loopback address.
 
     Source: `ValidateEndpointIP`.
@@ -184,3 +185,8 @@ def network_warnings(path: str, text: str) -> list[str]:
             f'{path}: IPv6 CIDR value "{text}" should be in RFC 5952 canonical format ("{network}")'
         )
     return warnings
+
+
+NOT_AN_IP: Final = k8s.satisfies(
+    lambda name: parse_address(name) is None, "must be a DNS name, not an IP address"
+)

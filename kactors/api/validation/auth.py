@@ -26,133 +26,66 @@ from kactors.api.field_errors import (
     required,
     too_long,
 )
-from kactors.api.names import Faults, is_dns1123_label, is_dns1123_subdomain, is_path_segment_name
+from kactors.api.names import Faults, is_dns1123_label, is_dns1123_subdomain
 from kactors.api.objects import Object, field
 from kactors.api.schema.types import as_internal
-from kactors.api.validation.common import faulty, validate_label_selector
+from kactors.api.validation import rules as k8s
+from kactors.api.validation.common import LABEL_SELECTOR, validate_label_selector
 from kactors.errors import KactorsError
 
 _GROUP = "rbac.authorization.k8s.io"
 
 
-def validate_role(role: Object, *, namespaced: bool = True) -> list[FieldError]:
-    """Return what is wrong with a Role; without ``namespaced``, with a ClusterRole."""
-    return _policy_rules(role, namespaced=True) if namespaced else validate_cluster_role(role)
+def _role_selector(selector: Object, path: str, any_label_value: bool) -> list[FieldError]:
+    errors = LABEL_SELECTOR(selector, path, any_label_value=any_label_value)
+    return [*errors, invalid(path, NULL, "invalid label selector.")] if errors else []
 
 
-def _policy_rules(role: Object, *, namespaced: bool) -> list[FieldError]:
-    return [error for index, rule in enumerate(role.get("rules") or ())
-            for error in _rule(rule, f"rules[{index}]", namespaced=namespaced)]  # fmt: skip
+def _only_urls(rule: Object, path: str) -> list[FieldError]:
+    if not any(map(rule.get, ("apiGroups", "resources", "resourceNames"))):
+        return []
+    detail = "rules cannot apply to both regular resources and non-resource URLs"
+    return [invalid(f"{path}.nonResourceURLs", rule["nonResourceURLs"], detail)]
 
 
-def validate_cluster_role(role: Object, *, any_value: bool = False) -> list[FieldError]:
-    """Return what is wrong with a ClusterRole."""
-    errors = _policy_rules(role, namespaced=False)
-    aggregation = role.get("aggregationRule")
-    if aggregation is not None:
-        selectors = aggregation.get("clusterRoleSelectors") or ()
-        path = "aggregationRule.clusterRoleSelectors"
-        if not selectors:
-            detail = "at least one clusterRoleSelector required if aggregationRule is non-nil"
-            errors.append(required(path, detail))
-        for index, selector in enumerate(selectors):
-            field_path = f"{path}[{index}]"
-            faults = validate_label_selector(selector, field_path, any_value=any_value)
-            if faults:
-                faults.append(invalid(field_path, NULL, "invalid label selector."))
-            errors += faults
-    return errors
+_VERBS: Final = k8s.required("verbs", detail="verbs must contain at least one value")
+_RESOURCES: Final = k8s.table(
+    k8s.required("apiGroups", detail="resource rules must supply at least one api group"),
+    k8s.required("resources", detail="resource rules must supply at least one resource"),
+)
+_RESOURCES_OR_URLS: Final = k8s.when("nonResourceURLs", "", _RESOURCES, otherwise=_only_urls)
+_NO_URLS: Final = k8s.optional(
+    "nonResourceURLs", k8s.rejected("namespaced rules cannot apply to non-resource URLs")
+)
+_AGGREGATION: Final = k8s.required(
+    "clusterRoleSelectors",
+    k8s.items(k8s.using(_role_selector, "any_label_value")),
+    detail="at least one clusterRoleSelector required if aggregationRule is non-nil",
+)
+validate_role: Final = k8s.optional("rules", k8s.items(_VERBS, _NO_URLS, _RESOURCES_OR_URLS))
+validate_cluster_role: Final = k8s.table(
+    k8s.optional("rules", k8s.items(_VERBS, _RESOURCES_OR_URLS)),
+    k8s.pointer("aggregationRule", _AGGREGATION),
+)
 
 
 def validate_cluster_role_update(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with a change of a ClusterRole."""
-    selectors = (old.get("aggregationRule") or {}).get("clusterRoleSelectors") or ()
-    known = any(validate_label_selector(selector, "") for selector in selectors)
-    return validate_cluster_role(new, any_value=known)
+    selectors = field(old, "aggregationRule", "clusterRoleSelectors", default=())
+    return validate_cluster_role(new, any_label_value=any(map(validate_label_selector, selectors)))
 
 
-def _rule(rule: Object, path: str, *, namespaced: bool) -> list[FieldError]:
-    errors = []
-    if not rule.get("verbs"):
-        errors.append(required(f"{path}.verbs", "verbs must contain at least one value"))
-    if urls := rule.get("nonResourceURLs"):
-        field_path = f"{path}.nonResourceURLs"
-        if namespaced:
-            detail = "namespaced rules cannot apply to non-resource URLs"
-            errors.append(invalid(field_path, urls, detail))
-        if rule.get("apiGroups") or rule.get("resources") or rule.get("resourceNames"):
-            detail = "rules cannot apply to both regular resources and non-resource URLs"
-            errors.append(invalid(field_path, urls, detail))
-        return errors
-    if not rule.get("apiGroups"):
-        detail = "resource rules must supply at least one api group"
-        errors.append(required(f"{path}.apiGroups", detail))
-    if not rule.get("resources"):
-        detail = "resource rules must supply at least one resource"
-        errors.append(required(f"{path}.resources", detail))
-    return errors
-
-
-def validate_role_binding(binding: Object) -> list[FieldError]:
-    """Return what is wrong with a RoleBinding."""
-    return validate_binding(binding, namespaced=True)
-
-
-def validate_cluster_role_binding(binding: Object) -> list[FieldError]:
-    """Return what is wrong with a ClusterRoleBinding."""
-    return validate_binding(binding, namespaced=False)
-
-
-def validate_binding(binding: Object, *, namespaced: bool) -> list[FieldError]:
-    """Return what is wrong with a RoleBinding or ClusterRoleBinding."""
-    reference: Object = binding.get("roleRef") or {}
-    errors = []
-    group = reference.get("apiGroup") or ""
-    if group != _GROUP:
-        errors.append(not_supported("roleRef.apiGroup", group, (_GROUP,)))
-    kinds = ("Role", "ClusterRole") if namespaced else ("ClusterRole",)
-    kind = reference.get("kind") or ""
-    if kind not in kinds:
-        errors.append(not_supported("roleRef.kind", kind, kinds))
-    name = reference.get("name") or ""
-    if name:
-        errors += faulty("roleRef.name", name, is_path_segment_name(name))
-    else:
-        errors.append(required("roleRef.name"))
-    for index, subject in enumerate(binding.get("subjects") or ()):
-        errors += _subject(subject, f"subjects[{index}]", namespaced=namespaced)
-    return errors
-
-
-def _subject(subject: Object, path: str, *, namespaced: bool) -> list[FieldError]:
-    name = subject.get("name") or ""
-    errors = [] if name else [required(f"{path}.name")]
-    group = subject.get("apiGroup") or ""
-    match subject.get("kind") or "":
-        case "ServiceAccount":
-            if name:
-                errors += faulty(f"{path}.name", name, is_dns1123_subdomain(name))
-            if group:
-                errors.append(not_supported(f"{path}.apiGroup", group, ("",)))
-            if not namespaced and not subject.get("namespace"):
-                errors.append(required(f"{path}.namespace"))
-        case "User" | "Group":
-            if group != _GROUP:
-                errors.append(not_supported(f"{path}.apiGroup", group, (_GROUP,)))
-        case other:
-            kinds = ("ServiceAccount", "User", "Group")
-            errors.append(not_supported(f"{path}.kind", other, kinds))
-    return errors
-
-
-def validate_role_binding_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a RoleBinding: the role stays."""
-    return [*validate_role_binding(new), *_role_unchanged(new, old)]
-
-
-def validate_cluster_role_binding_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a ClusterRoleBinding: the role stays."""
-    return [*validate_cluster_role_binding(new), *_role_unchanged(new, old)]
+def _binding(*kinds: str, account: k8s.Rule) -> k8s.Rule:
+    """Return the rules of a binding to roles of these kinds, given those of a ServiceAccount."""
+    in_group = k8s.text("apiGroup", k8s.enum(_GROUP))
+    subjects = k8s.items(
+        k8s.required("name"),
+        k8s.text("kind", k8s.enum("ServiceAccount", "User", "Group")),
+        k8s.when("kind", "ServiceAccount", account),
+        k8s.when("kind", ("User", "Group"), in_group),
+    )
+    role = (in_group, k8s.text("kind", k8s.enum(*kinds)), k8s.required("name", k8s.PATH_SEGMENT))
+    return k8s.table(k8s.struct("roleRef", *role), k8s.optional("subjects", subjects))
 
 
 def _role_unchanged(new: Object, old: Object) -> list[FieldError]:
@@ -160,6 +93,21 @@ def _role_unchanged(new: Object, old: Object) -> list[FieldError]:
         return []
     shown = as_internal("rbac.RoleRef", new.get("roleRef") or {})
     return [invalid("roleRef", shown, "cannot change roleRef")]
+
+
+_ACCOUNT: Final = k8s.table(
+    k8s.optional("name", k8s.DNS_SUBDOMAIN), k8s.optional("apiGroup", k8s.enum(""))
+)
+validate_role_binding: Final = _binding("Role", "ClusterRole", account=_ACCOUNT)
+validate_cluster_role_binding: Final = _binding(
+    "ClusterRole", account=k8s.table(_ACCOUNT, k8s.required("namespace"))
+)
+validate_role_binding_update: Final = k8s.update(
+    validate_role_binding, k8s.compared(_role_unchanged)
+)
+validate_cluster_role_binding_update: Final = k8s.update(
+    validate_cluster_role_binding, k8s.compared(_role_unchanged)
+)
 
 
 # The rules of CertificateSigningRequests.
@@ -191,29 +139,18 @@ def validate_signing_request(request: Object, old: Object | None = None) -> list
         parse_certificate_request(request)
     except MalformedCertificateRequest as problem:
         errors.append(invalid("spec.request", spec.get("request"), str(problem)))
-    usages, known = spec.get("usages") or (), former.get("usages") or ()
-    if not usages:
-        errors.append(required("spec.usages"))
-    if all(usage in _USAGES for usage in known):
-        errors += [not_supported(f"spec.usages[{index}]", usage, _USAGES)
-                   for index, usage in enumerate(usages) if usage not in _USAGES]  # fmt: skip
-    if len(set(known)) == len(known):
-        errors += [duplicate(f"spec.usages[{index}]", usage)
-                   for index, usage in enumerate(usages) if usage in usages[:index]]  # fmt: skip
-    signer = spec.get("signerName") or ""
-    if signer == _LEGACY and former.get("signerName") != _LEGACY:
-        detail = "the legacy signerName is not allowed via this API version"
-        errors.append(invalid("spec.signerName", signer, detail))
-    else:
-        errors += _signer_name(signer, "spec.signerName")
-    seconds = spec.get("expirationSeconds")
-    if seconds is not None and seconds < 600:
-        detail = "may not specify a duration less than 600 seconds (10 minutes)"
-        errors.append(invalid("spec.expirationSeconds", seconds, detail))
+    usages = former.get("usages") or ()
+    errors += _SIGNING_SPEC(
+        spec,
+        "spec",
+        any_usage=any(usage not in _USAGES for usage in usages),
+        repeated_usages=len(set(usages)) < len(usages),
+        legacy_signer=former.get("signerName") == _LEGACY,
+    )
     return errors + _status(request, old)
 
 
-def _signer_name(name: str, path: str) -> list[FieldError]:
+def validate_signer_name(name: str, path: str) -> list[FieldError]:
     """Return what is wrong with the name of a signer, such as ``example.com/signer``."""
     if not name:
         return [required(path)]
@@ -239,6 +176,25 @@ def _labels(
         if faults := check(label):
             return [invalid(path, text, f'validating label "{label}": {fault}') for fault in faults]
     return []
+
+
+_NOT_LEGACY: Final = k8s.satisfies(
+    _LEGACY.__ne__, "the legacy signerName is not allowed via this API version"
+)
+_SIGNING_SPEC: Final = k8s.table(
+    k8s.required(
+        "usages",
+        k8s.unless("any_usage", k8s.items(k8s.enum(*_USAGES))),
+        k8s.unless("repeated_usages", k8s.items(k8s.unique())),
+    ),
+    k8s.text(
+        "signerName", k8s.first(k8s.unless("legacy_signer", _NOT_LEGACY), validate_signer_name)
+    ),
+    k8s.pointer(
+        "expirationSeconds",
+        k8s.minimum(600, "may not specify a duration less than 600 seconds (10 minutes)"),
+    ),
+)
 
 
 def _conditions_of(request: Object | None) -> Sequence[Object]:
@@ -285,8 +241,6 @@ def _certificate_fault(certificate: str) -> str:
     """Return the error in an issued certificate; empty if there is none."""
     if not certificate:
         return ""
-    from cryptography import x509
-
     blocks = _BLOCK.findall(base64.b64decode(certificate).decode("latin-1"))
     if not blocks:
         return "must contain at least one CERTIFICATE PEM block"

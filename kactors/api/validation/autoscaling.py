@@ -5,27 +5,25 @@ Source: kubernetes pkg/apis/autoscaling/validation/validation.go.
 
 from typing import Final
 
-from kactors.api.field_errors import FieldError, forbidden, invalid, required
-from kactors.api.names import is_dns1123_label, is_path_segment_name
+from kactors.api.field_errors import FieldError, forbidden, required
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity
-from kactors.api.validation.common import faulty, kind_and_name, non_negative, one_of
+from kactors.api.validation import rules as k8s
+from kactors.api.validation.common import (
+    KIND_AND_NAME,
+    NON_NEGATIVE_QUANTITY,
+)
 from kactors.api.validation.resources import validate_container_resource
 
-_SOURCES: Final = {
+_SOURCE_OF_TYPE: Final = {
     "ContainerResource": "containerResource", "External": "external", "Object": "object",
     "Pods": "pods", "Resource": "resource",
 }  # fmt: skip
-_IN_ORDER: Final = ("object", "external", "pods", "resource", "containerResource")
-_TARGETS: Final = ("Utilization", "Value", "AverageValue")
-_HOUR, _HALF_HOUR = 3600, 1800
 
 
 def validate_autoscaler(autoscaler: Object) -> list[FieldError]:
     """Return what is wrong with a new HorizontalPodAutoscaler."""
-    spec: Object = autoscaler.get("spec") or {}
-    core = (spec.get("scaleTargetRef") or {}).get("kind") == "ReplicationController"
-    return _spec(spec, 1, may_lack_group=core)
+    return _SPEC(autoscaler.get("spec") or {}, "spec")
 
 
 def validate_autoscaler_update(new: Object, old: Object) -> list[FieldError]:
@@ -33,86 +31,57 @@ def validate_autoscaler_update(new: Object, old: Object) -> list[FieldError]:
     after: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
     target, former = (spec.get("scaleTargetRef") or {} for spec in (after, before))
-    known = all((target.get(name) or "") == (former.get(name) or "")
-                for name in ("apiVersion", "kind"))  # fmt: skip
     metrics = [metric for metric in before.get("metrics") or () if metric.get("type") == "Object"]
     described = [(metric.get("object") or {}).get("describedObject") or {} for metric in metrics]
-    any_described = any(_version_fault(reference, may_lack_group=True) for reference in described)
-    least = 0 if before.get("minReplicas") == 0 else 1
-    core = target.get("kind") == "ReplicationController"
-    return _spec(after, least, any_version=known, may_lack_group=core, any_described=any_described)
+    return _SPEC(
+        after,
+        "spec",
+        zero_replicas=before.get("minReplicas") == 0,
+        same_target=all(
+            target.get(name, "") == former.get(name, "") for name in ("apiVersion", "kind")
+        ),
+        any_described_version=any(map(_VERSION, described)),
+    )
 
 
-def validate_autoscaler_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the numbers of replicas."""
-    del old
-    return non_negative(new.get("status") or {}, "status", "currentReplicas", "desiredReplicas")
+validate_autoscaler_status: Final = k8s.status(
+    k8s.non_negative("currentReplicas", "desiredReplicas")
+)
 
 
-def _spec(
-    spec: Object,
-    lowest: int,
-    *,
-    any_version: bool = False,
-    may_lack_group: bool = False,
-    any_described: bool = False,
-) -> list[FieldError]:
-    least, most = spec.get("minReplicas"), spec.get("maxReplicas") or 0
-    errors = []
-    if least is not None and least < lowest:
-        detail = f"must be greater than or equal to {lowest}"
-        errors.append(invalid("spec.minReplicas", least, detail))
-    if most == 0:
-        errors.append(required("spec.maxReplicas", "must be set and greater than 0"))
-    elif most < 0:
-        detail = "must be greater than or equal to 1"
-        errors.append(invalid("spec.maxReplicas", most, detail))
-    if least is not None and most < least:
-        detail = "must be greater than or equal to `minReplicas`"
-        errors.append(invalid("spec.maxReplicas", most, detail))
-    target: Object = spec.get("scaleTargetRef") or {}
-    errors += kind_and_name(target, "spec.scaleTargetRef")
-    if not any_version:
-        errors += _version(target, "spec.scaleTargetRef", may_lack_group=may_lack_group)
-    metrics = spec.get("metrics") or ()
-    for index, metric in enumerate(metrics):
-        errors += _metric(metric, f"spec.metrics[{index}]", any_described)
-    if least == 0 and not any(metric.get("type") in {"Object", "External"} for metric in metrics):
-        detail = (
-            "must specify at least one Object or External metric to support scaling to zero "
-            "replicas"
-        )
-        errors.append(forbidden("spec.metrics", detail))
-    behavior: Object = spec.get("behavior") or {}
-    for name in ("scaleUp", "scaleDown"):
-        errors += _rules(behavior.get(name), f"spec.behavior.{name}")
-    return errors
+def _min_replicas(least: int, path: str, zero_replicas: bool) -> list[FieldError]:
+    return k8s.minimum(0 if zero_replicas else 1)(least, path)
 
 
-def _version_fault(reference: Object, *, may_lack_group: bool) -> str:
-    version = reference.get("apiVersion") or ""
-    if version.count("/") > 1:
-        return f"unexpected GroupVersion string: {version}"
-    if not may_lack_group and not version.rpartition("/")[0]:
-        return "apiVersion must specify API group"
-    return ""
+def _replica_range(spec: Object, path: str) -> list[FieldError]:
+    rule = k8s.minimum(spec["minReplicas"], "must be greater than or equal to `minReplicas`")
+    return rule(spec.get("maxReplicas") or 0, f"{path}.maxReplicas")
 
 
-def _version(reference: Object, path: str, *, may_lack_group: bool) -> list[FieldError]:
-    fault = _version_fault(reference, may_lack_group=may_lack_group)
-    version = reference.get("apiVersion") or ""
-    return [invalid(f"{path}.apiVersion", version, fault)] if fault else []
+def _scales_from_zero(spec: Object, path: str) -> list[FieldError]:
+    if any(metric.get("type") in {"Object", "External"} for metric in spec.get("metrics") or ()):
+        return []
+    detail = (
+        "must specify at least one Object or External metric to support scaling to zero replicas"
+    )
+    return [forbidden(f"{path}.metrics", detail)]
 
 
-def _metric(metric: Object, path: str, any_described: bool) -> list[FieldError]:
+def _version_faults(version: str) -> list[str]:
+    return [f"unexpected GroupVersion string: {version}"] if version.count("/") > 1 else []
+
+
+def _metric(metric: Object, path: str, any_described_version: bool) -> list[FieldError]:
     kind = metric.get("type") or ""
     errors = [] if kind else [required(f"{path}.type", "must specify a metric source type")]
-    unsupported = one_of(kind, f"{path}.type", tuple(_SOURCES))
+    unsupported = k8s.enum(*_SOURCE_OF_TYPE)(kind, f"{path}.type")
     errors += unsupported
-    present = [name for name in _IN_ORDER if metric.get(name) is not None]
-    if present:
-        errors += _source(metric[present[0]], present[0], f"{path}.{present[0]}", any_described)
-    expected = _SOURCES.get(kind, "")
+    present = [name for name in _SOURCES if name in metric]
+    for name in present[:1]:
+        errors += _SOURCES[name](
+            metric[name], f"{path}.{name}", any_described_version=any_described_version
+        )
+    expected = _SOURCE_OF_TYPE.get(kind, "")
     if expected and expected not in present:
         detail = "must populate information for the given metric source"
         errors.append(required(f"{path}.{expected}", detail))
@@ -123,113 +92,100 @@ def _metric(metric: Object, path: str, any_described: bool) -> list[FieldError]:
     return errors
 
 
-def _source(source: Object, name: str, path: str, any_described: bool) -> list[FieldError]:
-    errors: list[FieldError] = []
-    if name == "object":
-        described: Object = source.get("describedObject") or {}
-        errors += kind_and_name(described, f"{path}.describedObject")
-        if not any_described:
-            errors += _version(described, f"{path}.describedObject", may_lack_group=True)
-    if name in {"resource", "containerResource"}:
-        resource = source.get("name") or ""
-        if not resource:
-            errors.append(required(f"{path}.name", "must specify a resource name"))
-        elif name == "containerResource":
-            errors += validate_container_resource(resource, f"{path}.name")
-        if name == "containerResource":
-            container = source.get("container") or ""
-            errors += (
-                faulty(f"{path}.container", container, is_dns1123_label(container))
-                if container
-                else [required(f"{path}.container", "must specify a container")]
-            )
-    else:
-        identity = (source.get("metric") or {}).get("name") or ""
-        errors += (
-            faulty(f"{path}.metric.name", identity, is_path_segment_name(identity))
-            if identity
-            else [required(f"{path}.metric.name", "must specify a metric name")]
-        )
-    target: Object = source.get("target") or {}
-    return errors + _target(target, f"{path}.target") + _amounts(target, f"{path}.target", name)
+def _either(name: str, other: str, neither: str, both: str = "") -> k8s.Rule:
+    """Require one of two amounts of a target; with a message for ``both``, exactly one."""
+    surplus = [k8s.pointer(other, k8s.forbidden(both))] if both else []
+    missing = k8s.when(other, "", k8s.required_pointer(name, detail=neither))
+    return k8s.table(missing, k8s.having(name, *surplus))
 
 
-def _target(target: Object, path: str) -> list[FieldError]:
-    errors = []
-    kind = target.get("type") or ""
-    if not kind:
-        errors.append(required(f"{path}.type", "must specify a metric target type"))
-    if kind not in _TARGETS:
-        detail = "must be either Utilization, Value, or AverageValue"
-        errors.append(invalid(f"{path}.type", kind, detail))
-    for name in ("value", "averageValue"):
-        amount = target.get(name)
-        if amount is not None and parse_quantity(amount).nanos <= 0:
-            errors.append(invalid(f"{path}.{name}", amount, "must be positive"))
-    percent = target.get("averageUtilization")
-    if percent is not None and percent < 1:
-        errors.append(invalid(f"{path}.averageUtilization", percent, "must be greater than 0"))
-    return errors
-
-
-def _amounts(target: Object, path: str, source: str) -> list[FieldError]:
-    """Return what is wrong with the type and value of a metric's target."""
-    percent, average, value = (
-        target.get(name) is not None for name in ("averageUtilization", "averageValue", "value")
-    )
-    if source == "pods":
-        detail = "must specify a positive target averageValue"
-        return [] if average else [required(f"{path}.averageValue", detail)]
-    if source in {"resource", "containerResource"}:
-        if not percent and not average:
-            detail = "must set either a target raw value or a target utilization"
-            return [required(f"{path}.averageUtilization", detail)]
-        detail = "may not set both a target raw value and a target utilization"
-        return [forbidden(f"{path}.averageValue", detail)] if percent and average else []
-    if not value and not average:
-        detail = (
-            "must set either a target value or averageValue"
-            if source == "object"
-            else "must set either a target value for metric or a per-pod target"
-        )
-        return [required(f"{path}.averageValue", detail)]
-    if value and average and source == "external":
-        detail = "may not set both a target value for metric and a per-pod target"
-        return [forbidden(f"{path}.value", detail)]
-    return []
-
-
-def _rules(rules: Object | None, path: str) -> list[FieldError]:
-    if rules is None:
-        return []
-    errors = []
-    window, field_path = (
-        rules.get("stabilizationWindowSeconds"),
-        f"{path}.stabilizationWindowSeconds",
-    )
-    if window is not None and window < 0:
-        errors.append(invalid(field_path, window, "must be greater than or equal to zero"))
-    if window is not None and window > _HOUR:
-        errors.append(invalid(field_path, window, f"must be less than or equal to {_HOUR}"))
-    if (select := rules.get("selectPolicy")) is not None:
-        errors += one_of(select, f"{path}.selectPolicy", ("Disabled", "Max", "Min"))
-    if not rules.get("policies"):
-        errors.append(required(f"{path}.policies", "must specify at least one Policy"))
-    for index, policy in enumerate(rules.get("policies") or ()):
-        field_path = f"{path}.policies[{index}]"
-        errors += one_of(policy.get("type"), f"{field_path}.type", ("Percent", "Pods"))
-        amount, period = policy.get("value") or 0, policy.get("periodSeconds") or 0
-        if amount <= 0:
-            errors.append(invalid(f"{field_path}.value", amount, "must be greater than zero"))
-        if period <= 0:
-            errors.append(
-                invalid(f"{field_path}.periodSeconds", period, "must be greater than zero")
-            )
-        if period > _HALF_HOUR:
-            detail = f"must be less than or equal to {_HALF_HOUR}"
-            errors.append(invalid(f"{field_path}.periodSeconds", period, detail))
-    tolerance = rules.get("tolerance")
-    if tolerance is not None and parse_quantity(tolerance).nanos < 0:
-        detail = "must be greater than or equal to 0"
-        errors.append(invalid(f"{path}.tolerance", tolerance, detail))
-    return errors
+_POSITIVE_AMOUNT: Final = k8s.satisfies(
+    lambda amount: parse_quantity(amount).nanos > 0, "must be positive"
+)
+_TARGET_TYPE: Final = k8s.enum(
+    "Utilization",
+    "Value",
+    "AverageValue",
+    detail="must be either Utilization, Value, or AverageValue",
+)
+_TARGET: Final = k8s.table(
+    k8s.required("type", detail="must specify a metric target type"),
+    k8s.text("type", _TARGET_TYPE),
+    k8s.pointer("value", _POSITIVE_AMOUNT),
+    k8s.pointer("averageValue", _POSITIVE_AMOUNT),
+    k8s.pointer("averageUtilization", k8s.minimum(1, "must be greater than 0")),
+)
+_OBJECT_AMOUNT: Final = _either(
+    "averageValue", "value", "must set either a target value or averageValue"
+)
+_EXTERNAL_AMOUNT: Final = _either(
+    "averageValue",
+    "value",
+    "must set either a target value for metric or a per-pod target",
+    "may not set both a target value for metric and a per-pod target",
+)
+_PODS_AMOUNT: Final = k8s.required_pointer(
+    "averageValue", detail="must specify a positive target averageValue"
+)
+_RESOURCE_AMOUNT: Final = _either(
+    "averageUtilization",
+    "averageValue",
+    "must set either a target raw value or a target utilization",
+    "may not set both a target raw value and a target utilization",
+)
+_VERSION: Final = k8s.text("apiVersion", k8s.formatted(_version_faults))
+_GROUP: Final = k8s.text(
+    "apiVersion",
+    k8s.satisfies(lambda text: text.rpartition("/")[0], "apiVersion must specify API group"),
+)
+_TARGET_VERSION: Final = k8s.when(
+    "kind", "ReplicationController", _VERSION, otherwise=k8s.first(_VERSION, _GROUP)
+)
+_METRIC_NAME: Final = k8s.struct(
+    "metric", k8s.required("name", k8s.PATH_SEGMENT, detail="must specify a metric name")
+)
+_SOURCES: Final = {
+    "object": k8s.table(
+        k8s.struct("describedObject", KIND_AND_NAME, k8s.unless("any_described_version", _VERSION)),
+        _METRIC_NAME,
+        k8s.struct("target", _TARGET, _OBJECT_AMOUNT),
+    ),
+    "external": k8s.table(_METRIC_NAME, k8s.struct("target", _TARGET, _EXTERNAL_AMOUNT)),
+    "pods": k8s.table(_METRIC_NAME, k8s.struct("target", _TARGET, _PODS_AMOUNT)),
+    "resource": k8s.table(
+        k8s.required("name", detail="must specify a resource name"),
+        k8s.struct("target", _TARGET, _RESOURCE_AMOUNT),
+    ),
+    "containerResource": k8s.table(
+        k8s.required("name", validate_container_resource, detail="must specify a resource name"),
+        k8s.required("container", k8s.DNS_LABEL, detail="must specify a container"),
+        k8s.struct("target", _TARGET, _RESOURCE_AMOUNT),
+    ),
+}
+"""In upstream's order: only the first source that is present is checked."""
+_SCALING_POLICY: Final = k8s.table(
+    k8s.text("type", k8s.enum("Percent", "Pods")),
+    k8s.number("value", k8s.POSITIVE),
+    k8s.number("periodSeconds", k8s.POSITIVE, k8s.maximum(1800)),
+)
+_SCALING_RULES: Final = k8s.table(
+    k8s.optional(
+        "stabilizationWindowSeconds",
+        k8s.minimum(0, "must be greater than or equal to zero"),
+        k8s.maximum(3600),
+    ),
+    k8s.pointer("selectPolicy", k8s.enum("Disabled", "Max", "Min")),
+    k8s.required("policies", k8s.items(_SCALING_POLICY), detail="must specify at least one Policy"),
+    k8s.pointer("tolerance", NON_NEGATIVE_QUANTITY),
+)
+_SPEC: Final = k8s.table(
+    k8s.pointer("minReplicas", k8s.using(_min_replicas, "zero_replicas")),
+    k8s.required("maxReplicas", k8s.minimum(1), detail="must be set and greater than 0"),
+    k8s.having("minReplicas", _replica_range),
+    k8s.struct("scaleTargetRef", KIND_AND_NAME, k8s.unless("same_target", _TARGET_VERSION)),
+    k8s.optional("metrics", k8s.items(k8s.using(_metric, "any_described_version"))),
+    k8s.when("minReplicas", 0, _scales_from_zero),
+    k8s.optional(
+        "behavior", k8s.pointer("scaleUp", _SCALING_RULES), k8s.pointer("scaleDown", _SCALING_RULES)
+    ),
+)

@@ -7,21 +7,23 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from kactors.api.field_errors import FieldError, invalid, not_supported, required, too_long
+from kactors.api.field_errors import FieldError, invalid, not_supported, required
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import get_condition, name_of, uid_of
 from kactors.api.names import is_dns1123_label
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.schema.types import as_internal
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import (
     domain_prefixed_path,
-    non_negative,
-    one_of,
     shown_map,
     shown_selector,
     validate_label_selector,
 )
-from kactors.api.validation.job_policies import validate_failure_policy, validate_success_policy
+from kactors.api.validation.job_policies import (
+    FAILURE_POLICY,
+    validate_success_policy,
+)
 from kactors.api.validation.metadata import immutable
 from kactors.api.validation.workloads import (
     labels_of_template,
@@ -29,15 +31,7 @@ from kactors.api.validation.workloads import (
     validate_template_labels,
 )
 
-_NUMBERS: Final = (
-    "parallelism", "completions", "activeDeadlineSeconds", "backoffLimit",
-    "ttlSecondsAfterFinished", "backoffLimitPerIndex", "maxFailedIndexes",
-)  # fmt: skip
-_MODES: Final = ("NonIndexed", "Indexed")
 _SCHEDULING: Final = ("nodeSelector", "tolerations", "schedulingGates")
-_MAX_PARALLELISM = _MAX_FAILED = _MANY = 100_000
-_MAX_OF_MANY: Final = 10_000
-_LONGEST_MANAGER: Final = 63
 _LONGEST_CRON_JOB: Final = 52
 _ZONE: Final = re.compile(r"[A-Za-z._0-9+-]{1,14}")
 
@@ -74,83 +68,83 @@ def _selected_spec(spec: Object, old: Object | None) -> list[FieldError]:
 
 def _spec(spec: Object, path: str, old: Object | None) -> list[FieldError]:
     """Return what is wrong with the spec of a Job, or of the Jobs of a CronJob."""
-    errors = non_negative(spec, path, *_NUMBERS)
-    if spec.get("maxFailedIndexes") is not None and spec.get("backoffLimitPerIndex") is None:
-        detail = "when maxFailedIndexes is specified"
-        errors.append(required(f"{path}.backoffLimitPerIndex", detail))
-    if (manager := spec.get("managedBy")) is not None:
-        errors += domain_prefixed_path(f"{path}.managedBy", manager)
-        if len(manager) > _LONGEST_MANAGER:
-            errors.append(too_long(f"{path}.managedBy", _LONGEST_MANAGER))
-    errors += _completion_mode(spec, path)
-    if (policy := spec.get("podFailurePolicy")) is not None:
-        errors += validate_failure_policy(spec, policy, f"{path}.podFailurePolicy")
-    if (policy := spec.get("successPolicy")) is not None:
-        errors += validate_success_policy(spec, policy, f"{path}.successPolicy")
-    if (replacement := spec.get("podReplacementPolicy")) is not None:
-        valid = ("Failed",) if "podFailurePolicy" in spec else ("Failed", "TerminatingOrFailed")
-        errors += one_of(replacement, f"{path}.podReplacementPolicy", valid)
-    template: Object = spec.get("template") or {}
-    former = None if old is None else old.get("template") or {}
-    errors += validate_template(template, f"{path}.template", former)
-    return errors + _restart_policy(spec, template, f"{path}.template.spec.restartPolicy")
+    return _SPEC(spec, path, spec=spec, old_template=(old or {}).get("template"))
 
 
-def _restart_policy(spec: Object, template: Object, path: str) -> list[FieldError]:
-    policy = (template.get("spec") or {}).get("restartPolicy")
-    if policy in {None, "", "Always"}:
+def _restart_policy(policy: str, path: str, spec: Object) -> list[FieldError]:
+    if policy in {"", "Always"}:
         return [required(path, 'valid values: "OnFailure", "Never"')]
-    if policy not in {"OnFailure", "Never"}:
-        return [not_supported(path, policy, ("OnFailure", "Never"))]
-    if "podFailurePolicy" in spec and policy != "Never":
+    if policy == "OnFailure" and "podFailurePolicy" in spec:
         detail = 'only "Never" is supported when podFailurePolicy is specified'
         return [invalid(path, policy, detail)]
-    return []
+    return k8s.enum("OnFailure", "Never")(policy, path)
 
 
-def _completion_mode(spec: Object, path: str) -> list[FieldError]:
-    mode = spec.get("completionMode")
-    errors: list[FieldError] = []
-    if mode is not None:
-        errors += one_of(mode, f"{path}.completionMode", _MODES)
-    if mode == "Indexed":
-        errors += _indexed(spec, path)
-    if mode in {None, "NonIndexed"}:
-        detail = "requires indexed completion mode"
-        errors += [invalid(f"{path}.{name}", spec[name], detail)
-                   for name in ("backoffLimitPerIndex", "maxFailedIndexes")
-                   if spec.get(name) is not None]  # fmt: skip
-    return errors
+def _replacement_policy(policy: str, path: str, spec: Object) -> list[FieldError]:
+    valid = ("Failed",) if "podFailurePolicy" in spec else ("Failed", "TerminatingOrFailed")
+    return k8s.enum(*valid)(policy, path)
 
 
-def _indexed(spec: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the parallelism and completions of an Indexed Job."""
-    errors = []
-    completions, parallelism = spec.get("completions"), spec.get("parallelism") or 0
-    failed = spec.get("maxFailedIndexes")
-    if completions is None:
-        errors.append(required(f"{path}.completions", "when completion mode is Indexed"))
-    if parallelism > _MAX_PARALLELISM:
-        detail = f"must be less than or equal to {_MAX_PARALLELISM} when completion mode is Indexed"
-        errors.append(invalid(f"{path}.parallelism", parallelism, detail))
-    if completions is not None and failed is not None and failed > completions:
-        detail = "must be less than or equal to completions"
-        errors.append(invalid(f"{path}.maxFailedIndexes", failed, detail))
-    if failed is not None and failed > _MAX_FAILED:
-        detail = f"must be less than or equal to {_MAX_FAILED}"
-        errors.append(invalid(f"{path}.maxFailedIndexes", failed, detail))
-    if (completions or 0) <= _MANY or spec.get("backoffLimitPerIndex") is None:
-        return errors
-    if failed is None:
-        detail = f"must be specified when completions is above {_MANY}"
-        errors.append(required(f"{path}.maxFailedIndexes", detail))
-    detail = (
-        f"must be less than or equal to {_MAX_OF_MANY} when completions are above {_MANY} and used "
-        "with backoff limit per index"
-    )
-    numbers = {"parallelism": parallelism, "maxFailedIndexes": failed or 0}
-    return errors + [invalid(f"{path}.{name}", number, detail)
-                     for name, number in numbers.items() if number > _MAX_OF_MANY]  # fmt: skip
+def _failed_within_completions(spec: Object, path: str) -> list[FieldError]:
+    rule = k8s.maximum(spec["completions"], "must be less than or equal to completions")
+    return k8s.pointer("maxFailedIndexes", rule)(spec, path)
+
+
+_OF_MANY: Final = k8s.maximum(
+    10_000,
+    "must be less than or equal to 10000 when completions are above 100000 and used with backoff "
+    "limit per index",
+)
+_MANY_COMPLETIONS: Final = k8s.table(
+    k8s.required_pointer(
+        "maxFailedIndexes", detail="must be specified when completions is above 100000"
+    ),
+    k8s.optional("parallelism", _OF_MANY),
+    k8s.optional("maxFailedIndexes", _OF_MANY),
+)
+
+
+def _many_completions(spec: Object, path: str) -> list[FieldError]:
+    return _MANY_COMPLETIONS(spec, path) if (spec.get("completions") or 0) > 100_000 else []
+
+
+_INDEXED: Final = k8s.table(
+    k8s.required_pointer("completions", detail="when completion mode is Indexed"),
+    k8s.optional(
+        "parallelism",
+        k8s.maximum(
+            100_000, "must be less than or equal to 100000 when completion mode is Indexed"
+        ),
+    ),
+    k8s.having("completions", _failed_within_completions),
+    k8s.optional("maxFailedIndexes", k8s.maximum(100_000)),
+    k8s.having("backoffLimitPerIndex", _many_completions),
+)
+_NOT_INDEXED: Final = k8s.table(
+    k8s.pointer("backoffLimitPerIndex", k8s.rejected("requires indexed completion mode")),
+    k8s.pointer("maxFailedIndexes", k8s.rejected("requires indexed completion mode")),
+)
+_SPEC: Final = k8s.table(
+    k8s.non_negative("parallelism", "completions", "activeDeadlineSeconds", "backoffLimit"),
+    k8s.non_negative("ttlSecondsAfterFinished", "backoffLimitPerIndex", "maxFailedIndexes"),
+    k8s.having(
+        "maxFailedIndexes",
+        k8s.required_pointer("backoffLimitPerIndex", detail="when maxFailedIndexes is specified"),
+    ),
+    k8s.pointer("managedBy", domain_prefixed_path, k8s.max_length(63)),
+    k8s.first(
+        k8s.pointer("completionMode", k8s.enum("NonIndexed", "Indexed")),
+        k8s.when("completionMode", "Indexed", _INDEXED, otherwise=_NOT_INDEXED),
+    ),
+    k8s.pointer("podFailurePolicy", FAILURE_POLICY),
+    k8s.pointer("successPolicy", k8s.using(validate_success_policy, "spec")),
+    k8s.pointer("podReplacementPolicy", k8s.using(_replacement_policy, "spec")),
+    k8s.struct(
+        "template",
+        k8s.using(validate_template, "old_template"),
+        k8s.struct("spec", k8s.text("restartPolicy", k8s.using(_restart_policy, "spec"))),
+    ),
+)
 
 
 def _has_prefixed_labels(job: Object) -> bool:
@@ -283,33 +277,19 @@ def validate_cron_job_update(new: Object, old: Object) -> list[FieldError]:
 
 def _cron_job(spec: Object, old: Object | None) -> list[FieldError]:
     former: Object = old or {}
-    errors = _schedule(spec, "TZ" in (former.get("schedule") or ""))
-    errors += non_negative(spec, "spec", "startingDeadlineSeconds")
-    if old is None or former.get("timeZone") != spec.get("timeZone"):
-        errors += _time_zone(spec.get("timeZone"))
-    policies = ("Allow", "Forbid", "Replace")
-    errors += one_of(spec.get("concurrencyPolicy"), "spec.concurrencyPolicy", policies)
-    job: Object = (spec.get("jobTemplate") or {}).get("spec") or {}
-    path = "spec.jobTemplate.spec"
-    errors += _spec(
-        job, path, None if old is None else field(old, "jobTemplate", "spec", default={})
-    )
-    if (selector := job.get("selector")) is not None:
-        detail = "`selector` will be auto-generated"
-        errors.append(invalid(f"{path}.selector", shown_selector(selector), detail))
-    if job.get("manualSelector"):
-        errors.append(not_supported(f"{path}.manualSelector", True, ("nil", "false")))
-    return errors + non_negative(
-        spec, "spec", "successfulJobsHistoryLimit", "failedJobsHistoryLimit"
+    return _CRON_JOB_SPEC(
+        spec,
+        "spec",
+        had_zone_in_schedule="TZ" in (former.get("schedule") or ""),
+        same_time_zone=former.get("timeZone") == spec.get("timeZone"),
+        old_job=field(former, "jobTemplate", "spec"),
     )
 
 
-def _schedule(spec: Object, may_have_zone: bool) -> list[FieldError]:
+def _schedule(spec: Object, spec_path: str, may_have_zone: bool) -> list[FieldError]:
     from kactors.api.cron_schedule import MalformedSchedule, parse_schedule
 
-    path, text = "spec.schedule", spec.get("schedule") or ""
-    if not text:
-        return [required(path)]
+    path, text = f"{spec_path}.schedule", spec["schedule"]
     errors = []
     times = re.sub(r"^(CRON_)?TZ=\S* *", "", text)
     try:
@@ -325,12 +305,9 @@ def _schedule(spec: Object, may_have_zone: bool) -> list[FieldError]:
     return errors
 
 
-def _time_zone(name: str | None) -> list[FieldError]:
+def _time_zone(name: str, path: str) -> list[FieldError]:
     from kactors.api.cron_schedule import UnknownTimeZone, parse_schedule
 
-    path = "spec.timeZone"
-    if name is None:
-        return []
     if not name:
         return [invalid(path, name, "timeZone must be nil or non-empty string")]
     unknown = invalid(path, name, f"unknown time zone {name}")
@@ -347,3 +324,23 @@ def _time_zone(name: str | None) -> list[FieldError]:
         except UnknownTimeZone:
             errors.append(unknown)
     return errors
+
+
+def _no_selector(job: Object, path: str) -> list[FieldError]:
+    errors = []
+    if (selector := job.get("selector")) is not None:
+        detail = "`selector` will be auto-generated"
+        errors.append(invalid(f"{path}.selector", shown_selector(selector), detail))
+    if job.get("manualSelector"):
+        errors.append(not_supported(f"{path}.manualSelector", True, ("nil", "false")))
+    return errors
+
+
+_CRON_JOB_SPEC: Final = k8s.table(
+    k8s.first(k8s.required("schedule"), k8s.using(_schedule, "had_zone_in_schedule")),
+    k8s.non_negative("startingDeadlineSeconds"),
+    k8s.unless("same_time_zone", k8s.pointer("timeZone", _time_zone)),
+    k8s.text("concurrencyPolicy", k8s.enum("Allow", "Forbid", "Replace")),
+    k8s.struct("jobTemplate", k8s.struct("spec", k8s.using(_spec, "old_job"), _no_selector)),
+    k8s.non_negative("successfulJobsHistoryLimit", "failedJobsHistoryLimit"),
+)

@@ -1,42 +1,27 @@
 """Validation of containers and their restart rules."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
-
-import attrs
 
 from kactors.api.field_errors import (
     FieldError,
     duplicate,
-    forbidden,
     invalid,
     not_found,
-    required,
-    too_many,
 )
-from kactors.api.names import is_dns1123_label, is_port_name
 from kactors.api.objects import Object
 from kactors.api.pods import RESTART_ALL
-from kactors.api.validation.common import (
-    enumerated,
-    faulty,
-    one_of,
-    port_number,
-    protocol,
-)
-from kactors.api.validation.probes import validate_lifecycle, validate_probes
-from kactors.api.validation.references import validate_env, validate_env_from
+from kactors.api.validation import rules as k8s
+from kactors.api.validation.common import PROTOCOL
+from kactors.api.validation.probes import HOOKS_AND_PROBES
+from kactors.api.validation.references import ENV, ENV_FROM
 from kactors.api.validation.resources import validate_resources
-from kactors.api.validation.security import validate_container_security
-from kactors.api.validation.volumes import PULL_POLICIES, validate_devices, validate_mounts
-
-_MESSAGE_POLICIES: Final = ("File", "FallbackToLogsOnError")
-_ONLY_RUNNING: Final = ("lifecycle", "livenessProbe", "readinessProbe", "startupProbe")
-_NOT_FOR_EPHEMERAL: Final = (
-    "ports", "resources", "resizePolicy", "restartPolicy", "restartPolicyRules", "livenessProbe",
-    "readinessProbe", "startupProbe", "lifecycle",
-)  # fmt: skip
-_UNSET: Final[Mapping[str, Object]] = {"resources": {}}
+from kactors.api.validation.security import CONTAINER_SECURITY
+from kactors.api.validation.volumes import (
+    PULL_POLICY,
+    validate_devices,
+    validate_mounts,
+)
 
 
 def containers_with_paths(spec: Object, path: str) -> Iterator[tuple[str, Object]]:
@@ -44,187 +29,6 @@ def containers_with_paths(spec: Object, path: str) -> Iterator[tuple[str, Object
     for name in ("initContainers", "containers", "ephemeralContainers"):
         for index, container in enumerate(spec.get(name) or ()):
             yield f"{path}.{name}[{index}]", container
-
-
-@attrs.define
-class ContainerRules:
-    """The rules of the containers of one pod.
-
-    Attributes:
-        volumes: the pod's volumes without a fault, by name.
-        any_pages: accept parts of huge pages.
-        any_resize_policy: accept init containers that have to be restarted to be resized.
-    """
-
-    spec: Object
-    volumes: Mapping[str, Object]
-    claims: Collection[str]
-    any_pages: bool = False
-    any_resize_policy: bool = False
-
-    def validate_regular(self, path: str) -> list[FieldError]:
-        """Return what is wrong with the regular containers."""
-        containers: Sequence[Object] = self.spec.get("containers") or ()
-        if not containers:
-            return [required(path)]
-        errors: list[FieldError] = []
-        names: list[str] = []
-        for index, container in enumerate(containers):
-            field_path, name = f"{path}[{index}]", container.get("name") or ""
-            errors += self._common(container, field_path)
-            if name in names:
-                errors.append(duplicate(f"{field_path}.name", name))
-            names.append(name)
-            errors += self._running(container, field_path)
-            if "restartPolicy" in container or "restartPolicyRules" in container:
-                errors += validate_restart_rules(container, field_path)
-        return errors + _host_ports(containers, path)
-
-    def validate_init(self, path: str) -> list[FieldError]:
-        """Return what is wrong with the init containers, including sidecars."""
-        errors: list[FieldError] = []
-        names = [container.get("name") or "" for container in self.spec.get("containers") or ()]
-        for index, container in enumerate(self.spec.get("initContainers") or ()):
-            field_path, name = f"{path}[{index}]", container.get("name") or ""
-            errors += self._common(container, field_path)
-            errors += validate_restart_rules(container, field_path, init=True)
-            if name in names:
-                errors.append(duplicate(f"{field_path}.name", name))
-            elif name:
-                names.append(name)
-            errors += _host_ports([container], path)
-            if container.get("restartPolicy") == "Always":
-                errors += self._running(container, field_path)
-                continue
-            detail = "may not be set for init containers without restartPolicy=Always"
-            errors += [forbidden(f"{field_path}.{key}", detail)
-                       for key in _ONLY_RUNNING if container.get(key) is not None]  # fmt: skip
-            if not self.any_resize_policy:
-                errors += _restarts(container, field_path)
-        return errors
-
-    def validate_ephemeral(self, path: str) -> list[FieldError]:
-        """Return what is wrong with ephemeral containers."""
-        errors: list[FieldError] = []
-        others = [other.get("name") or "" for part in ("containers", "initContainers")
-                  for other in self.spec.get(part) or ()]  # fmt: skip
-        names = list(others)
-        detail = "cannot be set for an Ephemeral Container"
-        for index, container in enumerate(self.spec.get("ephemeralContainers") or ()):
-            field_path, name = f"{path}[{index}]", container.get("name") or ""
-            errors += self._common(container, field_path)
-            errors += validate_image(container, field_path)
-            if name in names:
-                errors.append(duplicate(f"{field_path}.name", name))
-            names.append(name)
-            target = container.get("targetContainerName")
-            if target and target not in others:
-                errors.append(not_found(f"{field_path}.targetContainerName", target))
-            errors += [forbidden(f"{field_path}.{part}", detail) for part in _NOT_FOR_EPHEMERAL
-                       if part in container and container[part] != _UNSET.get(part)]  # fmt: skip
-            for position, mount in enumerate(container.get("volumeMounts") or ()):
-                errors += [forbidden(f"{field_path}.volumeMounts[{position}].{part}", detail)
-                           for part in ("subPath", "subPathExpr") if mount.get(part)]  # fmt: skip
-        return errors
-
-    def _common(self, container: Object, path: str) -> list[FieldError]:
-        """Return what is wrong with the fields that all containers have, in upstream's order."""
-        name = container.get("name")
-        errors = (
-            faulty(f"{path}.name", name, is_dns1123_label(name))
-            if name
-            else [required(f"{path}.name")]
-        )
-        if not container.get("image"):
-            errors.append(required(f"{path}.image"))
-        policy = container.get("terminationMessagePolicy")
-        if policy != "File":
-            field_path = f"{path}.terminationMessagePolicy"
-            errors += enumerated(policy, field_path, _MESSAGE_POLICIES)
-        if ports := container.get("ports"):
-            errors += _ports(ports, f"{path}.ports")
-        if variables := container.get("env"):
-            errors += validate_env(variables, f"{path}.env")
-        if sources := container.get("envFrom"):
-            errors += validate_env_from(sources, f"{path}.envFrom")
-        if "volumeMounts" in container:
-            errors += validate_mounts(container, self.volumes, f"{path}.volumeMounts")
-        if "volumeDevices" in container:
-            errors += validate_devices(container, self.volumes, f"{path}.volumeDevices")
-        pull = container.get("imagePullPolicy")
-        if pull not in PULL_POLICIES:
-            errors += enumerated(pull, f"{path}.imagePullPolicy", PULL_POLICIES)
-        if resources := container.get("resources"):
-            field_path = f"{path}.resources"
-            errors += validate_resources(
-                resources, field_path, self.claims, any_pages=self.any_pages
-            )
-        if policies := container.get("resizePolicy"):
-            errors += self._resize_policies(policies, f"{path}.resizePolicy")
-        if context := container.get("securityContext"):
-            host_users = self.spec.get("hostUsers") is not False
-            field_path = f"{path}.securityContext"
-            errors += validate_container_security(context, field_path, host_users=host_users)
-        return errors
-
-    def _running(self, container: Object, path: str) -> list[FieldError]:
-        """Return what is wrong with the fields that only regular containers and sidecars have."""
-        errors = []
-        if (lifecycle := container.get("lifecycle")) is not None:
-            grace = self.spec.get("terminationGracePeriodSeconds")
-            errors += validate_lifecycle(lifecycle, f"{path}.lifecycle", grace)
-        return errors + validate_probes(container, path)
-
-    def _resize_policies(self, policies: Sequence[Object], path: str) -> list[FieldError]:
-        errors = []
-        seen: list[str] = []
-        for index, policy in enumerate(policies):
-            name, restart = policy.get("resourceName") or "", policy.get("restartPolicy") or ""
-            if name in seen:
-                errors.append(duplicate(f"{path}[{index}]", name))
-            seen.append(name)
-            errors += enumerated(name, path, ("cpu", "memory"))
-            errors += enumerated(restart, path, ("NotRequired", "RestartContainer"))
-            if self.spec.get("restartPolicy") == "Never" and restart != "NotRequired":
-                detail = "must be 'NotRequired' when pod `restartPolicy` is 'Never'"
-                errors.append(invalid(path, restart, detail))
-        return errors
-
-
-def validate_image(container: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the image of a container in a pod, where it is required."""
-    image = container.get("image") or ""
-    if image == image.strip():
-        return []
-    return [invalid(f"{path}.image", image, "must not have leading or trailing whitespace")]
-
-
-def _restarts(container: Object, path: str) -> list[FieldError]:
-    detail = "must not be set to 'RestartContainer' for non-sidecar initContainers"
-    return [invalid(f"{path}.resizePolicy[{index}].restartPolicy", "RestartContainer", detail)
-            for index, policy in enumerate(container.get("resizePolicy") or ())
-            if policy.get("restartPolicy") == "RestartContainer"]  # fmt: skip
-
-
-def _ports(ports: Sequence[Object], path: str) -> list[FieldError]:
-    errors = []
-    names: list[str] = []
-    for index, port in enumerate(ports):
-        field_path = f"{path}[{index}]"
-        if name := port.get("name"):
-            if faults := is_port_name(name):
-                errors += faulty(f"{field_path}.name", name, faults)
-            elif name in names:
-                errors.append(duplicate(f"{field_path}.name", name))
-            names.append(name)
-        if number := port.get("containerPort"):
-            errors += port_number(number, f"{field_path}.containerPort")
-        else:
-            errors.append(required(f"{field_path}.containerPort"))
-        if on_host := port.get("hostPort"):
-            errors += port_number(on_host, f"{field_path}.hostPort")
-        errors += protocol(port, field_path)
-    return errors
 
 
 def _host_ports(containers: Sequence[Object], path: str) -> list[FieldError]:
@@ -242,35 +46,162 @@ def _host_ports(containers: Sequence[Object], path: str) -> list[FieldError]:
     return errors
 
 
-_POLICIES: Final = ("Always", "Never", "OnFailure")
-_ACTIONS: Final = ("Restart", RESTART_ALL)
-_MAX_RULES, _MAX_CODES = 20, 255
+def _host_ports_of_init(container: Object, path: str) -> list[FieldError]:
+    """Check an init container as a list of its own, so that errors have index 0 as upstream's."""
+    return _host_ports([container], path.rpartition("[")[0])
 
 
-def validate_restart_rules(container: Object, path: str, *, init: bool = False) -> list[FieldError]:
-    """Return what is wrong with the restart policy and restart rules of a container.
-
-    Source: kubernetes pkg/apis/core/validation/validation.go, ``validateContainerRestartPolicy``.
-    """
-    policy, rules = container.get("restartPolicy"), container.get("restartPolicyRules") or ()
-    errors: list[FieldError] = []
-    if policy is not None:
-        errors += one_of(policy, f"{path}.restartPolicy", _POLICIES)
-    elif rules:
-        detail = "must specify restartPolicy when restart rules are used"
-        errors.append(required(f"{path}.restartPolicy", detail))
-        if init:
-            return errors
-    if len(rules) > _MAX_RULES:
-        errors.append(too_many(f"{path}.restartPolicyRules", len(rules), _MAX_RULES))
-    for index, rule in enumerate(rules):
-        field_path = f"{path}.restartPolicyRules[{index}]"
-        errors += one_of(rule.get("action"), f"{field_path}.action", _ACTIONS)
-        codes = rule.get("exitCodes")
-        if codes is None:
-            errors.append(required(f"{field_path}.exitCodes", "must be specified"))
-            continue
-        errors += one_of(codes.get("operator"), f"{field_path}.exitCodes.operator", ("In", "NotIn"))
-        if len(values := codes.get("values") or ()) > _MAX_CODES:
-            errors.append(too_many(f"{field_path}.exitCodes.values", len(values), _MAX_CODES))
+def _unique_name(name: str, path: str, names: set[str]) -> list[FieldError]:
+    errors = [duplicate(path, name)] if name in names else []
+    names.add(name)
     return errors
+
+
+def _unique_init_name(name: str, path: str, names: set[str], spec: Object) -> list[FieldError]:
+    errors = _unique_name(name, path, names)
+    # Upstream compares an empty name only with the names of regular containers.
+    regular = spec.get("containers") or ()
+    return errors if name or not all(container.get("name") for container in regular) else []
+
+
+def _target_exists(name: str, path: str, spec: Object) -> list[FieldError]:
+    targets = (*(spec.get("containers") or ()), *(spec.get("initContainers") or ()))
+    return [] if any(target.get("name") == name for target in targets) else [not_found(path, name)]
+
+
+def _resize_restart(policy: str, path: str, spec: Object) -> list[FieldError]:
+    if spec.get("restartPolicy") != "Never" or policy == "NotRequired":
+        return []
+    return [invalid(path, policy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'")]
+
+
+_PORT: Final = k8s.table(
+    k8s.optional("name", k8s.first(k8s.PORT_NAME, k8s.unique())),
+    k8s.required("containerPort", k8s.PORT_NUMBER),
+    k8s.optional("hostPort", k8s.PORT_NUMBER),
+    k8s.required("protocol", PROTOCOL),
+)
+_RESIZE_POLICY: Final = k8s.table(
+    k8s.required("resourceName", k8s.enum("cpu", "memory"), at=""),
+    k8s.required("restartPolicy", k8s.enum("NotRequired", "RestartContainer"), at=""),
+    k8s.text("restartPolicy", k8s.using(_resize_restart, "spec"), at=""),
+)
+
+
+def _resize_policies(policies: Sequence[Object], path: str, spec: Object) -> list[FieldError]:
+    """Return what is wrong with resize policies; only duplicates have an index upstream."""
+    errors = []
+    names = [policy.get("resourceName") or "" for policy in policies]
+    for index, policy in enumerate(policies):
+        if names[index] in names[:index]:
+            errors.append(duplicate(f"{path}[{index}]", names[index]))
+        errors += _RESIZE_POLICY(policy, path, spec=spec)
+    return errors
+
+
+_CONTAINER: Final = k8s.table(
+    k8s.required("name", k8s.DNS_LABEL),
+    k8s.required("image"),
+    k8s.required("terminationMessagePolicy", k8s.enum("File", "FallbackToLogsOnError")),
+    k8s.optional("ports", k8s.items(_PORT)),
+    k8s.optional("env", ENV),
+    k8s.optional("envFrom", ENV_FROM),
+    k8s.having("volumeMounts", k8s.using(validate_mounts, "volumes")),
+    k8s.having("volumeDevices", k8s.using(validate_devices, "volumes")),
+    k8s.required("imagePullPolicy", PULL_POLICY),
+    k8s.optional("resources", k8s.using(validate_resources, "claims", "any_huge_pages")),
+    k8s.optional("resizePolicy", k8s.using(_resize_policies, "spec")),
+    k8s.optional("securityContext", CONTAINER_SECURITY),
+)
+TRIMMED_IMAGE: Final = k8s.optional(
+    "image",
+    k8s.satisfies(
+        lambda image: image == image.strip(), "must not have leading or trailing whitespace"
+    ),
+)
+
+# Source: kubernetes pkg/apis/core/validation/validation.go, ``validateContainerRestartPolicy``.
+_RESTART_RULE: Final = k8s.table(
+    k8s.text("action", k8s.enum("Restart", RESTART_ALL)),
+    k8s.required_pointer(
+        "exitCodes",
+        k8s.text("operator", k8s.enum("In", "NotIn")),
+        k8s.optional("values", k8s.max_items(255)),
+        detail="must be specified",
+    ),
+)
+_RESTART_POLICY: Final = k8s.pointer("restartPolicy", k8s.enum("Always", "Never", "OnFailure"))
+_RESTART_RULES: Final = k8s.optional(
+    "restartPolicyRules", k8s.max_items(20), k8s.items(_RESTART_RULE)
+)
+_RULES_HAVE_POLICY: Final = k8s.having(
+    "restartPolicyRules",
+    k8s.required_pointer(
+        "restartPolicy", detail="must specify restartPolicy when restart rules are used"
+    ),
+)
+
+_NOT_FOR_INIT: Final = k8s.forbidden(
+    "may not be set for init containers without restartPolicy=Always"
+)
+_NO_RESTART: Final = k8s.rejected(
+    "must not be set to 'RestartContainer' for non-sidecar initContainers"
+)
+_NOT_A_SIDECAR: Final = k8s.table(
+    k8s.pointer("lifecycle", _NOT_FOR_INIT),
+    k8s.pointer("livenessProbe", _NOT_FOR_INIT),
+    k8s.pointer("readinessProbe", _NOT_FOR_INIT),
+    k8s.pointer("startupProbe", _NOT_FOR_INIT),
+    k8s.unless(
+        "any_resize_policy",
+        k8s.optional(
+            "resizePolicy",
+            k8s.items(
+                k8s.when(
+                    "restartPolicy", "RestartContainer", k8s.text("restartPolicy", _NO_RESTART)
+                )
+            ),
+        ),
+    ),
+)
+_NOT_FOR_EPHEMERAL: Final = k8s.forbidden("cannot be set for an Ephemeral Container")
+_EPHEMERAL_MOUNT: Final = k8s.table(
+    k8s.optional("subPath", _NOT_FOR_EPHEMERAL), k8s.optional("subPathExpr", _NOT_FOR_EPHEMERAL)
+)
+
+# The options of these tables are listed in `kactors.api.validation.pod_spec`.
+REGULAR_CONTAINERS: Final = k8s.table(
+    k8s.items(
+        _CONTAINER,
+        k8s.text("name", k8s.using(_unique_name, "container_names")),
+        HOOKS_AND_PROBES,
+        _RULES_HAVE_POLICY,
+        _RESTART_POLICY,
+        _RESTART_RULES,
+    ),
+    _host_ports,
+)
+INIT_CONTAINERS: Final = k8s.items(
+    _CONTAINER,
+    _RESTART_POLICY,
+    k8s.first(_RULES_HAVE_POLICY, _RESTART_RULES),
+    k8s.text("name", k8s.using(_unique_init_name, "container_names", "spec")),
+    _host_ports_of_init,
+    k8s.when("restartPolicy", "Always", HOOKS_AND_PROBES, otherwise=_NOT_A_SIDECAR),
+)
+EPHEMERAL_CONTAINERS: Final = k8s.items(
+    _CONTAINER,
+    TRIMMED_IMAGE,
+    k8s.text("name", k8s.using(_unique_name, "container_names")),
+    k8s.optional("targetContainerName", k8s.using(_target_exists, "spec")),
+    k8s.optional("ports", _NOT_FOR_EPHEMERAL),
+    k8s.optional("resources", _NOT_FOR_EPHEMERAL),
+    k8s.optional("resizePolicy", _NOT_FOR_EPHEMERAL),
+    k8s.pointer("restartPolicy", _NOT_FOR_EPHEMERAL),
+    k8s.optional("restartPolicyRules", _NOT_FOR_EPHEMERAL),
+    k8s.pointer("livenessProbe", _NOT_FOR_EPHEMERAL),
+    k8s.pointer("readinessProbe", _NOT_FOR_EPHEMERAL),
+    k8s.pointer("startupProbe", _NOT_FOR_EPHEMERAL),
+    k8s.pointer("lifecycle", _NOT_FOR_EPHEMERAL),
+    k8s.optional("volumeMounts", k8s.items(_EPHEMERAL_MOUNT)),
+)

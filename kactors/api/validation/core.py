@@ -2,49 +2,37 @@
 
 from typing import Final
 
-from kactors.api.field_errors import FieldError, forbidden, invalid, required
+from kactors.api.field_errors import FieldError, forbidden, invalid
 from kactors.api.meta import name_of, namespace_of
-from kactors.api.names import is_dns1123_subdomain, is_qualified_name
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.schema.types import as_internal
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import (
-    above_zero,
+    LABEL_SELECTOR,
+    PREEMPTION_POLICY,
     at_most_hundred_percent,
-    enumerated,
-    faulty,
     int_or_percent,
-    non_negative,
-    one_of,
     validate_label_selector,
 )
 from kactors.api.validation.metadata import (
+    CONDITIONS,
+    FINALIZER,
     immutable,
-    validate_condition_list,
-    validate_finalizers,
 )
 
 _HIGHEST_OF_USERS: Final = 1_000_000_000
 _OF_THE_SYSTEM: Final = {"system-cluster-critical": 2_000_000_000,
                          "system-node-critical": 2_000_001_000}  # fmt: skip
-_PREEMPTION: Final = ("PreemptLowerPriority", "Never")
-_STATES: Final = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
 _OF_EVENTS: Final = {"involvedObject": "core.ObjectReference", "source": "core.EventSource",
                      "related": "core.ObjectReference"}  # fmt: skip
 _KEPT_OF_EVENTS: Final = ("involvedObject", "reason", "message", "source", "firstTimestamp",
                           "lastTimestamp", "count", "reason", "type", "eventTime", "action",
                           "related", "reportingComponent", "reportingInstance")  # fmt: skip
 
-
-def validate_namespace(namespace: Object) -> list[FieldError]:
-    """Return what is wrong with a Namespace."""
-    finalizers = (namespace.get("spec") or {}).get("finalizers") or ()
-    return validate_finalizers(finalizers, "spec.finalizers", indexed=False)
-
-
-def validate_namespace_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a Namespace, whose spec does not change."""
-    del old
-    return validate_namespace(new)
+validate_namespace: Final = k8s.optional(
+    "spec", k8s.optional("finalizers", k8s.items(FINALIZER, indexed=False))
+)
+validate_namespace_update: Final = k8s.update(validate_namespace)
 
 
 def validate_namespace_status(new: Object, old: Object | None = None) -> list[FieldError]:
@@ -59,86 +47,96 @@ def validate_namespace_status(new: Object, old: Object | None = None) -> list[Fi
     return [invalid("status.Phase", phase, detail)]
 
 
-def validate_lease(lease: Object) -> list[FieldError]:
-    """Return what is wrong with a Lease."""
-    spec: Object = lease.get("spec") or {}
-    errors = above_zero(spec, "spec", "leaseDurationSeconds")
-    errors += non_negative(spec, "spec", "leaseTransitions")
-    strategy = spec.get("strategy")
-    if strategy is not None:
-        field_path = "spec.strategy.strategy"
-        errors += (
-            faulty(field_path, strategy, is_qualified_name(strategy))
-            if "/" in strategy
-            else one_of(strategy, field_path, ("OldestEmulationVersion",))
-        )
-    if spec.get("preferredHolder") and not strategy:
-        detail = "may only be specified if `strategy` is defined"
-        errors.append(forbidden("spec.preferredHolder", detail))
-    return errors
+def _lease_strategy(strategy: str, path: str) -> list[FieldError]:
+    return (k8s.LABEL_KEY if "/" in strategy else k8s.enum("OldestEmulationVersion"))(
+        strategy, path
+    )
 
 
-def validate_event(event: Object) -> list[FieldError]:
-    """Return what is wrong with an Event of the API version ``v1``."""
-    return _event(event, "reportingComponent")
+_NO_PREFERRED_HOLDER: Final = k8s.optional(
+    "preferredHolder", k8s.forbidden("may only be specified if `strategy` is defined")
+)
+validate_lease: Final = k8s.optional(
+    "spec",
+    k8s.pointer("leaseDurationSeconds", k8s.minimum(1, "must be greater than 0")),
+    k8s.optional("leaseTransitions", k8s.NON_NEGATIVE),
+    k8s.pointer("strategy", _lease_strategy, at="strategy.strategy"),
+    k8s.having("preferredHolder", k8s.when("strategy", "", _NO_PREFERRED_HOLDER)),
+)
 
 
-def _event(event: Object, controller: str) -> list[FieldError]:
-    """Return what is wrong with an Event; ``controller`` is the field that names its author."""
+def _hiding_value(rule: k8s.Rule) -> k8s.Check:
+    """Return a rule whose errors show an empty value, as upstream's for Events do."""
+    return lambda value, path: [invalid(path, "", error.detail) for error in rule(value, path)]
+
+
+def _at_most(limit: int) -> k8s.Check:
+    return _hiding_value(k8s.max_bytes(limit, f"can have at most {limit} characters"))
+
+
+def _event_namespace(event: Object, _: str) -> list[FieldError]:
     about = (event.get("involvedObject") or {}).get("namespace") or ""
     namespace = namespace_of(event)
-    mismatch = invalid("involvedObject.namespace", about, "does not match event.namespace")
-    errors = []
-    if not event.get("eventTime"):
-        if namespace not in ({about} if about else {"", "default"}):
-            errors.append(mismatch)
+    if event.get("eventTime"):
+        fits = about or namespace in {"default", "kube-system"}
     else:
-        if not about and namespace not in {"default", "kube-system"}:
-            errors.append(mismatch)
-        author = event.get("reportingComponent") or ""
-        if not author:
-            errors.append(required(controller))
-        errors += faulty(controller, author, is_qualified_name(author))
-        for name, limit in (("reportingInstance", 128), ("action", 128), ("reason", 128),
-                            ("message", 1024)):  # fmt: skip
-            text = event.get(name) or ""
-            if not text and name != "message":
-                errors.append(required(name))
-            if len(text.encode()) > limit:
-                errors.append(invalid(name, "", f"can have at most {limit} characters"))
-    return errors + faulty("namespace", namespace, is_dns1123_subdomain(namespace))
+        fits = namespace == about if about else namespace in {"", "default"}
+    return (
+        []
+        if fits
+        else [invalid("involvedObject.namespace", about, "does not match event.namespace")]
+    )
 
 
-def validate_new_event(event: Object) -> list[FieldError]:
-    """Return what is wrong with a new Event of the API version ``events.k8s.io/v1``."""
-    errors = _event(event, "reportingController") + _series(event)
-    if not event.get("eventTime"):
-        errors.append(required("eventTime"))
-    if (kind := event.get("type") or "") not in {"Normal", "Warning"}:
-        errors.append(invalid("type", "", f"has invalid value: {kind}"))
-    unset = [name for name in ("firstTimestamp", "lastTimestamp", "count") if event.get(name)]
-    if any((event.get("source") or {}).values()):
-        unset.append("source")
-    return errors + [invalid(name, "", "needs to be unset") for name in unset]
+def _event(controller: str) -> k8s.Rule:
+    """Return the rules of an Event; ``controller`` is the name of its author's field in errors."""
+    return k8s.table(
+        _event_namespace,
+        k8s.having(
+            "eventTime",
+            k8s.required("reportingComponent", at=controller),
+            k8s.text("reportingComponent", k8s.LABEL_KEY, at=controller),
+            k8s.required("reportingInstance", _at_most(128)),
+            k8s.required("action", _at_most(128)),
+            k8s.required("reason", _at_most(128)),
+            k8s.optional("message", _at_most(1024)),
+        ),
+        k8s.struct("metadata", k8s.text("namespace", k8s.DNS_SUBDOMAIN), at=""),
+    )
 
 
-def _series(event: Object) -> list[FieldError]:
-    series = event.get("series")
-    if series is None:
-        return []
-    errors = []
-    if (series.get("count") or 0) < 2:
-        errors.append(invalid("series.count", "", "should be at least 2"))
-    if not series.get("lastObservedTime"):
-        errors.append(required("series.lastObservedTime"))
-    return errors
+def _event_type(kind: str, path: str) -> list[FieldError]:
+    return (
+        [] if kind in {"Normal", "Warning"} else [invalid(path, "", f"has invalid value: {kind}")]
+    )
+
+
+validate_event: Final = _event("reportingComponent")
+_NEW_EVENT: Final = _event("reportingController")
+_SERIES: Final = k8s.pointer(
+    "series",
+    k8s.number("count", _hiding_value(k8s.minimum(2, "should be at least 2"))),
+    k8s.required("lastObservedTime"),
+)
+_UNSET: Final = _hiding_value(k8s.rejected("needs to be unset"))
+validate_new_event: Final = k8s.table(
+    _NEW_EVENT,
+    _SERIES,
+    k8s.required("eventTime"),
+    k8s.text("type", _event_type),
+    k8s.optional("firstTimestamp", _UNSET),
+    k8s.optional("lastTimestamp", _UNSET),
+    k8s.optional("count", _UNSET),
+    k8s.optional("source", _UNSET),
+)
+"""The rules of ``events.k8s.io/v1``, for an Event in the form of ``v1``."""
 
 
 def validate_new_event_update(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with a change of an Event in its newer version: the series may grow."""
-    errors = _event(new, "reportingController")
+    errors = _NEW_EVENT(new)
     if new.get("series") != old.get("series"):
-        errors += _series(new)
+        errors += _SERIES(new)
     for name in _KEPT_OF_EVENTS:
         after, before = new.get(name), old.get(name)
         if (after or None) == (before or None):
@@ -150,25 +148,19 @@ def validate_new_event_update(new: Object, old: Object) -> list[FieldError]:
     return errors
 
 
-def validate_priority_class(priority: Object) -> list[FieldError]:
-    """Return what is wrong with a PriorityClass."""
-    errors = []
+def _priority(priority: Object, _: str) -> list[FieldError]:
     name, value = name_of(priority), priority.get("value") or 0
     if name.startswith("system-"):
         fault = _system_class(name, value, bool(priority.get("globalDefault")))
-        if fault:
-            detail = "priority class names with 'system-' prefix are reserved for system use only."
-            errors.append(forbidden("metadata.name", f"{detail} error: {fault}"))
-    elif value > _HIGHEST_OF_USERS:
-        detail = f"maximum allowed value of a user defined priority is {_HIGHEST_OF_USERS}"
-        errors.append(forbidden("value", detail))
-    if (policy := priority.get("preemptionPolicy")) is not None:
-        errors += (
-            enumerated(policy, "preemptionPolicy", _PREEMPTION)
-            if policy
-            else [required("preemptionPolicy")]
-        )
-    return errors
+        detail = "priority class names with 'system-' prefix are reserved for system use only."
+        return [forbidden("metadata.name", f"{detail} error: {fault}")] if fault else []
+    detail = f"maximum allowed value of a user defined priority is {_HIGHEST_OF_USERS}"
+    return [forbidden("value", detail)] if value > _HIGHEST_OF_USERS else []
+
+
+validate_priority_class: Final = k8s.table(
+    _priority, k8s.pointer("preemptionPolicy", PREEMPTION_POLICY)
+)
 
 
 def _system_class(name: str, value: int, is_default: bool) -> str:
@@ -189,34 +181,30 @@ def validate_priority_class_update(new: Object, old: Object) -> list[FieldError]
     return errors + immutable(new.get(name), old.get(name), name)
 
 
-def validate_budget(budget: Object, *, any_value: bool = False) -> list[FieldError]:
-    """Return what is wrong with a PodDisruptionBudget."""
-    spec: Object = budget.get("spec") or {}
-    errors = []
-    names = ("minAvailable", "maxUnavailable")
-    if all(spec.get(name) is not None for name in names):
-        detail = "minAvailable and maxUnavailable cannot be both set"
-        shown = as_internal("policy.PodDisruptionBudgetSpec", spec)
-        errors.append(invalid("spec", shown, detail))
-    for name in names:
-        errors += int_or_percent(spec.get(name), f"spec.{name}")
-        errors += at_most_hundred_percent(spec.get(name), f"spec.{name}")
-    errors += validate_label_selector(spec.get("selector"), "spec.selector", any_value=any_value)
-    if (policy := spec.get("unhealthyPodEvictionPolicy")) is not None:
-        valid = ("AlwaysAllow", "IfHealthyBudget")
-        errors += one_of(policy, "spec.unhealthyPodEvictionPolicy", valid)
-    return errors
+def _one_bound(spec: Object, path: str) -> list[FieldError]:
+    if "minAvailable" not in spec or "maxUnavailable" not in spec:
+        return []
+    shown = as_internal("policy.PodDisruptionBudgetSpec", spec)
+    return [invalid(path, shown, "minAvailable and maxUnavailable cannot be both set")]
+
+
+validate_budget: Final = k8s.struct(
+    "spec",
+    _one_bound,
+    k8s.pointer("minAvailable", int_or_percent, at_most_hundred_percent),
+    k8s.pointer("maxUnavailable", int_or_percent, at_most_hundred_percent),
+    k8s.optional("selector", LABEL_SELECTOR),
+    k8s.pointer("unhealthyPodEvictionPolicy", k8s.enum("AlwaysAllow", "IfHealthyBudget")),
+)
 
 
 def validate_budget_update(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with a change of a PodDisruptionBudget."""
-    selector = (old.get("spec") or {}).get("selector")
-    return validate_budget(new, any_value=bool(validate_label_selector(selector, "")))
+    was_invalid = bool(validate_label_selector(field(old, "spec", "selector")))
+    return validate_budget(new, any_label_value=was_invalid)
 
 
-def validate_budget_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the status of a PodDisruptionBudget."""
-    del old
-    status: Object = new.get("status") or {}
-    errors = validate_condition_list(status.get("conditions") or (), "status.conditions")
-    return errors + non_negative(status, "status", *_STATES)
+validate_budget_status: Final = k8s.status(
+    k8s.optional("conditions", CONDITIONS),
+    k8s.non_negative("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"),
+)

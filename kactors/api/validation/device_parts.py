@@ -3,74 +3,55 @@
 Source: kubernetes pkg/apis/resource/validation/validation.go.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Final, TypeVar
+from collections.abc import Sequence
+from typing import Final
 
 from kactors.api.expressions.admission import TooExpensive, find_device_fault
 from kactors.api.field_errors import (
     FieldError,
-    duplicate,
     forbidden,
     invalid,
-    not_supported,
     required,
     too_long,
-    too_many,
 )
 from kactors.api.names import (
     is_c_identifier,
     is_dns1123_subdomain,
-    is_label_value,
-    is_qualified_name,
 )
 from kactors.api.objects import Object
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import faulty
-from kactors.api.validation.volume_sources import validate_driver_name
+from kactors.api.validation.volume_sources import DRIVER_NAME
 
-_T = TypeVar("_T")
 _LONGEST_POOL: Final = 253
 _LONGEST_IDENTIFIER: Final = 32
 _LONGEST_EXPRESSION: Final = 10 * 1024
-_EFFECTS: Final = ("NoExecute", "NoSchedule", "None")
 
 
-def each_of(
-    items: Sequence[_T],
-    path: str,
-    most: int,
-    check: Callable[[_T, str], Iterable[FieldError]],
-    key: Callable[[_T], Any] | None = None,
-) -> list[FieldError]:
-    """Return what is wrong with the items of a list.
+def limited(most: int, *checks: k8s.Check, key: k8s.Check | None = None) -> k8s.Rule:
+    """Return the rules of a list, as upstream's ``validateSlice`` and ``validateSet``.
+
+    A list that is too long is not examined further; duplicates come after all other errors.
 
     Args:
-        most: the maximum number of items.
-        key: returns the key that must be unique; None if duplicates are allowed.
+        key: the rule that finds duplicates.
     """
-    if len(items) > most:
-        return [too_many(path, len(items), most)]
-    errors = [
-        error for index, item in enumerate(items) for error in check(item, f"{path}[{index}]")
+    duplicates = [] if key is None else [k8s.items(key)]
+    return k8s.first(k8s.max_items(most), k8s.table(k8s.items(*checks), *duplicates))
+
+
+def unique_by(name: str) -> k8s.Rule:
+    """Return the rule that a field tells the items of a list apart."""
+    return k8s.text(name, k8s.unique(), at="")
+
+
+def map_entries(key_rule: k8s.Check, value_rule: k8s.Check) -> k8s.Check:
+    """Return the rules of a map; the errors of keys have the path of the map."""
+    return lambda entries, path: [
+        error
+        for key, value in entries.items()
+        for error in (*key_rule(key, path), *value_rule(value, f"{path}[{key}]"))
     ]
-    if key is not None:
-        keys = [key(item) for item in items]
-        errors += [duplicate(f"{path}[{index}]", key)
-                   for index, key in enumerate(keys) if key in keys[:index]]  # fmt: skip
-    return errors
-
-
-def limited_map(
-    items: Mapping[str, _T],
-    path: str,
-    most: int | None,
-    check_key: Callable[[str, str], Iterable[FieldError]],
-    check: Callable[[_T, str], Iterable[FieldError]],
-) -> list[FieldError]:
-    """Return what is wrong with the keys and values of a map."""
-    if most is not None and len(items) > most:
-        return [too_many(path, len(items), most)]
-    return [error for key, item in items.items()
-            for error in (*check_key(key, path), *check(item, f"{path}[{key}]"))]  # fmt: skip
 
 
 def validate_pool_name(name: str, path: str) -> list[FieldError]:
@@ -90,11 +71,8 @@ def validate_qualified_name(name: str, path: str) -> list[FieldError]:
         return []
     errors = []
     if slash:
-        errors += (
-            validate_driver_name(domain, path)
-            if domain
-            else [invalid(path, "", "the domain must not be empty")]
-        )
+        empty = invalid(path, "", "the domain must not be empty")
+        errors += DRIVER_NAME(domain, path) if domain else [empty]
         if not rest:
             return [*errors, invalid(path, "", "the name must not be empty")]
     identifier = rest if slash else domain
@@ -103,17 +81,7 @@ def validate_qualified_name(name: str, path: str) -> list[FieldError]:
     return errors + faulty(path, identifier, is_c_identifier(identifier))
 
 
-def validate_selectors(selectors: Sequence[Object], path: str) -> list[FieldError]:
-    """Return what is wrong with the CEL selectors for devices."""
-    return each_of(selectors, path, 32, _selector)
-
-
-def _selector(selector: Object, path: str) -> list[FieldError]:
-    if (cel := selector.get("cel")) is None:
-        return [required(f"{path}.cel")]
-    expression, path = cel.get("expression") or "", f"{path}.cel.expression"
-    if len(expression.encode()) > _LONGEST_EXPRESSION:
-        return [too_long(path, _LONGEST_EXPRESSION)]
+def _expression(expression: str, path: str) -> list[FieldError]:
     try:
         fault = find_device_fault(expression)
     except TooExpensive as problem:
@@ -121,67 +89,46 @@ def _selector(selector: Object, path: str) -> list[FieldError]:
     return [invalid(path, expression, fault)] if fault else []
 
 
-def validate_device_taint(taint: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with a device taint."""
-    key, value, effect = (taint.get(name) or "" for name in ("key", "value", "effect"))
-    errors = faulty(f"{path}.key", key, is_qualified_name(key))
-    errors += faulty(f"{path}.value", value, is_label_value(value))
-    if not effect:
-        errors.append(required(f"{path}.effect"))
-    elif effect not in _EFFECTS:
-        errors.append(not_supported(f"{path}.effect", effect, _EFFECTS))
-    return errors
+_CEL: Final = k8s.text("expression", k8s.first(k8s.max_bytes(_LONGEST_EXPRESSION), _expression))
+SELECTORS: Final = k8s.optional("selectors", limited(32, k8s.required_pointer("cel", _CEL)))
+_EFFECT: Final = k8s.enum("NoExecute", "NoSchedule", "None")
+validate_device_taint: Final = k8s.table(
+    k8s.text("key", k8s.LABEL_KEY),
+    k8s.optional("value", k8s.LABEL_VALUE),
+    k8s.required("effect", _EFFECT),
+)
+DEVICE_TOLERATION: Final = k8s.table(
+    k8s.optional("key", k8s.LABEL_KEY),
+    k8s.required("operator", k8s.enum("Equal", "Exists")),
+    k8s.when("operator", "Equal", k8s.optional("value", k8s.LABEL_VALUE)),
+    k8s.when(
+        "operator",
+        "Exists",
+        k8s.optional("value", k8s.rejected("must be empty for operator `Exists`")),
+    ),
+    k8s.optional("effect", _EFFECT),
+)
 
 
-def validate_device_toleration(toleration: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with a device toleration."""
-    key, value = toleration.get("key") or "", toleration.get("value") or ""
-    operator, effect = toleration.get("operator") or "", toleration.get("effect") or ""
-    errors = faulty(f"{path}.key", key, is_qualified_name(key)) if key else []
-    if operator == "Exists":
-        if value:
-            detail = "must be empty for operator `Exists`"
-            errors.append(invalid(f"{path}.value", value, detail))
-    elif operator == "Equal":
-        errors += faulty(f"{path}.value", value, is_label_value(value))
-    elif operator:
-        errors.append(not_supported(f"{path}.operator", operator, ("Equal", "Exists")))
-    else:
-        errors.append(required(f"{path}.operator"))
-    if effect and effect not in _EFFECTS:
-        errors.append(not_supported(f"{path}.effect", effect, _EFFECTS))
-    return errors
-
-
-def validate_binding_conditions(obj: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the binding conditions of a device."""
+def _paired_conditions(device: Object, path: str) -> list[FieldError]:
     wanted, failures = "bindingConditions", "bindingFailureConditions"
-    errors: list[FieldError] = []
-    for name in (wanted, failures):
-        errors += each_of(
-            obj.get(name) or (),
-            f"{path}.{name}",
-            4,
-            lambda name, field_path: faulty(field_path, name, is_qualified_name(name)),
+    conditions: Sequence[str] = device.get(wanted) or ()
+    others: Sequence[str] = device.get(failures) or ()
+    disjoint = k8s.satisfies(
+        lambda other: other not in conditions, f"{failures} must not overlap with {wanted}"
+    )
+    errors = k8s.items(k8s.unique(), disjoint)(others, f"{path}.{failures}")
+    if bool(conditions) != bool(others):
+        missing, present = (failures, wanted) if conditions else (wanted, failures)
+        errors.append(
+            invalid(f"{path}.{missing}", None, f"{missing} are required to use {present}")
         )
-    conditions: Sequence[str] = obj.get(wanted) or ()
-    others: Sequence[str] = obj.get(failures) or ()
-    errors += [
-        duplicate(f"{path}.{wanted}[{index}]", condition)
-        for index, condition in enumerate(conditions)
-        if condition in conditions[:index]
-    ]
-    for index, other in enumerate(others):
-        where = f"{path}.{failures}[{index}]"
-        if other in others[:index]:
-            errors.append(duplicate(where, other))
-        if other in conditions:
-            detail = f"{failures} must not overlap with {wanted}"
-            errors.append(invalid(where, other, detail))
-    if others and not conditions:
-        detail = f"{wanted} are required to use {failures}"
-        errors.append(invalid(f"{path}.{wanted}", obj.get(wanted), detail))
-    if conditions and not others:
-        detail = f"{failures} are required to use {wanted}"
-        errors.append(invalid(f"{path}.{failures}", obj.get(failures), detail))
     return errors
+
+
+BINDING_CONDITIONS: Final = k8s.table(
+    k8s.optional("bindingConditions", limited(4, k8s.LABEL_KEY)),
+    k8s.optional("bindingFailureConditions", limited(4, k8s.LABEL_KEY)),
+    k8s.optional("bindingConditions", k8s.items(k8s.unique())),
+    _paired_conditions,
+)

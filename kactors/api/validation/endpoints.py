@@ -4,74 +4,63 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``validateEndpointSub
 pkg/apis/discovery/validation/validation.go.
 """
 
-from collections.abc import Sequence
 from typing import Final
 
-from kactors.api.field_errors import FieldError, duplicate, invalid, required, too_many
+from kactors.api.field_errors import FieldError, invalid, required, too_many
 from kactors.api.names import (
     is_dns1123_label,
     is_dns1123_subdomain,
-    is_label_value,
-    is_qualified_name,
 )
 from kactors.api.objects import Object
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.addresses import (
     address_warnings,
     validate_address,
     validate_canonical_address,
     validate_reachable_address,
 )
-from kactors.api.validation.common import (
-    PROTOCOLS,
-    enumerated,
-    faulty,
-    one_of,
-    port_number,
-    protocol,
-)
+from kactors.api.validation.common import PROTOCOL
 from kactors.api.validation.metadata import immutable, validate_labels
 
-_MAX_ENDPOINTS, _MAX_ADDRESSES, _MAX_PORTS, _MAX_HINTS = 1000, 100, 20_000, 8
-_MAX_LABELS: Final = 16
 _CONTROLLERS: Final = (
     "endpointslice-controller.k8s.io", "endpointslicemirroring-controller.k8s.io"
 )  # fmt: skip
 _KINDS: Final = ("FQDN", "IPv4", "IPv6")
 
 
-def validate_endpoints(endpoints: Object) -> list[FieldError]:
-    """Return what is wrong with Endpoints."""
-    errors = []
-    for index, subset in enumerate(endpoints.get("subsets") or ()):
-        field_path = f"subsets[{index}]"
-        ready, others = subset.get("addresses") or (), subset.get("notReadyAddresses") or ()
-        if not ready and not others:
-            detail = "must specify `addresses` or `notReadyAddresses`"
-            errors.append(required(field_path, detail))
-        for name, addresses in (("addresses", ready), ("notReadyAddresses", others)):
-            for position, address in enumerate(addresses):
-                errors += _point(address, f"{field_path}.{name}[{position}]")
-        ports = subset.get("ports") or ()
-        for position, port in enumerate(ports):
-            inner = f"{field_path}.ports[{position}]"
-            if name := port.get("name"):
-                errors += faulty(f"{inner}.name", name, is_dns1123_label(name))
-            elif len(ports) > 1:
-                errors.append(required(f"{inner}.name"))
-            errors += port_number(port.get("port"), f"{inner}.port") + protocol(port, inner)
-            if (text := port.get("appProtocol")) is not None:
-                errors += faulty(f"{inner}.appProtocol", text, is_qualified_name(text))
-    return errors
+def _has_addresses(subset: Object, path: str) -> list[FieldError]:
+    if subset.get("addresses") or subset.get("notReadyAddresses"):
+        return []
+    return [required(path, "must specify `addresses` or `notReadyAddresses`")]
 
 
-def _point(point: Object, path: str) -> list[FieldError]:
-    address = point.get("ip") or ""
-    errors = validate_address(f"{path}.ip", address)
-    if name := point.get("hostname"):
-        errors += faulty(f"{path}.hostname", name, is_dns1123_label(name))
-    if (name := point.get("nodeName")) is not None:
-        errors += faulty(f"{path}.nodeName", name, is_dns1123_subdomain(name))
-    return errors + validate_reachable_address(f"{path}.ip", address)
+_POINT: Final = k8s.table(
+    k8s.text("ip", validate_address),
+    k8s.optional("hostname", k8s.DNS_LABEL),
+    k8s.pointer("nodeName", k8s.DNS_SUBDOMAIN),
+    k8s.text("ip", validate_reachable_address),
+)
+_PORTS: Final = k8s.items(
+    k8s.unless("single_port", k8s.required("name")),
+    k8s.optional("name", k8s.DNS_LABEL),
+    k8s.number("port", k8s.PORT_NUMBER),
+    k8s.required("protocol", PROTOCOL),
+    k8s.pointer("appProtocol", k8s.LABEL_KEY),
+)
+_SUBSET: Final = k8s.table(
+    _has_addresses,
+    k8s.optional("addresses", k8s.items(_POINT)),
+    k8s.optional("notReadyAddresses", k8s.items(_POINT)),
+    k8s.optional("ports", lambda ports, path: _PORTS(ports, path, single_port=len(ports) == 1)),
+)
+validate_endpoints: Final = k8s.optional("subsets", k8s.items(_SUBSET))
+
+
+def validate_endpoints_update(new: Object, old: Object) -> list[FieldError]:
+    """Return what is wrong with an update of Endpoints; invalid old addresses may remain."""
+    if new.get("subsets") == old.get("subsets"):
+        return []
+    return validate_endpoints(new)
 
 
 def endpoints_warnings(endpoints: Object, old: Object | None) -> list[str]:
@@ -110,23 +99,9 @@ def endpoint_slice_warnings(piece: Object, old: Object | None) -> list[str]:
     ]
 
 
-def validate_endpoints_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of Endpoints; invalid old addresses may remain."""
-    if new.get("subsets") == old.get("subsets"):
-        return []
-    return validate_endpoints(new)
-
-
 def validate_endpoint_slice(piece: Object) -> list[FieldError]:
     """Return what is wrong with an EndpointSlice."""
-    kind = piece.get("addressType") or ""
-    errors = enumerated(kind, "addressType", _KINDS) + _ports(piece.get("ports") or ())
-    endpoints: Sequence[Object] = piece.get("endpoints") or ()
-    if len(endpoints) > _MAX_ENDPOINTS:
-        return [*errors, too_many("endpoints", len(endpoints), _MAX_ENDPOINTS)]
-    for index, endpoint in enumerate(endpoints):
-        errors += _endpoint(endpoint, kind, f"endpoints[{index}]")
-    return errors
+    return _SLICE(piece, address_type=piece.get("addressType"))
 
 
 def validate_endpoint_slice_update(new: Object, old: Object) -> list[FieldError]:
@@ -136,40 +111,18 @@ def validate_endpoint_slice_update(new: Object, old: Object) -> list[FieldError]
     return errors + immutable(new.get("addressType"), old.get("addressType"), "addressType")
 
 
-def _endpoint(endpoint: Object, kind: str, path: str) -> list[FieldError]:
-    addresses, field_path = endpoint.get("addresses") or (), f"{path}.addresses"
-    errors = []
-    if not addresses:
-        errors.append(required(field_path, "must contain at least 1 address"))
-    elif len(addresses) > _MAX_ADDRESSES:
-        errors.append(too_many(field_path, len(addresses), _MAX_ADDRESSES))
-    for index, address in enumerate(addresses):
-        errors += _address(address, kind, f"{field_path}[{index}]", field_path)
-    if (name := endpoint.get("nodeName")) is not None:
-        errors += faulty(f"{path}.nodeName", name, is_dns1123_subdomain(name))
-    if topology := endpoint.get("deprecatedTopology"):
-        field_path = f"{path}.deprecatedTopology"
-        if len(topology) > _MAX_LABELS:
-            errors.append(too_many(field_path, len(topology), _MAX_LABELS))
-        errors += validate_labels(topology, field_path)
-    if (name := endpoint.get("hostname")) is not None:
-        errors += faulty(f"{path}.hostname", name, is_dns1123_label(name))
-    if hints := endpoint.get("hints"):
-        errors += _hints(hints, f"{path}.hints")
-    return errors
-
-
-def _address(text: str, kind: str, path: str, parent: str) -> list[FieldError]:
+def _address(text: str, path: str, kind: str) -> list[FieldError]:
     if kind == "FQDN":
         return _validate_domain_name(text, path)
     if kind not in _KINDS:
         return []
     check = validate_address if kind == "IPv4" else validate_canonical_address
-    if errors := check(path, text):
+    if errors := check(text, path):
         return errors
     if (":" in text) != (kind == "IPv6"):
-        errors.append(invalid(parent, text, f"must be an {kind} address"))
-    return errors + validate_reachable_address(path, text)
+        list_path = path.rpartition("[")[0]  # upstream omits the index
+        errors.append(invalid(list_path, text, f"must be an {kind} address"))
+    return errors + validate_reachable_address(text, path)
 
 
 def _validate_domain_name(text: str, path: str) -> list[FieldError]:
@@ -188,35 +141,36 @@ def _validate_domain_name(text: str, path: str) -> list[FieldError]:
     return []
 
 
-def _ports(ports: Sequence[Object]) -> list[FieldError]:
-    if len(ports) > _MAX_PORTS:
-        return [too_many("ports", len(ports), _MAX_PORTS)]
-    errors = []
-    names: list[str] = []
-    for index, port in enumerate(ports):
-        field_path, name = f"ports[{index}]", port.get("name") or ""
-        if name:
-            errors += faulty(f"{field_path}.name", name, is_dns1123_label(name))
-        if name in names:
-            errors.append(duplicate(f"{field_path}.name", name))
-        names.append(name)
-        errors += one_of(port.get("protocol"), f"{field_path}.protocol", PROTOCOLS)
-        if (text := port.get("appProtocol")) is not None:
-            errors += faulty(f"{field_path}.appProtocol", text, is_qualified_name(text))
-    return errors
-
-
 def _hints(hints: Object, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
-    for part, check in (("forZones", is_label_value), ("forNodes", is_dns1123_subdomain)):
+    for part, names in _HINT_NAMES.items():
         entries = hints.get(part) or ()
-        if len(entries) > _MAX_HINTS:
-            return [*errors, too_many(f"{path}.{part}", len(entries), _MAX_HINTS)]
-        names: list[str] = []
-        for index, hint in enumerate(entries):
-            field_path, name = f"{path}.{part}[{index}].name", hint.get("name") or ""
-            if name in names:
-                errors.append(duplicate(field_path, name))
-            names.append(name)
-            errors += faulty(field_path, name, check(name))
+        if len(entries) > 8:
+            return [*errors, too_many(f"{path}.{part}", len(entries), 8)]
+        errors += names(entries, f"{path}.{part}")
     return errors
+
+
+_HINT_NAMES: Final = {
+    "forZones": k8s.items(k8s.text("name", k8s.unique(), k8s.LABEL_VALUE)),
+    "forNodes": k8s.items(k8s.text("name", k8s.unique(), k8s.DNS_SUBDOMAIN)),
+}
+_ADDRESSES: Final = k8s.table(k8s.max_items(100), k8s.items(k8s.using(_address, "address_type")))
+_ENDPOINT: Final = k8s.table(
+    k8s.required("addresses", _ADDRESSES, detail="must contain at least 1 address"),
+    k8s.pointer("nodeName", k8s.DNS_SUBDOMAIN),
+    k8s.optional("deprecatedTopology", k8s.max_items(16), validate_labels),
+    k8s.pointer("hostname", k8s.DNS_LABEL),
+    k8s.optional("hints", _hints),
+)
+_SLICE_PORT: Final = k8s.table(
+    k8s.optional("name", k8s.DNS_LABEL),
+    k8s.text("name", k8s.unique()),
+    k8s.text("protocol", PROTOCOL),
+    k8s.pointer("appProtocol", k8s.LABEL_KEY),
+)
+_SLICE: Final = k8s.table(
+    k8s.required("addressType", k8s.enum(*_KINDS)),
+    k8s.optional("ports", k8s.first(k8s.max_items(20_000), k8s.items(_SLICE_PORT))),
+    k8s.optional("endpoints", k8s.first(k8s.max_items(1000), k8s.items(_ENDPOINT))),
+)

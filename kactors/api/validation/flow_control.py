@@ -9,22 +9,17 @@ from typing import Final
 
 from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
 from kactors.api.meta import annotations_of, name_of
-from kactors.api.names import is_dns1123_label, is_dns1123_subdomain
+from kactors.api.names import is_dns1123_label
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
-from kactors.api.validation.common import faulty
+from kactors.api.validation import rules as k8s
+from kactors.api.validation.common import wildcard_alone
 from kactors.api.validation.metadata import validate_conditions
 
-_SUBJECTS: Final = {"Group": "group", "ServiceAccount": "serviceAccount", "User": "user"}
 _VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update",
                  "watch")  # fmt: skip
-_LARGEST_PRECEDENCE: Final = 10_000
-_MAX_QUEUES: Final = 10_000_000
 _MAX_ENTROPY_BITS: Final = 60
 _PRESERVED: Final = "flowcontrol.k8s.io/v1beta3-preserve-zero-concurrency-shares"
-_RESOURCES: Final = (
-    ("apiGroups", "api group", "api groups"), ("resources", "resource", "resources"),
-)  # fmt: skip
 
 
 def _anybody(groups: Sequence[str]) -> list[Object]:
@@ -65,32 +60,122 @@ _FIXED_LEVELS: Final = {
 }
 
 
+def _first_precedence(precedence: int, path: str, name: str) -> list[FieldError]:
+    detail = "only the schema named 'exempt' may have matchingPrecedence 1"
+    return [invalid(path, precedence, detail)] if precedence == 1 and name != "exempt" else []
+
+
+def _distinguisher(method: Object, path: str) -> list[FieldError]:
+    if method.get("type") in (valid := ("ByNamespace", "ByUser")):
+        return []
+    shown = as_internal("flowcontrol.FlowDistinguisherMethod", method)
+    return [not_supported(f"{path}.type", shown, valid)]
+
+
+def _has_rules(rule: Object, path: str) -> list[FieldError]:
+    if rule.get("resourceRules") or rule.get("nonResourceRules"):
+        return []
+    detail = "at least one of resourceRules and nonResourceRules has to be non-empty"
+    return [required(path, detail)]
+
+
+def _subject(subject: Object, path: str) -> list[FieldError]:
+    kind = subject["kind"]
+    name, rule = _SUBJECTS[kind]
+    detail = f"{name} is required when subject kind is '{kind}'"
+    return k8s.required_pointer(name, rule, detail=detail)(subject, path) + [
+        forbidden(f"{path}.{name}", f"{name} is forbidden when subject kind is not '{other}'")
+        for other, (name, _) in _SUBJECTS.items()
+        if other != kind and name in subject
+    ]
+
+
+def _known_verbs(verbs: Sequence[str], path: str) -> list[FieldError]:
+    return [] if "*" in verbs or set(verbs) <= set(_VERBS) else [not_supported(path, verbs, _VERBS)]
+
+
+def _namespace_faults(name: str) -> list[str]:
+    intro = "each member of this list must be '*' or a DNS-1123 label; "
+    return [intro + fault for fault in is_dns1123_label(name)]
+
+
+def _wildcard_or(plural: str, item_rule: k8s.Rule) -> k8s.Check:
+    """Return the rule of a list that is ``*`` alone, or else has valid items."""
+    alone, listed = wildcard_alone(plural), k8s.items(item_rule)
+    return lambda values, path: (alone if "*" in values else listed)(values, path)
+
+
+_SUBJECTS: Final = {
+    "ServiceAccount": (
+        "serviceAccount",
+        k8s.table(
+            k8s.when("name", "*", otherwise=k8s.required("name", k8s.DNS_SUBDOMAIN)),
+            k8s.required(
+                "namespace", k8s.DNS_LABEL, detail="must specify namespace for service account"
+            ),
+        ),
+    ),
+    "User": ("user", k8s.required("name")),
+    "Group": ("group", k8s.required("name")),
+}
+"""The field of each kind of subject, and its rules."""
+_SUBJECT: Final = k8s.first(k8s.text("kind", k8s.enum(*sorted(_SUBJECTS))), _subject)
+_RULE_VERBS: Final = k8s.required(
+    "verbs", wildcard_alone("verbs"), _known_verbs, detail="verbs must contain at least one value"
+)
+_AT_LEAST_ONE: Final = "resource rules must supply at least one"
+_NO_NAMESPACE: Final = (
+    "resource rules that are not cluster scoped must supply at least one namespace"
+)
+_RESOURCE_RULE: Final = k8s.table(
+    _RULE_VERBS,
+    k8s.required("apiGroups", wildcard_alone("api groups"), detail=f"{_AT_LEAST_ONE} api group"),
+    k8s.required("resources", wildcard_alone("resources"), detail=f"{_AT_LEAST_ONE} resource"),
+    k8s.when("clusterScope", True, otherwise=k8s.required("namespaces", detail=_NO_NAMESPACE)),
+    k8s.optional("namespaces", _wildcard_or("namespaces", k8s.formatted(_namespace_faults))),
+)
+_URL: Final = k8s.first(
+    k8s.satisfies(bool, "must not be empty"),
+    k8s.satisfies(lambda url: url.startswith("/"), "must start with slash"),
+    k8s.satisfies(lambda url: " " not in url, "must not contain white-space"),
+    k8s.satisfies(lambda url: "//" not in url, "must not contain double slash"),
+    k8s.satisfies(
+        lambda url: "*" not in url.removesuffix("/*"), "wildcard can only do suffix matching"
+    ),
+)
+_URLS: Final = k8s.required(
+    "nonResourceURLs",
+    _wildcard_or("non-resource URLs", _URL),
+    detail="nonResourceURLs must contain at least one value",
+)
+_RULE: Final = k8s.table(
+    k8s.required(
+        "subjects", k8s.items(_SUBJECT), detail="subjects must contain at least one value"
+    ),
+    _has_rules,
+    k8s.optional("resourceRules", k8s.items(_RESOURCE_RULE)),
+    k8s.optional("nonResourceRules", k8s.items(_RULE_VERBS, _URLS)),
+)
+_SCHEMA_SPEC: Final = k8s.table(
+    k8s.number(
+        "matchingPrecedence",
+        k8s.minimum(1, "must be a positive value"),
+        k8s.maximum(10_000, "must not be greater than 10000"),
+        k8s.using(_first_precedence, "name"),
+    ),
+    k8s.pointer("distinguisherMethod", _distinguisher),
+    k8s.struct(
+        "priorityLevelConfiguration",
+        k8s.required("name", k8s.DNS_SUBDOMAIN, detail="must reference a priority level"),
+    ),
+    k8s.optional("rules", k8s.items(_RULE)),
+)
+
+
 def validate_flow_schema(schema: Object) -> list[FieldError]:
     """Return what is wrong with a FlowSchema."""
     spec, name = schema.get("spec") or {}, name_of(schema)
-    precedence, path = spec.get("matchingPrecedence") or 0, "spec.matchingPrecedence"
-    errors = []
-    if precedence <= 0:
-        errors.append(invalid(path, precedence, "must be a positive value"))
-    if precedence > _LARGEST_PRECEDENCE:
-        detail = f"must not be greater than {_LARGEST_PRECEDENCE}"
-        errors.append(invalid(path, precedence, detail))
-    if precedence == 1 and name != "exempt":
-        detail = "only the schema named 'exempt' may have matchingPrecedence 1"
-        errors.append(invalid(path, precedence, detail))
-    method, valid = spec.get("distinguisherMethod"), ("ByNamespace", "ByUser")
-    if method is not None and method.get("type") not in valid:
-        shown = as_internal("flowcontrol.FlowDistinguisherMethod", method)
-        errors.append(not_supported("spec.distinguisherMethod.type", shown, valid))
-    level = (spec.get("priorityLevelConfiguration") or {}).get("name") or ""
-    path = "spec.priorityLevelConfiguration.name"
-    errors += (
-        faulty(path, level, is_dns1123_subdomain(level))
-        if level
-        else [required(path, "must reference a priority level")]
-    )
-    for index, rule in enumerate(spec.get("rules") or ()):
-        errors += _rule(rule, f"spec.rules[{index}]")
+    errors = _SCHEMA_SPEC(spec, "spec", name=name)
     if name in _FIXED_SCHEMAS and spec != _FIXED_SCHEMAS[name]:
         shown = as_internal("flowcontrol.FlowSchemaSpec", spec)
         errors.append(invalid("spec", shown, f"spec of '{name}' must equal the fixed value"))
@@ -103,146 +188,83 @@ def validate_flow_schema_status(new: Object, old: Object) -> list[FieldError]:
     return validate_conditions(new, "status.conditions")
 
 
-def _rule(rule: Object, path: str) -> list[FieldError]:
-    errors = []
-    subjects = rule.get("subjects") or ()
-    if not subjects:
-        detail = "subjects must contain at least one value"
-        errors.append(required(f"{path}.subjects", detail))
-    for index, subject in enumerate(subjects):
-        errors += _subject(subject, f"{path}.subjects[{index}]")
-    resources, others = rule.get("resourceRules") or (), rule.get("nonResourceRules") or ()
-    if not resources and not others:
-        detail = "at least one of resourceRules and nonResourceRules has to be non-empty"
-        errors.append(required(path, detail))
-    for index, resource in enumerate(resources):
-        errors += _resource_rule(resource, f"{path}.resourceRules[{index}]")
-    for index, other in enumerate(others):
-        field_path = f"{path}.nonResourceRules[{index}]"
-        errors += _verbs(other, field_path)
-        urls = other.get("nonResourceURLs") or ()
-        if not urls:
-            detail = "nonResourceURLs must contain at least one value"
-            errors.append(required(f"{field_path}.nonResourceURLs", detail))
-        elif "*" not in urls:
-            for position, url in enumerate(urls):
-                errors += _url(url, f"{field_path}.nonResourceURLs[{position}]")
-        elif len(urls) > 1:
-            detail = "if '*' is present, must not specify other non-resource URLs"
-            errors.append(invalid(f"{field_path}.nonResourceURLs", urls, detail))
-    return errors
-
-
-def _subject(subject: Object, path: str) -> list[FieldError]:
-    kind = subject.get("kind") or ""
-    if kind not in _SUBJECTS:
-        return [not_supported(f"{path}.kind", kind, ("Group", "ServiceAccount", "User"))]
-    field = _SUBJECTS[kind]
-    field_path, named = f"{path}.{field}", subject.get(field)
-    errors = []
-    if named is None:
-        errors.append(required(field_path, f"{field} is required when subject kind is '{kind}'"))
+def _hand_fits(queuing: Object, path: str) -> list[FieldError]:
+    queues, hand = queuing.get("queues") or 0, queuing["handSize"]
+    if hand > queues:
+        detail = f"should not be greater than queues ({queues})"
+    elif ceil(log2(queues) * hand) > _MAX_ENTROPY_BITS:
+        detail = (
+            f"required entropy bits of deckSize {queues} and handSize {hand} should not be greater "
+            f"than {_MAX_ENTROPY_BITS}"
+        )
     else:
-        name = named.get("name") or ""
-        if not name:
-            errors.append(required(f"{field_path}.name"))
-        elif kind == "ServiceAccount" and name != "*":
-            errors += faulty(f"{field_path}.name", name, is_dns1123_subdomain(name))
-        if kind == "ServiceAccount":
-            namespace = named.get("namespace") or ""
-            errors += (
-                faulty(f"{field_path}.namespace", namespace, is_dns1123_label(namespace))
-                if namespace
-                else [
-                    required(
-                        f"{field_path}.namespace", "must specify namespace for service account"
-                    )
-                ]
-            )
-    others = {"ServiceAccount": "serviceAccount", "User": "user", "Group": "group"}
-    return errors + [
-        forbidden(f"{path}.{name}", f"{name} is forbidden when subject kind is not '{other}'")
-        for other, name in others.items()
-        if other != kind and subject.get(name) is not None
-    ]
+        return []
+    return [invalid(f"{path}.handSize", hand, detail)]
 
 
-def _verbs(rule: Object, path: str) -> list[FieldError]:
-    verbs = rule.get("verbs") or []
-    if not verbs:
-        return [required(f"{path}.verbs", "verbs must contain at least one value")]
-    if "*" in verbs:
-        detail = "if '*' is present, must not specify other verbs"
-        return [invalid(f"{path}.verbs", verbs, detail)] if len(verbs) > 1 else []
-    return [] if set(verbs) <= set(_VERBS) else [not_supported(f"{path}.verbs", verbs, _VERBS)]
-
-
-def _resource_rule(rule: Object, path: str) -> list[FieldError]:
-    errors = _verbs(rule, path)
-    for name, singular, many in _RESOURCES:
-        values = rule.get(name) or []
-        if not values:
-            detail = f"resource rules must supply at least one {singular}"
-            errors.append(required(f"{path}.{name}", detail))
-        elif len(values) > 1 and "*" in values:
-            detail = f"if '*' is present, must not specify other {many}"
-            errors.append(invalid(f"{path}.{name}", values, detail))
-    namespaces, field_path = rule.get("namespaces") or [], f"{path}.namespaces"
-    if not namespaces and not rule.get("clusterScope"):
-        detail = "resource rules that are not cluster scoped must supply at least one namespace"
-        errors.append(required(field_path, detail))
-    elif "*" in namespaces:
-        if len(namespaces) > 1:
-            detail = "if '*' is present, must not specify other namespaces"
-            errors.append(invalid(field_path, namespaces, detail))
-    else:
-        intro = "each member of this list must be '*' or a DNS-1123 label; "
-        errors += [invalid(f"{field_path}[{index}]", name, intro + fault)
-                   for index, name in enumerate(namespaces)
-                   for fault in is_dns1123_label(name)]  # fmt: skip
-    return errors
-
-
-def _url(url: str, path: str) -> list[FieldError]:
-    wildcards = url.count("*")
-    rules = (
-        (not url, "must not be empty"),
-        (not url.startswith("/"), "must start with slash"),
-        (" " in url, "must not contain white-space"),
-        ("//" in url, "must not contain double slash"),
-        (
-            wildcards > 1 or (wildcards == 1 and not url.endswith("/*")),
-            "wildcard can only do suffix matching",
+_POSITIVE: Final = k8s.minimum(1, "must be positive")
+_QUEUING: Final = k8s.table(
+    k8s.number("queueLengthLimit", _POSITIVE),
+    k8s.number("queues", _POSITIVE, k8s.maximum(10_000_000, "must not be greater than 10000000")),
+    k8s.first(k8s.number("handSize", _POSITIVE), _hand_fits),
+)
+_LIMIT_RESPONSE: Final = k8s.table(
+    k8s.text("type", k8s.enum("Queue", "Reject")),
+    k8s.when(
+        "type",
+        "Queue",
+        k8s.required_pointer(
+            "queuing", _QUEUING, detail="must not be empty if limited.limitResponse.type is Limited"
         ),
-    )
-    return next(([invalid(path, url, detail)] for broken, detail in rules if broken), [])
+    ),
+    k8s.when(
+        "type",
+        "Reject",
+        k8s.pointer(
+            "queuing", k8s.forbidden("must be nil if limited.limitResponse.type is not Limited")
+        ),
+    ),
+)
+_SHARES: Final = k8s.optional(
+    "nominalConcurrencyShares", k8s.minimum(0, "must be a non-negative integer")
+)
+_LENDABLE: Final = k8s.optional("lendablePercent", k8s.between(0, 100))
+_LIMITED: Final = k8s.table(
+    _SHARES,
+    k8s.struct("limitResponse", _LIMIT_RESPONSE),
+    _LENDABLE,
+    k8s.optional(
+        "borrowingLimitPercent", k8s.minimum(0, "if specified, must be a non-negative integer")
+    ),
+)
+_LEVEL_SPEC: Final = k8s.table(
+    k8s.text("type", k8s.enum("Exempt", "Limited")),
+    k8s.when(
+        "type",
+        "Exempt",
+        k8s.pointer("limited", k8s.forbidden("must be nil if the type is not Limited")),
+        k8s.optional("exempt", _SHARES, _LENDABLE),
+    ),
+    k8s.when(
+        "type",
+        "Limited",
+        k8s.pointer("exempt", k8s.forbidden("must be nil if the type is Limited")),
+        k8s.required_pointer("limited", _LIMITED, detail="must not be empty when type is Limited"),
+    ),
+)
 
 
 def validate_priority_level(level: Object) -> list[FieldError]:
     """Return what is wrong with a PriorityLevelConfiguration."""
     spec, name = level.get("spec") or {}, name_of(level)
-    kind, limited, exempt = spec.get("type") or "", spec.get("limited"), spec.get("exempt")
     errors = []
     if _PRESERVED in annotations_of(level):
         detail = f"annotation '{_PRESERVED}' is forbidden"
         errors.append(forbidden("metadata.annotations", detail))
-    if (name == "exempt") != (kind == "Exempt"):
+    if (name == "exempt") != (spec.get("type") == "Exempt"):
         detail = "must be 'Exempt' if and only if `name` is 'exempt'"
-        errors.append(invalid("spec.type", kind, detail))
-    if kind == "Exempt":
-        if limited is not None:
-            errors.append(forbidden("spec.limited", "must be nil if the type is not Limited"))
-        errors += _shares(exempt or {}, "spec.exempt")
-    elif kind == "Limited":
-        if exempt is not None:
-            errors.append(forbidden("spec.exempt", "must be nil if the type is Limited"))
-        errors += (
-            [required("spec.limited", "must not be empty when type is Limited")]
-            if limited is None
-            else _limited(limited, "spec.limited")
-        )
-    else:
-        errors.append(not_supported("spec.type", kind, ("Exempt", "Limited")))
+        errors.append(invalid("spec.type", spec.get("type") or "", detail))
+    errors += _LEVEL_SPEC(spec, "spec")
     fixed = _FIXED_LEVELS.get(name)
     compared = {key: value for key, value in spec.items() if name != "exempt" or key != "exempt"}
     if fixed is not None and compared != fixed:
@@ -250,64 +272,3 @@ def validate_priority_level(level: Object) -> list[FieldError]:
         but = " except the 'spec.exempt' field" if name == "exempt" else ""
         errors.append(invalid("spec", shown, f"spec of '{name}'{but} must equal the fixed value"))
     return errors + validate_conditions(level, "status.conditions")
-
-
-def _shares(limits: Object, path: str) -> list[FieldError]:
-    errors = []
-    if (shares := limits.get("nominalConcurrencyShares") or 0) < 0:
-        detail = "must be a non-negative integer"
-        errors.append(invalid(f"{path}.nominalConcurrencyShares", shares, detail))
-    if not 0 <= (percent := limits.get("lendablePercent") or 0) <= 100:
-        detail = "must be between 0 and 100, inclusive"
-        errors.append(invalid(f"{path}.lendablePercent", percent, detail))
-    return errors
-
-
-def _limited(limited: Object, path: str) -> list[FieldError]:
-    shares = _shares(limited, path)
-    errors = [share for share in shares if share.field.endswith("Shares")]
-    response: Object = limited.get("limitResponse") or {}
-    queuing, field_path = response.get("queuing"), f"{path}.limitResponse"
-    kind = response.get("type") or ""
-    if kind == "Reject" and queuing is not None:
-        detail = "must be nil if limited.limitResponse.type is not Limited"
-        errors.append(forbidden(f"{field_path}.queuing", detail))
-    elif kind == "Queue":
-        detail = "must not be empty if limited.limitResponse.type is Limited"
-        errors += (
-            [required(f"{field_path}.queuing", detail)]
-            if queuing is None
-            else _queues(queuing, f"{field_path}.queuing")
-        )
-    elif kind != "Reject":
-        errors.append(not_supported(f"{field_path}.type", kind, ("Queue", "Reject")))
-    errors += [share for share in shares if share.field.endswith("Percent")]
-    if (percent := limited.get("borrowingLimitPercent") or 0) < 0:
-        detail = "if specified, must be a non-negative integer"
-        errors.append(invalid(f"{path}.borrowingLimitPercent", percent, detail))
-    return errors
-
-
-def _queues(queuing: Object, path: str) -> list[FieldError]:
-    length, queues, hand = (queuing.get(name) or 0
-                            for name in ("queueLengthLimit", "queues", "handSize"))  # fmt: skip
-    errors = []
-    if length <= 0:
-        errors.append(invalid(f"{path}.queueLengthLimit", length, "must be positive"))
-    if queues <= 0:
-        errors.append(invalid(f"{path}.queues", queues, "must be positive"))
-    elif queues > _MAX_QUEUES:
-        detail = f"must not be greater than {_MAX_QUEUES}"
-        errors.append(invalid(f"{path}.queues", queues, detail))
-    if hand <= 0:
-        errors.append(invalid(f"{path}.handSize", hand, "must be positive"))
-    elif hand > queues:
-        detail = f"should not be greater than queues ({queues})"
-        errors.append(invalid(f"{path}.handSize", hand, detail))
-    elif ceil(log2(queues) * hand) > _MAX_ENTROPY_BITS:
-        detail = (
-            f"required entropy bits of deckSize {queues} and handSize {hand} should not be greater "
-            f"than {_MAX_ENTROPY_BITS}"
-        )
-        errors.append(invalid(f"{path}.handSize", hand, detail))
-    return errors

@@ -7,45 +7,37 @@ from typing import Final
 
 from kactors.api.field_errors import (
     FieldError,
-    forbidden,
     invalid,
-    not_supported,
     required,
-    too_long,
 )
 from kactors.api.meta import annotations_of
 from kactors.api.names import (
     Faults,
-    is_dns1123_label,
     is_dns1123_subdomain,
     is_dns1123_wildcard,
-    is_port_name,
-    is_port_number,
 )
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.addresses import (
+    NOT_AN_IP,
     address_warnings,
-    parse_address,
     validate_address,
 )
 from kactors.api.validation.common import (
+    KIND_AND_NAME,
     domain_prefixed_path,
-    faulty,
-    kind_and_name,
 )
 
 INGRESS_CLASS: Final = "kubernetes.io/ingress.class"
 """The annotation that named the class before there was a field."""
-_PATH_TYPES: Final = ("Exact", "ImplementationSpecific", "Prefix")
 _INVALID_SEQUENCES: Final = ("//", "/./", "/../", "%2f", "%2F")
 _INVALID_ENDS: Final = ("/..", "/.")
-_LONGEST_CONTROLLER: Final = 250
 
 
 def validate_ingress(ingress: Object) -> list[FieldError]:
     """Return what is wrong with a new Ingress, whose class must not be set in two ways."""
     spec: Object = ingress.get("spec") or {}
-    errors = _spec(spec)
+    errors = _SPEC(spec, "spec")
     annotation, name = annotations_of(ingress).get(INGRESS_CLASS), spec.get("ingressClassName")
     if annotation is not None and name is not None and annotation != name:
         detail = "must match `ingressClassName` when both are specified"
@@ -73,158 +65,130 @@ def ingress_status_warnings(ingress: Object) -> list[str]:
 def validate_ingress_update(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with an update of an Ingress; some errors of the old one may remain."""
     before: Object = old.get("spec") or {}
-    any_secret = any(is_dns1123_subdomain(name) for tls in before.get("tls") or ()
-                     if (name := tls.get("secretName")))  # fmt: skip
-    any_wildcard = any(_http(rule, "") for rule in before.get("rules") or ()
-                       if "*" in (rule.get("host") or ""))  # fmt: skip
-    return _spec(new.get("spec") or {}, any_secret=any_secret, any_wildcard=any_wildcard)
+    wildcards = [rule for rule in before.get("rules") or () if "*" in rule.get("host", "")]
+    return _SPEC(
+        new.get("spec") or {},
+        "spec",
+        any_secret=any(map(_SECRET_NAME, before.get("tls") or ())),
+        any_wildcard_rule=any(map(_HTTP, wildcards)),
+    )
 
 
-def _spec(
-    spec: Object, *, any_secret: bool = False, any_wildcard: bool = False
-) -> list[FieldError]:
-    errors = []
-    backend, rules = spec.get("defaultBackend"), spec.get("rules") or ()
-    if not rules and backend is None:
-        detail = "either `defaultBackend` or `rules` must be specified"
-        errors.append(invalid("spec", spec.get("rules"), detail))
-    if backend is not None:
-        errors += _backend(backend, "spec.defaultBackend")
-    for index, rule in enumerate(rules):
-        field_path, host = f"spec.rules[{index}]", rule.get("host") or ""
-        if host and parse_address(host) is not None:
-            detail = "must be a DNS name, not an IP address"
-            errors.append(invalid(f"{field_path}.host", host, detail))
-        if host:
-            errors += faulty(f"{field_path}.host", host, _host(host))
-        if "*" not in host or not any_wildcard:
-            errors += _http(rule, field_path)
-    for index, tls in enumerate(spec.get("tls") or ()):
-        field_path = f"spec.tls[{index}]"
-        for position, host in enumerate(tls.get("hosts") or ()):
-            errors += faulty(f"{field_path}.hosts[{position}]", host, _host(host))
-        if (name := tls.get("secretName")) and not any_secret:
-            errors += faulty(f"{field_path}.secretName", name, is_dns1123_subdomain(name))
-    if (name := spec.get("ingressClassName")) is not None:
-        errors += faulty("spec.ingressClassName", name, is_dns1123_subdomain(name))
-    return errors
+def _has_backends(spec: Object, path: str) -> list[FieldError]:
+    if spec.get("rules") or "defaultBackend" in spec:
+        return []
+    return [invalid(path, None, "either `defaultBackend` or `rules` must be specified")]
 
 
-def _host(host: str) -> Faults:
+def _host_faults(host: str) -> Faults:
     return is_dns1123_wildcard(host) if "*" in host else is_dns1123_subdomain(host)
 
 
-def _http(rule: Object, path: str) -> list[FieldError]:
-    http = rule.get("http")
-    if http is None:
+def _http(rule: Object, path: str, any_wildcard_rule: bool) -> list[FieldError]:
+    return [] if any_wildcard_rule and "*" in rule.get("host", "") else _HTTP(rule, path)
+
+
+def _ambiguous_parts(text: str) -> list[str]:
+    faults = [f"must not contain '{part}'" for part in _INVALID_SEQUENCES if part in text]
+    return faults + [f"cannot end with '{part}'" for part in _INVALID_ENDS if text.endswith(part)]
+
+
+def _one_backend(backend: Object, path: str) -> list[FieldError]:
+    if ("resource" in backend) != ("service" in backend):
         return []
-    errors = [] if http.get("paths") else [required(f"{path}.http.paths")]
-    for index, http_path in enumerate(http.get("paths") or ()):
-        errors += _http_path(http_path, f"{path}.http.paths[{index}]")
-    return errors
-
-
-def _http_path(http_path: Object, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    kind, text, field_path = http_path.get("pathType"), http_path.get("path") or "", f"{path}.path"
-    if kind is None:
-        return [required(f"{path}.pathType", "pathType must be specified")]
-    if kind in {"Exact", "Prefix"}:
-        if not text.startswith("/"):
-            errors.append(invalid(field_path, text, "must be an absolute path"))
-        detail = "must not contain '{}'"
-        errors += [invalid(field_path, text, detail.format(part))
-                   for part in _INVALID_SEQUENCES if part in text]  # fmt: skip
-        errors += [invalid(field_path, text, f"cannot end with '{part}'")
-                   for part in _INVALID_ENDS if text.endswith(part)]  # fmt: skip
-    elif kind == "ImplementationSpecific":
-        if text and not text.startswith("/"):
-            errors.append(invalid(field_path, text, "must be an absolute path"))
-    else:
-        errors.append(not_supported(f"{path}.pathType", kind, _PATH_TYPES))
-    return errors + _backend(http_path.get("backend") or {}, f"{path}.backend")
-
-
-def _backend(backend: Object, path: str) -> list[FieldError]:
-    resource, service = backend.get("resource"), backend.get("service")
-    if resource is not None and service is not None:
-        return [invalid(path, "", "cannot set both resource and service backends")]
-    if resource is not None:
-        return _reference(resource, f"{path}.resource")
-    if service is None:
-        return [invalid(path, "", "resource or service backend is required")]
-    name = service.get("name") or ""
-    errors = (
-        faulty(f"{path}.service.name", name, is_dns1123_label(name))
-        if name
-        else [required(f"{path}.service.name")]
+    both, neither = (
+        "cannot set both resource and service backends",
+        "resource or service backend is required",
     )
-    port: Object = service.get("port") or {}
-    number, port_name = port.get("number") or 0, port.get("name") or ""
-    if number and port_name:
-        errors.append(invalid(path, "", "cannot set both port name & port number"))
-    elif port_name:
-        errors += faulty(f"{path}.service.port.name", port_name, is_port_name(port_name))
-    elif number:
-        errors += faulty(f"{path}.service.port.number", number, is_port_number(number))
-    else:
-        errors.append(required(path, "port name or number is required"))
-    return errors
+    return [invalid(path, "", both if "service" in backend else neither)]
 
 
-def _reference(reference: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with a typed object reference."""
-    errors: list[FieldError] = []
-    if (group := reference.get("apiGroup")) is not None:
-        errors += faulty(f"{path}.apiGroup", group, is_dns1123_subdomain(group))
-    return errors + kind_and_name(reference, path)
+def _service_port(backend: Object, path: str) -> list[FieldError]:
+    port: Object = backend["service"].get("port") or {}
+    if port.get("number") and port.get("name"):
+        return [invalid(path, "", "cannot set both port name & port number")]
+    if not port.get("number") and not port.get("name"):
+        return [required(path, "port name or number is required")]
+    return _PORT(port, f"{path}.service.port")
+
+
+_PORT: Final = k8s.table(
+    k8s.optional("name", k8s.PORT_NAME), k8s.optional("number", k8s.PORT_NUMBER)
+)
+_REFERENCE: Final = k8s.table(k8s.pointer("apiGroup", k8s.DNS_SUBDOMAIN), KIND_AND_NAME)
+_BACKEND: Final = k8s.first(
+    _one_backend,
+    k8s.pointer("resource", _REFERENCE),
+    k8s.having(
+        "service", k8s.struct("service", k8s.required("name", k8s.DNS_LABEL)), _service_port
+    ),
+)
+_ABSOLUTE: Final = k8s.satisfies(lambda text: text.startswith("/"), "must be an absolute path")
+_HTTP_PATH: Final = k8s.first(
+    k8s.required_pointer("pathType", detail="pathType must be specified"),
+    k8s.table(
+        k8s.text("pathType", k8s.enum("Exact", "ImplementationSpecific", "Prefix")),
+        k8s.when(
+            "pathType",
+            ("Exact", "Prefix"),
+            k8s.text("path", _ABSOLUTE, k8s.formatted(_ambiguous_parts)),
+        ),
+        k8s.when("pathType", "ImplementationSpecific", k8s.optional("path", _ABSOLUTE)),
+        k8s.struct("backend", _BACKEND),
+    ),
+)
+_HTTP: Final = k8s.pointer("http", k8s.required("paths", k8s.items(_HTTP_PATH)))
+_HOST: Final = k8s.formatted(_host_faults)
+_RULE: Final = k8s.table(
+    k8s.optional("host", NOT_AN_IP, _HOST), k8s.using(_http, "any_wildcard_rule")
+)
+_SECRET_NAME: Final = k8s.optional("secretName", k8s.DNS_SUBDOMAIN)
+_TLS: Final = k8s.table(
+    k8s.optional("hosts", k8s.items(_HOST)), k8s.unless("any_secret", _SECRET_NAME)
+)
+_SPEC: Final = k8s.table(
+    _has_backends,
+    k8s.pointer("defaultBackend", _BACKEND),
+    k8s.optional("rules", k8s.items(_RULE)),
+    k8s.optional("tls", k8s.items(_TLS)),
+    k8s.pointer("ingressClassName", k8s.DNS_SUBDOMAIN),
+)
+_STATUS_POINTS: Final = k8s.items(
+    k8s.optional("ip", k8s.using(validate_address, "known_addresses")),
+    k8s.optional("hostname", k8s.DNS_SUBDOMAIN, NOT_AN_IP),
+)
 
 
 def validate_ingress_status(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with the status of an Ingress."""
-    before, after = (((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
-                     for obj in (old, new))  # fmt: skip
-    known = [point["ip"] for point in before if point.get("ip")]
-    errors: list[FieldError] = []
-    for index, each in enumerate(after):
-        path = f"status.loadBalancer.ingress[{index}]"
-        if address := each.get("ip"):
-            errors += validate_address(f"{path}.ip", address, known)
-        if name := each.get("hostname"):
-            errors += faulty(f"{path}.hostname", name, is_dns1123_subdomain(name))
-            if parse_address(name) is not None:
-                detail = "must be a DNS name, not an IP address"
-                errors.append(invalid(f"{path}.hostname", name, detail))
-    return errors
+    after, before = (
+        field(ingress, "status", "loadBalancer", "ingress", default=()) for ingress in (new, old)
+    )
+    known = [point.get("ip") for point in before]
+    return _STATUS_POINTS(after, "status.loadBalancer.ingress", known_addresses=known)
 
 
-def validate_ingress_class(obj: Object) -> list[FieldError]:
-    """Return what is wrong with an IngressClass."""
-    spec: Object = obj.get("spec") or {}
-    controller, path = spec.get("controller") or "", "spec.controller"
-    errors = []
-    if len(controller.encode()) > _LONGEST_CONTROLLER:
-        errors.append(too_long(path, _LONGEST_CONTROLLER))
-    errors += domain_prefixed_path(path, controller)
-    if (parameters := spec.get("parameters")) is None:
-        return errors
-    path = "spec.parameters"
-    errors += _reference(parameters, path)
-    scope, namespace = parameters.get("scope"), parameters.get("namespace")
-    path = f"{path}.namespace"
-    if scope not in {"Cluster", "Namespace"}:
-        errors.append(not_supported("spec.parameters.scope", scope, ("Cluster", "Namespace")))
-    elif scope == "Cluster" and namespace is not None:
-        errors.append(forbidden(path, "`parameters.scope` is set to 'Cluster'"))
-    elif scope == "Namespace" and namespace is None:
-        errors.append(required(path, "`parameters.scope` is set to 'Namespace'"))
-    elif scope == "Namespace":
-        errors += faulty(path, namespace, is_dns1123_label(namespace))
-    return errors
-
-
-def validate_ingress_class_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of an IngressClass, whose controller is immutable."""
-    after, before = ((obj.get("spec") or {}).get("controller") or "" for obj in (new, old))
-    changed = [] if after == before else [invalid("spec.controller", after, "field is immutable")]
-    return [*changed, *validate_ingress_class(new)]
+_PARAMETERS: Final = k8s.table(
+    _REFERENCE,
+    k8s.text("scope", k8s.enum("Cluster", "Namespace")),
+    k8s.when(
+        "scope",
+        "Cluster",
+        k8s.pointer("namespace", k8s.forbidden("`parameters.scope` is set to 'Cluster'")),
+    ),
+    k8s.when(
+        "scope",
+        "Namespace",
+        k8s.required_pointer(
+            "namespace", k8s.DNS_LABEL, detail="`parameters.scope` is set to 'Namespace'"
+        ),
+    ),
+)
+validate_ingress_class: Final = k8s.struct(
+    "spec",
+    k8s.text("controller", k8s.max_bytes(250), domain_prefixed_path),
+    k8s.pointer("parameters", _PARAMETERS),
+)
+validate_ingress_class_update: Final = k8s.update(
+    k8s.immutable("spec.controller", lambda name: name or ""), validate_ingress_class
+)

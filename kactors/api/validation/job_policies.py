@@ -5,119 +5,90 @@ Source: kubernetes pkg/apis/batch/validation/validation.go, ``validatePodFailure
 """
 
 import re
-from collections.abc import Sequence
 from typing import Final
 
 from kactors.api.field_errors import (
     OMITTED,
     FieldError,
-    duplicate,
     invalid,
-    not_supported,
     required,
-    too_long,
-    too_many,
 )
 from kactors.api.go_text import quoted
-from kactors.api.names import is_qualified_name
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.quantity import whole_number
 from kactors.api.schema.types import as_internal
-from kactors.api.validation.common import faulty, non_negative
-
-_ACTIONS: Final = ("Count", "FailIndex", "FailJob", "Ignore")
-_MAX_RULES = _MAX_CONDITIONS = 20
-_MAX_CODES: Final = 255
-_MAX_INDEXES_BYTES: Final = 64 * 1024
+from kactors.api.validation import rules as k8s
 
 
-def _chosen(value: str | None, path: str, valid: tuple[str, ...]) -> list[FieldError]:
-    """Return what is wrong with a value of an enumeration; an error without a value lists all."""
-    if not value:
-        shown = " ".join(map(quoted, valid))
-        return [required(path, f"valid values: [{shown}]")]
-    return [] if value in valid else [not_supported(path, value, valid)]
+def _choice(name: str, *valid: str) -> k8s.Rule:
+    """Return the row of a required enumeration whose error lists the values even if it is empty."""
+    detail = f"valid values: [{' '.join(map(quoted, valid))}]"
+    return k8s.required(name, k8s.enum(*valid), detail=detail)
 
 
-def validate_failure_policy(spec: Object, policy: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the pod failure policy of a Job."""
-    errors: list[FieldError] = []
-    rules = policy.get("rules") or ()
-    if len(rules) > _MAX_RULES:
-        errors.append(too_many(f"{path}.rules", len(rules), _MAX_RULES))
-    pod: Object = (spec.get("template") or {}).get("spec") or {}
-    names = [container.get("name") for part in ("containers", "initContainers")
-             for container in pod.get(part) or ()]  # fmt: skip
-    for index, rule in enumerate(rules):
-        field_path, action = f"{path}.rules[{index}]", rule.get("action")
-        if action == "FailIndex" and spec.get("backoffLimitPerIndex") is None:
-            detail = "requires the backoffLimitPerIndex to be set"
-            errors.append(invalid(f"{field_path}.action", action, detail))
-        errors += _chosen(action, f"{field_path}.action", _ACTIONS)
-        codes, conditions = rule.get("onExitCodes"), rule.get("onPodConditions") or ()
-        if codes is not None:
-            errors += _exit_codes(codes, f"{field_path}.onExitCodes", names)
-        errors += _conditions(conditions, f"{field_path}.onPodConditions")
-        if codes is not None and conditions:
-            detail = "specifying both OnExitCodes and OnPodConditions is not supported"
-            errors.append(invalid(field_path, OMITTED, detail))
-        if codes is None and not conditions:
-            detail = "specifying one of OnExitCodes and OnPodConditions is required"
-            errors.append(invalid(field_path, OMITTED, detail))
-    return errors
+def _fails_index(action: str, path: str, spec: Object) -> list[FieldError]:
+    if action != "FailIndex" or "backoffLimitPerIndex" in spec:
+        return []
+    return [invalid(path, action, "requires the backoffLimitPerIndex to be set")]
 
 
-def _conditions(conditions: Sequence[Object], path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    if len(conditions) > _MAX_CONDITIONS:
-        errors.append(too_many(path, len(conditions), _MAX_CONDITIONS))
-    for index, condition in enumerate(conditions):
-        kind = condition.get("type") or ""
-        errors += faulty(f"{path}[{index}].type", kind, is_qualified_name(kind))
-        valid = ("False", "True", "Unknown")
-        errors += _chosen(condition.get("status"), f"{path}[{index}].status", valid)
-    return errors
+def _container_exists(name: str, path: str, spec: Object) -> list[FieldError]:
+    pod: Object = field(spec, "template", "spec", default={})
+    containers = (*(pod.get("containers") or ()), *(pod.get("initContainers") or ()))
+    if any(container.get("name") == name for container in containers):
+        return []
+    detail = "must be one of the container or initContainer names in the pod template"
+    return [invalid(path, name, detail)]
 
 
-def _exit_codes(codes: Object, path: str, names: list[str]) -> list[FieldError]:
-    operator = codes.get("operator")
-    errors = _chosen(operator, f"{path}.operator", ("In", "NotIn"))
-    name = codes.get("containerName")
-    if name is not None and name not in names:
-        detail = "must be one of the container or initContainer names in the pod template"
-        errors.append(invalid(f"{path}.containerName", name, detail))
-    values, field_path = codes.get("values") or [], f"{path}.values"
+def _exit_codes(codes: Object, path: str) -> list[FieldError]:
+    values, path = codes.get("values"), f"{path}.values"
     if not values:
-        errors.append(invalid(field_path, codes.get("values"), "at least one value is required"))
-    elif len(values) > _MAX_CODES:
-        errors.append(too_many(field_path, len(values), _MAX_CODES))
-    for index, code in enumerate(values):
-        if operator == "In" and code == 0:
-            errors.append(
-                invalid(f"{field_path}[{index}]", code, "must not be 0 for the In operator")
-            )
-        if code in values[:index]:
-            errors.append(duplicate(f"{field_path}[{index}]", code))
-    if values != sorted(values):
-        errors.append(invalid(field_path, values, "must be ordered"))
-    return errors
+        return [invalid(path, values, "at least one value is required")]
+    return _EXIT_CODES(values, path, zero_allowed=codes.get("operator") != "In")
 
 
-def validate_success_policy(spec: Object, policy: Object, path: str) -> list[FieldError]:
+def _one_requirement(rule: Object, path: str) -> list[FieldError]:
+    has_codes = "onExitCodes" in rule
+    if has_codes != bool(rule.get("onPodConditions")):
+        return []
+    both = "specifying both OnExitCodes and OnPodConditions is not supported"
+    neither = "specifying one of OnExitCodes and OnPodConditions is required"
+    return [invalid(path, OMITTED, both if has_codes else neither)]
+
+
+_NOT_ZERO: Final = k8s.satisfies(bool, "must not be 0 for the In operator")
+_EXIT_CODES: Final = k8s.table(
+    k8s.max_items(255),
+    k8s.items(k8s.unless("zero_allowed", _NOT_ZERO), k8s.unique()),
+    k8s.satisfies(lambda codes: codes == sorted(codes), "must be ordered"),
+)
+_FAILURE_RULE: Final = k8s.table(
+    k8s.optional("action", k8s.using(_fails_index, "spec")),
+    _choice("action", "Count", "FailIndex", "FailJob", "Ignore"),
+    k8s.pointer(
+        "onExitCodes",
+        _choice("operator", "In", "NotIn"),
+        k8s.pointer("containerName", k8s.using(_container_exists, "spec")),
+        _exit_codes,
+    ),
+    k8s.optional(
+        "onPodConditions",
+        k8s.max_items(20),
+        k8s.items(k8s.text("type", k8s.LABEL_KEY), _choice("status", "False", "True", "Unknown")),
+    ),
+    _one_requirement,
+)
+FAILURE_POLICY: Final = k8s.optional("rules", k8s.max_items(20), k8s.items(_FAILURE_RULE))
+"""The option ``spec`` is the Job's spec."""
+
+
+def validate_success_policy(policy: Object, path: str, spec: Object) -> list[FieldError]:
     """Return what is wrong with the success policy of a Job."""
     if spec.get("completionMode") != "Indexed":
         shown = as_internal("batch.SuccessPolicy", policy)
         return [invalid(path, shown, "requires indexed completion mode")]
-    errors: list[FieldError] = []
-    rules = policy.get("rules") or ()
-    if not rules:
-        detail = "at least one rules must be specified when the successPolicy is specified"
-        errors.append(required(f"{path}.rules", detail))
-    if len(rules) > _MAX_RULES:
-        errors.append(too_many(f"{path}.rules", len(rules), _MAX_RULES))
-    for index, rule in enumerate(rules):
-        errors += _success_rule(rule, f"{path}.rules[{index}]", spec.get("completions") or 0)
-    return errors
+    return _SUCCESS_POLICY(policy, path, completions=spec.get("completions") or 0)
 
 
 def _success_rule(rule: Object, path: str, completions: int) -> list[FieldError]:
@@ -129,8 +100,7 @@ def _success_rule(rule: Object, path: str, completions: int) -> list[FieldError]
         errors.append(required(path, detail))
     if indexes is not None:
         field_path = f"{path}.succeededIndexes"
-        if len(indexes) > _MAX_INDEXES_BYTES:
-            errors.append(too_long(field_path, _MAX_INDEXES_BYTES))
+        errors += k8s.max_length(64 * 1024)(indexes, field_path)
         counted = count_indexes(indexes, completions)
         if isinstance(counted, str):
             errors.append(
@@ -140,13 +110,21 @@ def _success_rule(rule: Object, path: str, completions: int) -> list[FieldError]
             total = counted
     if count is not None:
         field_path = f"{path}.succeededCount"
-        errors += non_negative(rule, path, "succeededCount")
+        errors += k8s.NON_NEGATIVE(count, field_path)
         limits = {"the number of specified completions": completions}
         if indexes is not None:
             limits["the number of indexes in the specified succeededIndexes field"] = total
         errors += [invalid(field_path, count, f"must be less than or equal to {limit} ({source})")
                    for source, limit in limits.items() if count > limit]  # fmt: skip
     return errors
+
+
+_SUCCESS_POLICY: Final = k8s.required(
+    "rules",
+    k8s.max_items(20),
+    k8s.items(k8s.using(_success_rule, "completions")),
+    detail="at least one rules must be specified when the successPolicy is specified",
+)
 
 
 def read_intervals(text: str, completions: int) -> list[tuple[int, int] | str]:

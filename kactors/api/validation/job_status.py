@@ -12,10 +12,10 @@ from kactors.api.field_errors import (
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
-from kactors.api.validation.common import non_negative
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.job_policies import count_indexes, read_intervals
 
-_COUNTS: Final = ("active", "succeeded", "failed", "ready", "terminating")
+_COUNTS: Final = k8s.non_negative("active", "succeeded", "failed", "ready", "terminating")
 _CONDITIONS: Final = "status.conditions"
 _UNCOUNTED: Final = "uncountedTerminatedPods"
 
@@ -58,7 +58,7 @@ class _Change:
     def validate(self) -> list[FieldError]:
         """Return the errors of the changed status."""
         return [
-            *non_negative(self._status, "status", *_COUNTS),
+            *_COUNTS(self._status, "status"),
             *_uncounted(self._status.get(_UNCOUNTED) or {}, f"status.{_UNCOUNTED}"),
             *self._outcome(),
             *self._finished(),

@@ -5,16 +5,13 @@ pkg/apis/meta/v1/validation/validation.go, and pkg/apis/core/validation/validati
 finalizers of built-in kinds.
 """
 
-import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from kactors.api.field_errors import (
     FieldError,
-    duplicate,
     forbidden,
     invalid,
-    not_supported,
     required,
     too_long,
 )
@@ -27,6 +24,7 @@ from kactors.api.names import (
     prefix_of,
 )
 from kactors.api.objects import Object
+from kactors.api.validation import rules as k8s
 
 _MAX_ANNOTATIONS_BYTES: Final = 256 * 1024
 _IMMUTABLE: Final = ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp",
@@ -34,15 +32,8 @@ _IMMUTABLE: Final = ("name", "namespace", "uid", "creationTimestamp", "deletionT
 _TIMES: Final = {"creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"}
 _STANDARD_FINALIZERS: Final = ("orphan", "foregroundDeletion", "kubernetes")
 _LONGEST_MANAGER: Final = 128
-_REASON: Final = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?"
-_NOT_IN_TEMPLATES: Final = {
-    **{name: name for name in ("name", "generateName", "namespace", "selfLink")},
-    "uid": "uID",
-    **{name: name for name in (
-        "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp",
-        "deletionGracePeriodSeconds", "ownerReferences", "finalizers", "managedFields")},
-}  # fmt: skip
-"""Metadata that only an object itself can have, in upstream's order, as messages call it."""
+
+# The metadata of objects is checked by plain code, since every write of every kind runs it.
 
 
 def validate_object_meta(
@@ -119,14 +110,6 @@ def validate_annotations(annotations: Mapping[str, str], path: str) -> list[Fiel
     return errors
 
 
-def validate_template_meta(meta: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the metadata in a template."""
-    errors = validate_annotations(meta.get("annotations") or {}, f"{path}.annotations")
-    errors += validate_labels(meta.get("labels") or {}, f"{path}.labels")
-    return errors + [forbidden(f"{path}.{shown}", "cannot be set")
-                     for name, shown in _NOT_IN_TEMPLATES.items() if meta.get(name)]  # fmt: skip
-
-
 def _owners(references: Sequence[Object], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     controller = ""
@@ -184,18 +167,6 @@ def _standard(name: str, path: str) -> list[FieldError]:
     return [invalid(path, name, detail)]
 
 
-def validate_finalizers(
-    finalizers: Sequence[str], path: str, *, indexed: bool = True
-) -> list[FieldError]:
-    """Return what is wrong with the finalizers in the spec of a Namespace."""
-    errors: list[FieldError] = []
-    for index, name in enumerate(finalizers):
-        field_path = f"{path}[{index}]" if indexed else path
-        errors += [invalid(field_path, name, fault) for fault in is_qualified_name(name)]
-        errors += _standard(name, field_path)
-    return errors
-
-
 def _managers(meta: Object, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for index, entry in enumerate(meta.get("managedFields") or ()):
@@ -249,55 +220,40 @@ def _go_list(names: Sequence[str]) -> str:
 
 def validate_conditions(obj: Object, path: str) -> list[FieldError]:
     """Return errors for conditions of a status whose type is missing or duplicate."""
-    errors = []
-    seen = []
-    for index, condition in enumerate((obj.get("status") or {}).get("conditions") or ()):
-        kind = condition.get("type")
-        if kind in seen:
-            errors.append(duplicate(f"{path}[{index}].type", kind or ""))
-        if not kind:
-            errors.append(required(f"{path}[{index}].type"))
-        seen.append(kind)
-    return errors
+    return _CONDITION_TYPES((obj.get("status") or {}).get("conditions") or (), path)
 
 
-def validate_condition_list(conditions: Sequence[Object], path: str) -> list[FieldError]:
-    """Return what is wrong with conditions of the type ``meta/v1.Condition``."""
-    errors: list[FieldError] = []
-    seen: list[str] = []
-    for index, condition in enumerate(conditions):
-        field_path, kind = f"{path}[{index}]", condition.get("type") or ""
-        if kind in seen:
-            errors.append(duplicate(f"{field_path}.type", kind))
-        seen.append(kind)
-        errors += [invalid(f"{field_path}.type", kind, fault) for fault in is_qualified_name(kind)]
-        errors += _condition(condition, field_path)
-    return errors
+_CONDITION_TYPES: Final = k8s.items(k8s.text("type", k8s.unique()), k8s.required("type"))
+FINALIZER: Final = k8s.table(k8s.LABEL_KEY, _standard)
+FINALIZERS: Final = k8s.items(FINALIZER)
+_NOT_IN_TEMPLATES: Final = (
+    "name", "generateName", "namespace", "selfLink", "uid", "resourceVersion", "generation",
+    "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "ownerReferences",
+    "finalizers", "managedFields",
+)  # fmt: skip
+TEMPLATE_METADATA: Final = k8s.table(
+    k8s.optional("annotations", validate_annotations),
+    k8s.optional("labels", validate_labels),
+    # Upstream derives the names from Go's by lowering the first letter.
+    *(
+        k8s.optional(name, k8s.forbidden("cannot be set"), at="uID" if name == "uid" else name)
+        for name in _NOT_IN_TEMPLATES
+    ),
+)
 
-
-def _condition(condition: Object, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    status, reason = condition.get("status") or "", condition.get("reason") or ""
-    if status not in {"True", "False", "Unknown"}:
-        errors.append(not_supported(f"{path}.status", status, ("False", "True", "Unknown")))
-    if (generation := condition.get("observedGeneration") or 0) < 0:
-        detail = "must be greater than or equal to zero"
-        errors.append(invalid(f"{path}.observedGeneration", generation, detail))
-    if not condition.get("lastTransitionTime"):
-        errors.append(required(f"{path}.lastTransitionTime"))
-    if not reason:
-        errors.append(required(f"{path}.reason"))
-    elif not re.fullmatch(_REASON, reason):
-        detail = (
-            "a condition reason must start with alphabetic character, optionally followed by a "
-            "string of alphanumeric characters or '_,:', and must end with an alphanumeric "
-            "character or '_'"
-        )
-        examples = ("my_name", "MY_NAME", "MyName", "ReasonA,ReasonB", "ReasonA:ReasonB")
-        fault = mentioned_pattern(detail, _REASON, *examples)
-        errors.append(invalid(f"{path}.reason", reason, fault))
-    if len(reason.encode()) > 1024:
-        errors.append(too_long(f"{path}.reason", 1024))
-    if len((condition.get("message") or "").encode()) > 32 * 1024:
-        errors.append(too_long(f"{path}.message", 32 * 1024))
-    return errors
+_REASON: Final = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?"
+_NOT_A_REASON: Final = mentioned_pattern(
+    "a condition reason must start with alphabetic character, optionally followed by a string of "
+    "alphanumeric characters or '_,:', and must end with an alphanumeric character or '_'",
+    _REASON,
+    *("my_name", "MY_NAME", "MyName", "ReasonA,ReasonB", "ReasonA:ReasonB"),
+)
+CONDITIONS: Final = k8s.items(
+    k8s.text("type", k8s.unique(), k8s.LABEL_KEY),
+    k8s.text("status", k8s.enum("False", "True", "Unknown")),
+    k8s.optional("observedGeneration", k8s.minimum(0, "must be greater than or equal to zero")),
+    k8s.required("lastTransitionTime"),
+    k8s.required("reason", k8s.pattern(_REASON, _NOT_A_REASON), k8s.max_bytes(1024)),
+    k8s.optional("message", k8s.max_bytes(32 * 1024)),
+)
+"""A list of ``meta/v1.Condition``."""

@@ -7,18 +7,14 @@ from kactors.api.field_errors import (
     FieldError,
     forbidden,
     invalid,
-    not_supported,
     required,
 )
 from kactors.api.names import (
     Faults,
-    is_dns1123_subdomain,
-    is_path_segment_name,
-    is_port_name,
-    is_port_number,
 )
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.addresses import (
     network_warnings,
     parse_network,
@@ -27,26 +23,25 @@ from kactors.api.validation.addresses import (
     validate_network,
 )
 from kactors.api.validation.common import (
-    faulty,
+    LABEL_SELECTOR,
     validate_label_selector,
 )
 from kactors.api.validation.metadata import immutable
 
-_PROTOCOLS: Final = ("TCP", "UDP", "SCTP")
 _DIRECTIONS: Final = (("ingress", "from"), ("egress", "to"))
 
 
 def validate_network_policy(policy: Object) -> list[FieldError]:
     """Return what is wrong with a NetworkPolicy."""
-    return _policy(policy.get("spec") or {}, (), any_value=False)
+    return _POLICY(policy, known_networks=())
 
 
 def validate_network_policy_update(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with an update of a NetworkPolicy; invalid old CIDRs may remain."""
     known = [text for block in _blocks(old).values()
              for text in (block.get("cidr") or "", *(block.get("except") or ()))]  # fmt: skip
-    any_value = bool(validate_label_selector((old.get("spec") or {}).get("podSelector"), ""))
-    return _policy(new.get("spec") or {}, known, any_value=any_value)
+    was_invalid = bool(validate_label_selector((old.get("spec") or {}).get("podSelector")))
+    return _POLICY(new, known_networks=known, any_label_value=was_invalid)
 
 
 def _blocks(policy: Object) -> dict[str, Object]:
@@ -78,73 +73,42 @@ def network_policy_warnings(policy: Object, old: Object | None) -> list[str]:
     ]
 
 
-def _policy(spec: Object, known: Collection[str], *, any_value: bool) -> list[FieldError]:
-    selector = spec.get("podSelector")
-    errors = validate_label_selector(selector, "spec.podSelector", any_value=any_value)
-    for direction, peers in _DIRECTIONS:
-        for index, rule in enumerate(spec.get(direction) or ()):
-            field_path = f"spec.{direction}[{index}]"
-            for position, port in enumerate(rule.get("ports") or ()):
-                errors += _port(port, f"{field_path}.ports[{position}]")
-            for position, peer in enumerate(rule.get(peers) or ()):
-                errors += _peer(peer, f"{field_path}.{peers}[{position}]", known, any_value)
-    kinds = spec.get("policyTypes") or ()
-    if len(kinds) > 2:
-        detail = "may not specify more than two policyTypes"
-        return [*errors, invalid("spec.policyTypes", list(kinds), detail)]
-    return errors + [not_supported(f"spec.policyTypes[{index}]", kind, ("Ingress", "Egress"))
-                     for index, kind in enumerate(kinds)
-                     if kind not in {"Ingress", "Egress"}]  # fmt: skip
-
-
-def _port(port: Object, path: str) -> list[FieldError]:
-    errors = []
-    if (protocol := port.get("protocol")) is not None and protocol not in _PROTOCOLS:
-        errors.append(not_supported(f"{path}.protocol", protocol, _PROTOCOLS))
-    number, end, field_path = port.get("port"), port.get("endPort"), f"{path}.endPort"
-    if isinstance(number, str):
-        if end is not None:
-            detail = "may not be specified when `port` is non-numeric"
-            errors.append(invalid(field_path, end, detail))
-        return errors + faulty(f"{path}.port", number, is_port_name(number))
-    if number is None:
-        if end is not None:
-            detail = "may not be specified when `port` is not specified"
-            errors.append(invalid(field_path, end, detail))
-        return errors
-    errors += faulty(f"{path}.port", number, is_port_number(number))
+def _port_range(port: Object, path: str) -> list[FieldError]:
+    number, end, end_path = port.get("port"), port.get("endPort"), f"{path}.endPort"
+    if not isinstance(number, int):
+        problem = "not specified" if number is None else "non-numeric"
+        errors = (
+            []
+            if end is None
+            else [invalid(end_path, end, f"may not be specified when `port` is {problem}")]
+        )
+        return errors if number is None else errors + k8s.PORT_NAME(number, f"{path}.port")
+    errors = k8s.PORT_NUMBER(number, f"{path}.port")
     if end is not None:
         if end < number:
-            errors.append(invalid(field_path, number, "must be greater than or equal to `port`"))
-        errors += faulty(field_path, end, is_port_number(end))
+            errors.append(invalid(end_path, number, "must be greater than or equal to `port`"))
+        errors += k8s.PORT_NUMBER(end, end_path)
     return errors
 
 
-def _peer(peer: Object, path: str, known: Collection[str], any_value: bool) -> list[FieldError]:
-    errors = []
-    names = [name for name in ("podSelector", "namespaceSelector") if peer.get(name) is not None]
-    for name in names:
-        errors += validate_label_selector(peer[name], f"{path}.{name}", any_value=any_value)
-    block = peer.get("ipBlock")
-    if block is not None:
-        errors += _block(block, f"{path}.ipBlock", known)
-    if not names and block is None:
-        errors.append(required(path, "must specify a peer"))
-    elif names and block is not None:
-        errors.append(forbidden(path, "may not specify both ipBlock and another peer"))
-    return errors
+def _one_kind_of_peer(peer: Object, path: str) -> list[FieldError]:
+    if not peer:
+        return [required(path, "must specify a peer")]
+    if "ipBlock" in peer and len(peer) > 1:
+        return [forbidden(path, "may not specify both ipBlock and another peer")]
+    return []
 
 
 def _block(block: Object, path: str, known: Collection[str]) -> list[FieldError]:
     text = block.get("cidr") or ""
     if not text:
         return [required(f"{path}.cidr")]
-    errors = validate_network(f"{path}.cidr", text, known)
+    errors = validate_network(text, f"{path}.cidr", known)
     if (whole := parse_network(text)) is None:
         return errors
     for index, part in enumerate(block.get("except") or ()):
         field_path = f"{path}.except[{index}]"
-        errors += validate_network(field_path, part, known)
+        errors += validate_network(part, field_path, known)
         if (inner := parse_network(part)) is None:
             continue
         inside = inner[1].version == whole[1].version and inner[1].network_address in whole[1]
@@ -153,10 +117,30 @@ def _block(block: Object, path: str, known: Collection[str]) -> list[FieldError]
     return errors
 
 
-def validate_service_cidr(obj: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a ServiceCIDR, or with its change from ``old``."""
-    if old is not None:
-        return validate_service_cidr_update(obj, old)
+_PORTS: Final = k8s.optional(
+    "ports", k8s.items(k8s.pointer("protocol", k8s.enum("TCP", "UDP", "SCTP")), _port_range)
+)
+_PEERS: Final = k8s.items(
+    k8s.optional("podSelector", LABEL_SELECTOR),
+    k8s.optional("namespaceSelector", LABEL_SELECTOR),
+    k8s.pointer("ipBlock", k8s.using(_block, "known_networks")),
+    _one_kind_of_peer,
+)
+_POLICY_TYPES: Final = k8s.first(
+    k8s.max_items(2, "may not specify more than two policyTypes"),
+    k8s.items(k8s.enum("Ingress", "Egress")),
+)
+_POLICY: Final = k8s.struct(
+    "spec",
+    k8s.optional("podSelector", LABEL_SELECTOR),
+    k8s.optional("ingress", k8s.items(_PORTS, k8s.optional("from", _PEERS))),
+    k8s.optional("egress", k8s.items(_PORTS, k8s.optional("to", _PEERS))),
+    k8s.optional("policyTypes", _POLICY_TYPES),
+)
+
+
+def validate_service_cidr(obj: Object) -> list[FieldError]:
+    """Return what is wrong with a ServiceCIDR."""
     spec: Object = obj.get("spec") or {}
     ranges, path = spec.get("cidrs") or [], "spec.cidrs"
     if not ranges:
@@ -164,9 +148,7 @@ def validate_service_cidr(obj: Object, old: Object | None = None) -> list[FieldE
     if len(ranges) > 2:
         shown = as_internal("networking.ServiceCIDRSpec", spec)
         return [invalid(path, shown, "may only hold up to 2 values")]
-    errors = []
-    for index, text in enumerate(ranges):
-        errors += validate_canonical_network(f"{path}[{index}]", text)
+    errors = k8s.items(validate_canonical_network)(ranges, path)
     families = [parsed[1].version for text in ranges if (parsed := parse_network(text)) is not None]
     if len(families) == 2 and families[0] == families[1]:
         detail = (
@@ -191,27 +173,16 @@ def validate_service_cidr_update(new: Object, old: Object) -> list[FieldError]:
 
 def is_canonical_address(value: str) -> Faults:
     """Return what is wrong with ``value`` as an address in canonical form."""
-    return tuple(error.detail for error in validate_canonical_address("", value))
+    return tuple(error.detail for error in validate_canonical_address(value, ""))
 
 
-def validate_ip_address(obj: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with an IPAddress, or with its change from ``old``."""
-    if old is not None:
-        return validate_ip_address_update(obj, old)
-    reference, path = (obj.get("spec") or {}).get("parentRef"), "spec.parentRef"
-    if reference is None:
-        return [required(path)]
-    errors: list[FieldError] = []
-    if group := reference.get("group"):
-        errors += faulty(f"{path}.group", group, is_dns1123_subdomain(group))
-    for name in ("resource", "name"):
-        if value := reference.get(name):
-            errors += faulty(f"{path}.{name}", value, is_path_segment_name(value))
-        else:
-            errors.append(required(f"{path}.{name}"))
-    if namespace := reference.get("namespace"):
-        errors += faulty(f"{path}.namespace", namespace, is_path_segment_name(namespace))
-    return errors
+_PARENT: Final = k8s.table(
+    k8s.optional("group", k8s.DNS_SUBDOMAIN),
+    k8s.required("resource", k8s.PATH_SEGMENT),
+    k8s.required("name", k8s.PATH_SEGMENT),
+    k8s.optional("namespace", k8s.PATH_SEGMENT),
+)
+validate_ip_address: Final = k8s.struct("spec", k8s.required_pointer("parentRef", _PARENT))
 
 
 def validate_ip_address_update(new: Object, old: Object) -> list[FieldError]:

@@ -35,7 +35,7 @@ def validate_node(node: Object) -> list[FieldError]:
         errors.append(invalid(path, capacity, "must be greater than zero"))
     blocks: Sequence[str] = spec.get("podCIDRs") or ()
     for index, block in enumerate(blocks):
-        errors += validate_network(f"spec.podCIDRs[{index}]", block)
+        errors += validate_network(block, f"spec.podCIDRs[{index}]")
     if len(blocks) > 1 and (len(blocks) > 2 or not is_dual_stack(blocks)):
         detail = "may specify no more than one CIDR for each IP family"
         errors.append(invalid("spec.podCIDRs", blocks, detail))

@@ -4,16 +4,17 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``ValidatePersistentV
 ``ValidatePersistentVolumeClaimUpdate``.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
-from kactors.api.names import is_dns1123_label, is_dns1123_subdomain, is_qualified_name
+from kactors.api.names import is_qualified_name
 from kactors.api.objects import Object, deep_copy
 from kactors.api.quantity import parse_quantity, value
 from kactors.api.schema.types import internal_diff
-from kactors.api.validation.common import faulty, one_of, validate_label_selector
-from kactors.api.validation.metadata import immutable, validate_template_meta
+from kactors.api.validation import rules as k8s
+from kactors.api.validation.common import POSITIVE_QUANTITY, faulty, validate_label_selector
+from kactors.api.validation.metadata import immutable
 
 _MODES: Final = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 _CLASS: Final = "volume.beta.kubernetes.io/storage-class"
@@ -23,85 +24,50 @@ _RESIZING: Final = (
 )  # fmt: skip
 
 
-def validate_access_modes(spec: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the access modes of a volume or claim."""
-    field_path, modes = f"{path}.accessModes", spec.get("accessModes") or ()
-    errors = [not_supported(field_path, mode, _MODES) for mode in modes if mode not in _MODES]
+def _single_pod_mode(modes: Sequence[str], path: str) -> list[FieldError]:
     if "ReadWriteOncePod" in modes and any(mode in _MODES[:3] for mode in modes):
-        detail = "may not use ReadWriteOncePod with other access modes"
-        errors.append(forbidden(field_path, detail))
-    return errors
+        return [forbidden(path, "may not use ReadWriteOncePod with other access modes")]
+    return []
 
 
-def validate_claim(claim: Object) -> list[FieldError]:
-    """Return what is wrong with a PersistentVolumeClaim."""
-    return validate_claim_spec(claim.get("spec") or {})
+def _default_group(source: Object, path: str) -> list[FieldError]:
+    kind = source.get("kind") or ""
+    if source.get("apiGroup") or kind == "PersistentVolumeClaim":
+        return []
+    detail = "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
+    return [invalid(path, kind, detail)]
 
 
-def validate_claim_template(template: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the claim template of an ephemeral volume."""
-    errors = validate_template_meta(template.get("metadata") or {}, f"{path}.metadata")
-    return errors + validate_claim_spec(template.get("spec") or {}, f"{path}.spec")
+def _same_data_source(spec: Object, path: str) -> list[FieldError]:
+    source, reference = spec["dataSource"], spec["dataSourceRef"]
+    if reference.get("namespace"):
+        return [invalid(path, {}, "may not be specified when dataSourceRef.namespace is specified")]
+    if any(source.get(name) != reference.get(name) for name in ("apiGroup", "kind", "name")):
+        return [invalid(path, {}, "must match dataSourceRef")]
+    return []
 
 
-def validate_claim_spec(
-    spec: Object, path: str = "spec", *, any_group: bool = False
-) -> list[FieldError]:
-    """Return what is wrong with the spec of a claim.
-
-    Args:
-        any_group: accept invalid API groups of data sources, which older claims may have.
-    """
-    errors = []
-    if not spec.get("accessModes"):
-        errors.append(required(f"{path}.accessModes", "at least 1 access mode is required"))
-    errors += validate_label_selector(spec.get("selector"), f"{path}.selector")
-    errors += validate_access_modes(spec, path)
-    size = ((spec.get("resources") or {}).get("requests") or {}).get("storage")
-    field_path = f"{path}.resources[storage]"
-    if size is None:
-        errors.append(required(field_path))
-    elif parse_quantity(size).nanos <= 0:
-        errors.append(invalid(field_path, size, "must be greater than zero"))
-    if name := spec.get("storageClassName"):
-        errors += faulty(f"{path}.storageClassName", name, is_dns1123_subdomain(name))
-    if (mode := spec.get("volumeMode")) is not None:
-        errors += one_of(mode, f"{path}.volumeMode", ("Block", "Filesystem"))
-    errors += _data_sources(spec, path, any_group)
-    if name := spec.get("volumeAttributesClassName"):
-        errors += faulty(f"{path}.volumeAttributesClassName", name, is_dns1123_subdomain(name))
-    return errors
-
-
-def _data_sources(spec: Object, path: str, any_group: bool) -> list[FieldError]:
-    source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
-    errors: list[FieldError] = []
-    if source is not None:
-        errors += _data_source(source, f"{path}.dataSource", any_group)
-    if reference is not None:
-        errors += _data_source(reference, f"{path}.dataSourceRef", any_group)
-        if namespace := reference.get("namespace"):
-            field_path = f"{path}.dataSourceRef.namespace"
-            errors += faulty(field_path, namespace, is_dns1123_label(namespace))
-            if source is not None:
-                detail = "may not be specified when dataSourceRef.namespace is specified"
-                errors.append(invalid(path, {}, detail))
-        elif source is not None and any(
-            source.get(name) != reference.get(name) for name in ("apiGroup", "kind", "name")
-        ):
-            errors.append(invalid(path, {}, "must match dataSourceRef"))
-    return errors
-
-
-def _data_source(source: Object, path: str, any_group: bool) -> list[FieldError]:
-    errors = [required(f"{path}.{name}") for name in ("name", "kind") if not source.get(name)]
-    group, kind = source.get("apiGroup") or "", source.get("kind") or ""
-    if not group and kind != "PersistentVolumeClaim":
-        detail = "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
-        errors.append(invalid(path, kind, detail))
-    if group and not any_group:
-        errors += faulty(f"{path}.apiGroup", group, is_dns1123_subdomain(group))
-    return errors
+ACCESS_MODES: Final = k8s.table(k8s.items(k8s.enum(*_MODES), indexed=False), _single_pod_mode)
+VOLUME_MODE: Final = k8s.enum("Block", "Filesystem")
+_DATA_SOURCE: Final = k8s.table(
+    k8s.requires("name", "kind"),
+    _default_group,
+    k8s.unless("any_source_group", k8s.optional("apiGroup", k8s.DNS_SUBDOMAIN)),
+)
+_SIZE: Final = k8s.required_pointer("storage", POSITIVE_QUANTITY, at="resources[storage]")
+CLAIM_SPEC: Final = k8s.table(
+    k8s.required("accessModes", detail="at least 1 access mode is required"),
+    k8s.optional("selector", validate_label_selector),
+    k8s.optional("accessModes", ACCESS_MODES),
+    k8s.struct("resources", k8s.struct("requests", _SIZE, at=""), at=""),
+    k8s.optional("storageClassName", k8s.DNS_SUBDOMAIN),
+    k8s.pointer("volumeMode", VOLUME_MODE),
+    k8s.pointer("dataSource", _DATA_SOURCE),
+    k8s.pointer("dataSourceRef", _DATA_SOURCE, k8s.optional("namespace", k8s.DNS_LABEL)),
+    k8s.having("dataSource", k8s.having("dataSourceRef", _same_data_source)),
+    k8s.optional("volumeAttributesClassName", k8s.DNS_SUBDOMAIN),
+)
+validate_claim: Final = k8s.struct("spec", CLAIM_SPEC)
 
 
 def _annotation(claim: Object) -> str | None:
@@ -116,7 +82,7 @@ def validate_claim_update(new: Object, old: Object) -> list[FieldError]:
     before: Object = deep_copy(old.get("spec") or {})
     references = (before.get("dataSource"), before.get("dataSourceRef"))
     known_group = any((reference or {}).get("apiGroup") is not None for reference in references)
-    errors = validate_claim_spec(new.get("spec") or {}, any_group=known_group)
+    errors = validate_claim(new, any_source_group=known_group)
     if not before.get("volumeName") and "volumeName" in after:
         before["volumeName"] = after["volumeName"]
     errors += _class_change(new, old, after, before)

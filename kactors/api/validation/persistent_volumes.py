@@ -5,23 +5,19 @@ from typing import Final
 
 from kactors.api.field_errors import NULL, FieldError, forbidden, invalid, not_supported, required
 from kactors.api.meta import name_of
-from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.quantity import parse_quantity, value
 from kactors.api.schema.types import as_internal, internal_diff
-from kactors.api.validation.common import faulty, one_of
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.metadata import immutable
-from kactors.api.validation.persistent_volume_claims import validate_access_modes
-from kactors.api.validation.scheduling import has_bad_value, validate_node_selector
-from kactors.api.validation.volume_sources import OF_PERSISTENT, single_source
+from kactors.api.validation.persistent_volume_claims import (
+    ACCESS_MODES,
+    VOLUME_MODE,
+)
+from kactors.api.validation.scheduling import NODE_SELECTOR, has_bad_value
+from kactors.api.validation.volume_sources import OF_PERSISTENT, iscsi_length_fault, single_source
 
-_NAMES: Final = {
-    "gcePersistentDisk": "persistentDisk",
-    "+gcePersistentDisk": "gcePersistentDisk",
-    "+cephfs": "cephFS",
-}
 _STRUCT: Final = "core.PersistentVolumeSource"
-_LONGEST_ISCSI: Final = 64
 _OF_GA: Final = {
     "failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone",
     "failure-domain.beta.kubernetes.io/region": "topology.kubernetes.io/region",
@@ -32,76 +28,22 @@ _OF_GA: Final = {
 """Labels of nodes by their names of before."""
 
 
-def validate_volume(volume: Object, *, any_node_value: bool = False) -> list[FieldError]:
-    """Return what is wrong with a PersistentVolume."""
-    spec: Object = volume.get("spec") or {}
-    errors = [] if spec.get("accessModes") else [required("spec.accessModes")]
-    errors += validate_access_modes(spec, "spec")
-    errors += _capacity(spec.get("capacity"))
-    if policy := spec.get("persistentVolumeReclaimPolicy"):
-        valid = ("Delete", "Recycle", "Retain")
-        errors += one_of(policy, "spec.persistentVolumeReclaimPolicy", valid)
-    affinity = spec.get("nodeAffinity")
-    if affinity is not None:
-        selector = affinity.get("required")
-        field_path = "spec.nodeAffinity.required"
-        errors += (
-            [required(field_path, "must specify required node constraints")]
-            if selector is None
-            else validate_node_selector(selector, field_path, any_value=any_node_value)
-        )
-    errors += _source(spec, "spec", name_of(volume))
-    path = (spec.get("hostPath") or {}).get("path")
-    if path and policy == "Recycle" and posixpath.normpath(path) in {"/", "//"}:
-        detail = "may not be 'recycle' for a hostPath mount of '/'"
-        errors.append(forbidden("spec.persistentVolumeReclaimPolicy", detail))
-    if name := spec.get("storageClassName"):
-        errors += faulty("spec.storageClassName", name, is_dns1123_subdomain(name))
-    if (mode := spec.get("volumeMode")) is not None:
-        errors += one_of(mode, "spec.volumeMode", ("Block", "Filesystem"))
-    return errors + _attributes_class(spec, "spec")
-
-
-def _source(spec: Object, path: str, name: str) -> list[FieldError]:
+def _source(spec: Object, path: str, name: str | None) -> list[FieldError]:
     """Return what is wrong with the source of a PersistentVolume."""
-    errors = single_source(spec, path, OF_PERSISTENT, _NAMES, always="flexVolume")
-    first = next((kind for kind in OF_PERSISTENT if spec.get(kind) is not None), "")
+    errors = single_source(spec, path, OF_PERSISTENT, always="flexVolume")
+    first = next((kind for kind in OF_PERSISTENT if kind in spec), "")
     if first == "local" and spec.get("nodeAffinity") is None:
         errors.append(required(f"{path}.nodeAffinity", "Local volume requires node affinity"))
-    return errors + _iscsi(spec.get("iscsi") or {}, name, path)
-
-
-def validate_inline_volume(spec: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the inline volume spec of a VolumeAttachment."""
-    detail = "may not be specified in the context of inline volumes"
-    errors = [forbidden(f"{path}.{name}", detail)
-              for name in ("claimRef", "capacity") if spec.get(name)]  # fmt: skip
-    if "csi" not in spec:
-        detail_of_csi = "has to be specified in the context of inline volumes"
-        errors.append(required(f"{path}.csi", detail_of_csi))
-    if not spec.get("accessModes"):
-        errors.append(required(f"{path}.accessModes"))
-    errors += validate_access_modes(spec, path)
-    if (spec.get("persistentVolumeReclaimPolicy") or "Retain") != "Retain":
-        field_path = f"{path}.persistentVolumeReclaimPolicy"
-        errors.append(forbidden(field_path, "may only be Retain in the context of inline volumes"))
-    if "nodeAffinity" in spec:
-        errors.append(forbidden(f"{path}.nodeAffinity", detail))
-    errors += _source(spec, path, "")
-    if spec.get("storageClassName"):
-        errors.append(forbidden(f"{path}.storageClassName", detail))
-    if (spec.get("volumeMode") or "Filesystem") != "Filesystem":
-        other = "may not specify volumeMode other than Filesystem in the context of inline volumes"
-        errors.append(forbidden(f"{path}.volumeMode", other))
+    if fault := iscsi_length_fault(disk := spec.get("iscsi") or {}, name or ""):
+        errors.append(invalid(f"{path}.iscsi.targetportal", disk.get("targetPortal") or "", fault))
     return errors
 
 
-def _capacity(capacity: Object | None) -> list[FieldError]:
-    path = "spec.capacity"
+def _capacity(capacity: Object, path: str) -> list[FieldError]:
     errors = [] if capacity else [required(path)]
-    if list(capacity or ()) != ["storage"]:
-        errors.append(not_supported(path, NULL if capacity is None else capacity, ("storage",)))
-    for name, amount in (capacity or {}).items():
+    if list(capacity) != ["storage"]:
+        errors.append(not_supported(path, capacity or NULL, ("storage",)))
+    for name, amount in capacity.items():
         field_path = f"{path}[{name}]"
         if value(amount) < 0:
             errors.append(invalid(field_path, value(amount), "must be a valid resource quantity"))
@@ -110,30 +52,62 @@ def _capacity(capacity: Object | None) -> list[FieldError]:
     return errors
 
 
-def _iscsi(disk: Object, name: str, path: str) -> list[FieldError]:
-    portal = disk.get("targetPortal") or ""
-    if disk.get("initiatorName") is None or len(f"{name}:{portal}") <= _LONGEST_ISCSI:
+def _root_not_recycled(spec: Object, path: str) -> list[FieldError]:
+    if posixpath.normpath(field(spec, "hostPath", "path", default="")) not in {"/", "//"}:
         return []
-    detail = (
-        "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if "
-        "iscsi.initiatorName is specified."
-    )
-    return [invalid(f"{path}.iscsi.targetportal", portal, detail)]
+    detail = "may not be 'recycle' for a hostPath mount of '/'"
+    return [forbidden(f"{path}.persistentVolumeReclaimPolicy", detail)]
 
 
-def _attributes_class(spec: Object, spec_path: str) -> list[FieldError]:
-    name, path = spec.get("volumeAttributesClassName"), f"{spec_path}.volumeAttributesClassName"
-    if name is None:
-        return []
-    errors = (
-        faulty(path, name, is_dns1123_subdomain(name))
-        if name
-        else [required(path, "an empty string is disallowed")]
-    )
-    if "csi" not in spec:
-        detail = "has to be specified when using volumeAttributesClassName"
-        errors.append(required(f"{spec_path}.csi", detail))
-    return errors
+_ATTRIBUTES_CLASS: Final = k8s.table(
+    k8s.required(
+        "volumeAttributesClassName", k8s.DNS_SUBDOMAIN, detail="an empty string is disallowed"
+    ),
+    k8s.required_pointer("csi", detail="has to be specified when using volumeAttributesClassName"),
+)
+_SPEC: Final = k8s.table(
+    k8s.required("accessModes", ACCESS_MODES),
+    k8s.struct("capacity", _capacity),
+    k8s.optional("persistentVolumeReclaimPolicy", k8s.enum("Delete", "Recycle", "Retain")),
+    k8s.pointer(
+        "nodeAffinity",
+        k8s.required_pointer(
+            "required", NODE_SELECTOR, detail="must specify required node constraints"
+        ),
+    ),
+    k8s.using(_source, "name"),
+    k8s.when("persistentVolumeReclaimPolicy", "Recycle", _root_not_recycled),
+    k8s.optional("storageClassName", k8s.DNS_SUBDOMAIN),
+    k8s.pointer("volumeMode", VOLUME_MODE),
+    k8s.having("volumeAttributesClassName", _ATTRIBUTES_CLASS),
+)
+
+
+def _inline_only(name: str, allowed: str, detail: str) -> k8s.Rule:
+    """Return the row of a field that has one possible value in an inline volume."""
+    refusal = k8s.optional(name, k8s.forbidden(f"{detail} in the context of inline volumes"))
+    return k8s.when(name, allowed, otherwise=refusal)
+
+
+_NOT_INLINE: Final = k8s.forbidden("may not be specified in the context of inline volumes")
+INLINE_VOLUME: Final = k8s.table(
+    k8s.optional("claimRef", _NOT_INLINE),
+    k8s.optional("capacity", _NOT_INLINE),
+    k8s.required_pointer("csi", detail="has to be specified in the context of inline volumes"),
+    k8s.required("accessModes", ACCESS_MODES),
+    _inline_only("persistentVolumeReclaimPolicy", "Retain", "may only be Retain"),
+    k8s.pointer("nodeAffinity", _NOT_INLINE),
+    k8s.using(_source, "name"),
+    k8s.optional("storageClassName", _NOT_INLINE),
+    _inline_only("volumeMode", "Filesystem", "may not specify volumeMode other than Filesystem"),
+)
+"""The volume spec in a VolumeAttachment."""
+
+
+def validate_volume(volume: Object, *, any_node_value: bool = False) -> list[FieldError]:
+    """Return what is wrong with a PersistentVolume."""
+    spec: Object = volume.get("spec") or {}
+    return _SPEC(spec, "spec", name=name_of(volume), any_node_value=any_node_value)
 
 
 def validate_volume_update(new: Object, old: Object) -> list[FieldError]:

@@ -7,19 +7,22 @@ Source: kubernetes pkg/apis/core/validation/validation.go: `ValidatePodEphemeral
 from collections.abc import Sequence
 from typing import Final
 
-from kactors.api.field_errors import FieldError, forbidden, invalid, required
+from kactors.api.field_errors import FieldError, forbidden, invalid
 from kactors.api.names import is_in_range
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.qos import qos_class
 from kactors.api.schema.types import as_internal, internal_diff
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import faulty
+from kactors.api.validation.containers import TRIMMED_IMAGE
 from kactors.api.validation.pod_annotations import (
+    APP_ARMOR,
     MIRROR,
     validate_matching_annotations,
     validate_pod_annotations,
 )
 from kactors.api.validation.pod_spec import validate_pod_spec
-from kactors.api.validation.scheduling import REQUIRED, validate_tolerations
+from kactors.api.validation.scheduling import REQUIRED, TOLERATIONS
 from kactors.api.validation.tolerances import tolerances_of
 
 _MAX_INT32: Final = 2**31 - 1
@@ -29,7 +32,7 @@ _MUTABLE: Final = (
     "additions to existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set "
     "to 1 if it was previously negative)"
 )
-_APP_ARMOR: Final = "container.apparmor.security.beta.kubernetes.io/"
+_IMAGES: Final = k8s.items(k8s.required("image"), TRIMMED_IMAGE)
 _TERMS: Final = f"spec.affinity.nodeAffinity.{REQUIRED}.nodeSelectorTerms"
 
 
@@ -95,7 +98,7 @@ def _annotations(new: Object, old: Object) -> tuple[list[FieldError], list[Field
         if after.get(key) == before.get(key):
             continue
         verb = "add" if key not in before else "remove or update"
-        for subject, fits in (("AppArmor annotations", key.startswith(_APP_ARMOR)),
+        for subject, fits in (("AppArmor annotations", key.startswith(APP_ARMOR)),
                            ("mirror pod annotation", key == MIRROR)):  # fmt: skip
             if fits:
                 errors.append(
@@ -186,15 +189,7 @@ def _images(
     if len(after) != len(before):
         detail = "pod updates may not add or remove containers"
         return [forbidden(path, detail)], True
-    errors = []
-    for index, container in enumerate(after):
-        image = container.get("image") or ""
-        if not image:
-            errors.append(required(f"{path}[{index}].image"))
-        elif image != image.strip():
-            detail = "must not have leading or trailing whitespace"
-            errors.append(invalid(f"{path}[{index}].image", image, detail))
-    return errors, False
+    return _IMAGES(after, path), False
 
 
 def _deadline(new: Object, old: Object) -> tuple[list[FieldError], bool]:
@@ -221,8 +216,7 @@ def _tolerations(new: Object, old: Object) -> list[FieldError]:
         return [forbidden("spec.tolerations", detail)]
     if not after:
         return []
-    comparing = tolerances_of(old).comparing_tolerations
-    return validate_tolerations(after, "spec.tolerations", comparing=comparing)
+    return TOLERATIONS(after, "spec.tolerations", **tolerances_of(old))
 
 
 def _without_seconds(toleration: Object) -> Object:

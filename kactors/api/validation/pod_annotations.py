@@ -17,15 +17,15 @@ from kactors.api.objects import Object
 from kactors.api.quantity import whole_number
 from kactors.api.schema import definition
 from kactors.api.schema.conform import conform, json_type
-from kactors.api.validation.common import without_backsteps
+from kactors.api.validation.common import RELATIVE_PATH
 from kactors.api.validation.containers import containers_with_paths
-from kactors.api.validation.scheduling import validate_tolerations
+from kactors.api.validation.scheduling import TOLERATIONS
 
 MIRROR: Final = "kubernetes.io/config.mirror"
 SECCOMP: Final = "seccomp.security.alpha.kubernetes.io/pod"
 SECCOMP_OF_CONTAINER: Final = "container.seccomp.security.alpha.kubernetes.io/"
 APP_ARMOR: Final = "container.apparmor.security.beta.kubernetes.io/"
-_TOLERATIONS: Final = "scheduler.alpha.kubernetes.io/tolerations"
+_TOLERATIONS_KEY: Final = "scheduler.alpha.kubernetes.io/tolerations"
 _COST: Final = "controller.kubernetes.io/pod-deletion-cost"
 _MAX_INT32: Final = 2**31 - 1
 _OF_RUNTIMES: Final = ("runtime/default", "docker/default", "unconfined")
@@ -46,7 +46,7 @@ def validate_pod_annotations(
     if MIRROR in annotations and not spec.get("nodeName"):
         detail = "must set spec.nodeName if mirror pod annotation is set"
         errors.append(invalid(f"{path}[{MIRROR}]", annotations[MIRROR], detail))
-    if text := annotations.get(_TOLERATIONS):
+    if text := annotations.get(_TOLERATIONS_KEY):
         errors += _tolerations(text, path)
     cost = annotations.get(_COST)
     if cost is not None and not _is_cost(cost) and _is_cost((old or {}).get(_COST) or "0"):
@@ -83,15 +83,15 @@ def _tolerations(text: str, path: str) -> list[FieldError]:
     try:
         tolerations = read_list(text, "Toleration")
     except BadRequest as problem:
-        return [invalid(path, _TOLERATIONS, str(problem))]
-    return validate_tolerations(tolerations, f"{path}.{_TOLERATIONS}")
+        return [invalid(path, _TOLERATIONS_KEY, str(problem))]
+    return TOLERATIONS(tolerations, f"{path}.{_TOLERATIONS_KEY}")
 
 
 def _seccomp(profile: str, path: str) -> list[FieldError]:
     if profile in _OF_RUNTIMES:
         return []
     if profile.startswith("localhost/"):
-        return without_backsteps(profile.removeprefix("localhost/"), path, relative=True)
+        return RELATIVE_PATH(profile.removeprefix("localhost/"), path)
     return [invalid(path, profile, "must be a valid seccomp profile")]
 
 
@@ -174,15 +174,15 @@ def read_list(text: str, struct: str) -> list[Object]:
     Raises:
         BadRequest: the text is malformed.
     """
-    found = read_annotation(text)
-    if found is None:
+    listed = read_annotation(text)
+    if listed is None:
         return []
-    if not isinstance(found, list):
-        raise mistyped(found, f"[]core.{struct}")
+    if not isinstance(listed, list):
+        raise mistyped(listed, f"[]core.{struct}")
     name = f"core.v1.{struct}"
     fields = {field.lower(): field for field in definition(name).fields}
     items: list[Object] = []
-    for item in found:
+    for item in listed:
         if not isinstance(item, dict | None):
             raise mistyped(item, f"core.{struct}")
         known = {fields[key.lower()]: value for key, value in (item or {}).items()
@@ -195,6 +195,6 @@ def read_list(text: str, struct: str) -> list[Object]:
     return items
 
 
-def mistyped(found: Any, wanted: str) -> BadRequest:
+def mistyped(value: Any, wanted: str) -> BadRequest:
     """Return the error for a value whose type differs from the expected Go type."""
-    return BadRequest(f"json: cannot unmarshal {json_type(found)} into Go value of type {wanted}")
+    return BadRequest(f"json: cannot unmarshal {json_type(value)} into Go value of type {wanted}")

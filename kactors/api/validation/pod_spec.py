@@ -9,50 +9,41 @@ from typing import Final
 from kactors.api.codec import Memo
 from kactors.api.field_errors import (
     FieldError,
-    duplicate,
     forbidden,
     invalid,
     not_found,
-    required,
-    too_long,
 )
 from kactors.api.names import (
-    is_dns1123_label,
-    is_dns1123_subdomain,
     is_dns_search_domain,
-    is_in_range,
-    is_qualified_name,
 )
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.addresses import validate_address
-from kactors.api.validation.common import enumerated, faulty
+from kactors.api.validation.common import PREEMPTION_POLICY, faulty
 from kactors.api.validation.containers import (
-    ContainerRules,
+    EPHEMERAL_CONTAINERS,
+    INIT_CONTAINERS,
+    REGULAR_CONTAINERS,
+    TRIMMED_IMAGE,
     containers_with_paths,
-    validate_image,
 )
 from kactors.api.validation.metadata import validate_labels
 from kactors.api.validation.resources import validate_pod_resources, validate_resources
 from kactors.api.validation.scheduling import (
-    validate_affinity,
-    validate_tolerations,
+    AFFINITY,
+    TOLERATIONS,
     validate_topology_spread,
 )
 from kactors.api.validation.security import (
+    POD_SECURITY,
     validate_host_processes,
     validate_operating_system,
-    validate_pod_security_context,
 )
-from kactors.api.validation.tolerances import STRICT, Tolerances, tolerances_of
+from kactors.api.validation.tolerances import Tolerances, tolerances_of
 from kactors.api.validation.volumes import validate_volumes
 
-_RESTART_POLICIES: Final = ("Always", "OnFailure", "Never")
-_DNS_POLICIES: Final = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
-_PREEMPTION_POLICIES: Final = ("PreemptLowerPriority", "Never")
-_MAX_INT32: Final = 2**31 - 1
-_MAX_SERVERS, _MAX_SEARCHES, _MAX_LETTERS = 3, 32, 2048
-_right: Final[dict[bool, Memo[bool]]] = {True: Memo(), False: Memo()}
+_valid_specs: Final[dict[bool, Memo[bool]]] = {True: Memo(), False: Memo()}
 """Specs without a fault, wherever they are; those of pods apart from those of templates."""
 
 
@@ -65,13 +56,13 @@ def validate_pod_spec(
         old: the old spec, whose errors may remain if upstream tolerates them.
         pod: the metadata of the pod; None for a template.
     """
-    known = _right[pod is not None]
+    known = _valid_specs[pod is not None]
     key = known.key_of_pod_spec(spec)
     if known.get(key):
         return []
-    errors = _Rules(spec, path, pod, STRICT).validate()
-    if errors and old is not None and (tolerated := tolerances_of(old)) != STRICT:
-        return _Rules(spec, path, pod, tolerated).validate()
+    errors = _validate(spec, path, pod, {})
+    if errors and old is not None and any((tolerated := tolerances_of(old)).values()):
+        return _validate(spec, path, pod, tolerated)
     if not errors and not (pod and _is_named(spec)):
         known.put(key, True)
     return errors
@@ -84,280 +75,196 @@ def _is_named(spec: Object) -> bool:
     )
 
 
-class _Rules:
-    """The validation of one spec, with its path and the tolerated errors."""
+def _validate(
+    spec: Object, path: str, pod: Object | None, tolerated: Tolerances
+) -> list[FieldError]:
+    volumes, errors = validate_volumes(
+        spec.get("volumes") or (),
+        f"{path}.volumes",
+        pod_name=(pod or {}).get("name") or "",
+        of_pod=pod is not None,
+        any_token_path=tolerated.get("any_token_path", False),
+    )
+    claims = [name for claim in spec.get("resourceClaims") or () if (name := claim.get("name"))]
+    errors += _SPEC(
+        spec,
+        path,
+        spec=spec,
+        pod=pod,
+        volumes=volumes,  # only the valid ones, by name
+        claims=claims,
+        container_names=set(),  # filled as the three lists of containers are checked
+        **tolerated,
+    )
+    return errors if pod is None else errors + _ONLY_OF_PODS(spec, path)
 
-    def __init__(self, spec: Object, path: str, pod: Object | None, tolerated: Tolerances) -> None:
-        self._spec = spec
-        self._path = path
-        self._pod = pod
-        self._tolerated = tolerated
 
-    def validate(self) -> list[FieldError]:
-        """Return all errors, in upstream's order."""
-        spec, path, tolerated = self._spec, self._path, self._tolerated
-        errors: list[FieldError] = []
-        volumes, faults = validate_volumes(
-            spec.get("volumes") or (),
-            f"{path}.volumes",
-            pod_name=(self._pod or {}).get("name") or "",
-            of_pod=self._pod is not None,
-            any_token_path=tolerated.any_token_path,
-        )
-        errors += faults
-        claims = [name for claim in spec.get("resourceClaims") or () if (name := claim.get("name"))]
-        errors += self._claims()
-        rules = ContainerRules(
-            spec, volumes, claims, tolerated.any_huge_pages, tolerated.any_resize_policy
-        )
-        errors += rules.validate_regular(f"{path}.containers")
-        if "initContainers" in spec:
-            errors += rules.validate_init(f"{path}.initContainers")
-        if "ephemeralContainers" in spec:
-            errors += rules.validate_ephemeral(f"{path}.ephemeralContainers")
-        if (resources := spec.get("resources")) is not None:
-            errors += validate_pod_resources(spec, resources, path, claims)
-        if spec.get("hostNetwork"):
-            errors += self._host_ports()
-        errors += self._policies()
-        errors += self._placement()
-        errors += self._sandbox()
-        errors += self._names()
-        errors += self._rest()
-        if self._pod is not None:
-            errors += self._only_of_pods()
-        return errors
+def _claim_source(claim: Object, path: str) -> list[FieldError]:
+    named, templated = "resourceClaimName" in claim, "resourceClaimTemplateName" in claim
+    if named != templated:
+        return []
+    detail = (
+        "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
+        if named
+        else "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
+    )
+    return [invalid(path, as_internal("core.PodResourceClaim", claim), detail)]
 
-    def _claims(self) -> list[FieldError]:
-        """Check the resource claims, which static pods cannot have."""
-        errors: list[FieldError] = []
-        names: list[str] = []
-        annotations = (self._pod or {}).get("annotations") or {}
-        for index, claim in enumerate(self._spec.get("resourceClaims") or ()):
-            field_path, name = f"{self._path}.resourceClaims[{index}]", claim.get("name") or ""
-            if "kubernetes.io/config.mirror" in annotations:
-                errors.append(forbidden("[]", "static pods do not support resource claims"))
+
+_CLAIMS: Final = k8s.items(
+    k8s.required("name", k8s.first(k8s.unique(), k8s.DNS_LABEL)),
+    _claim_source,
+    k8s.pointer("resourceClaimName", k8s.DNS_SUBDOMAIN),
+    k8s.pointer("resourceClaimTemplateName", k8s.DNS_SUBDOMAIN),
+)
+
+
+def _claims(claims: Sequence[Object], path: str, pod: Object | None) -> list[FieldError]:
+    if "kubernetes.io/config.mirror" in ((pod or {}).get("annotations") or {}):
+        return [forbidden("[]", "static pods do not support resource claims")] * len(claims)
+    return _CLAIMS(claims, path)
+
+
+def _host_network_port(port: Object, path: str, pod: Object | None) -> list[FieldError]:
+    number = port.get("hostPort") or 0
+    # A template may leave the host port out: it is a default of pods only.
+    if (pod is None and not number) or number == (port.get("containerPort") or 0):
+        return []
+    detail = "must match `containerPort` when `hostNetwork` is true"
+    return [invalid(f"{path}.hostPort", number, detail)]
+
+
+def _search_domain(search: str, path: str) -> list[FieldError]:
+    name = search.removesuffix(".")
+    return [] if search == "." else faulty(path, name, is_dns_search_domain(name))
+
+
+def _host_processes(spec: Object, path: str) -> list[FieldError]:
+    return validate_host_processes(spec, containers_with_paths(spec, path), path)
+
+
+def _operating_system(spec: Object, path: str) -> list[FieldError]:
+    return validate_operating_system(spec, containers_with_paths(spec, path), path)
+
+
+def _no_devices(spec: Object, path: str) -> list[FieldError]:
+    return [forbidden(f"{container_path}.volumeDevices", "when `hostUsers` is false")
+            for container_path, container in containers_with_paths(spec, path)
+            if container.get("volumeDevices")]  # fmt: skip
+
+
+def _hostname_override(_: str, path: str, spec: Object) -> list[FieldError]:
+    return [forbidden(path, f"may not be specified when {key} is true")
+            for key in ("setHostnameAsFQDN", "hostNetwork") if spec.get(key)]  # fmt: skip
+
+
+def _overhead(overhead: Object, path: str, any_huge_pages: bool) -> list[FieldError]:
+    return validate_resources({"limits": overhead}, path, any_huge_pages=any_huge_pages)
+
+
+def _file_keys(spec: Object, path: str) -> list[FieldError]:
+    """Check that variables from files refer to ``emptyDir`` volumes."""
+    errors = []
+    for container_path, container in containers_with_paths(spec, path):
+        for index, variable in enumerate(container.get("env") or ()):
+            reference = (variable.get("valueFrom") or {}).get("fileKeyRef")
+            if reference is None:
                 continue
-            if not name:
-                errors.append(required(f"{field_path}.name"))
-            elif name in names:
-                errors.append(duplicate(f"{field_path}.name", name))
-            else:
-                errors += faulty(f"{field_path}.name", name, is_dns1123_label(name))
-                names.append(name)
-            sources = ("resourceClaimName", "resourceClaimTemplateName")
-            present = [source for source in sources if claim.get(source) is not None]
-            if len(present) != 1:
-                detail = (
-                    "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be "
-                    "specified"
-                    if present
-                    else "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
-                )
-                shown = as_internal("core.PodResourceClaim", claim)
-                errors.append(invalid(field_path, shown, detail))
-            for key in present:
-                errors += faulty(
-                    f"{field_path}.{key}", claim[key], is_dns1123_subdomain(claim[key])
-                )
-        return errors
-
-    def _host_ports(self) -> list[FieldError]:
-        """Check that host ports equal container ports if the pod uses the host's network."""
-        detail = "must match `containerPort` when `hostNetwork` is true"
-        errors = []
-        for index, container in enumerate(self._spec.get("containers") or ()):
-            for position, port in enumerate(container.get("ports") or ()):
-                number = port.get("hostPort") or 0
-                counts = self._pod is not None or number
-                if counts and number != (port.get("containerPort") or 0):
-                    field_path = f"{self._path}.containers[{index}].ports[{position}].hostPort"
-                    errors.append(invalid(field_path, number, detail))
-        return errors
-
-    def _policies(self) -> list[FieldError]:
-        spec, path, tolerated = self._spec, self._path, self._tolerated
-        errors: list[FieldError] = []
-        if (restart := spec.get("restartPolicy")) not in _RESTART_POLICIES:
-            errors += enumerated(restart, f"{path}.restartPolicy", _RESTART_POLICIES)
-        if (policy := spec.get("dnsPolicy")) not in _DNS_POLICIES:
-            errors += enumerated(policy, f"{path}.dnsPolicy", _DNS_POLICIES)
-        if labels := spec.get("nodeSelector"):
-            errors += validate_labels(labels, f"{path}.nodeSelector")
-        return errors + validate_pod_security_context(
-            spec,
-            f"{path}.securityContext",
-            any_sysctl=tolerated.any_sysctl,
-            any_change_policy=tolerated.any_selinux_policy,
-        )
-
-    def _placement(self) -> list[FieldError]:
-        spec, path, tolerated = self._spec, self._path, self._tolerated
-        errors: list[FieldError] = []
-        if affinity := spec.get("affinity"):
-            errors += validate_affinity(
-                affinity,
-                f"{path}.affinity",
-                any_pod_value=tolerated.any_pod_value,
-                any_node_value=tolerated.any_node_value,
-            )
-        if "dnsConfig" in spec or spec.get("dnsPolicy") == "None":
-            errors += _dns(spec.get("dnsConfig"), spec.get("dnsPolicy"), f"{path}.dnsConfig")
-        for index, gate in enumerate(spec.get("readinessGates") or ()):
-            kind = gate.get("conditionType") or ""
-            field_path = f"{path}.readinessGates[{index}].conditionType"
-            errors += faulty(field_path, kind, is_qualified_name(kind))
-        if gates := spec.get("schedulingGates"):
-            errors += validate_scheduling_gates(gates, f"{path}.schedulingGates")
-        if constraints := spec.get("topologySpreadConstraints"):
-            field_path = f"{path}.topologySpreadConstraints"
-            errors += validate_topology_spread(
-                constraints, field_path, any_selector=tolerated.any_spread_selector
-            )
-        return errors
-
-    def _sandbox(self) -> list[FieldError]:
-        """Check the host namespaces and the host name of the pod."""
-        spec, path = self._spec, self._path
-        errors = validate_host_processes(spec, containers_with_paths(spec, path), path)
-        if spec.get("hostUsers") is False:
-            detail = "when `hostUsers` is false"
-            shared = {"hostNetwork": "hostNetwork", "hostPID": "HostPID", "hostIPC": "HostIPC"}
-            errors += [forbidden(f"{path}.{shown}", detail)
-                       for name, shown in shared.items() if spec.get(name)]  # fmt: skip
-            if not self._tolerated.any_device:
-                errors += [forbidden(f"{field_path}.volumeDevices", detail)
-                           for field_path, container in containers_with_paths(spec, path)
-                           if container.get("volumeDevices")]  # fmt: skip
-        if (name := spec.get("hostnameOverride")) is not None:
-            where = f"{path}.hostnameOverride"
-            detail = "may not be specified when {} is true"
-            errors += [forbidden(where, detail.format(key))
-                       for key in ("setHostnameAsFQDN", "hostNetwork")
-                       if spec.get(key)]  # fmt: skip
-            if len(name) > 64:
-                errors.append(too_long(where, 64))
-            errors += faulty(where, name, is_dns1123_subdomain(name))
-        return errors
-
-    def _names(self) -> list[FieldError]:
-        spec, path = self._spec, self._path
-        errors: list[FieldError] = []
-        for name in ("serviceAccountName", "nodeName"):
-            if value := spec.get(name):
-                errors += faulty(f"{path}.{name}", value, is_dns1123_subdomain(value))
-        if (seconds := spec.get("activeDeadlineSeconds")) is not None:
-            field_path = f"{path}.activeDeadlineSeconds"
-            errors += faulty(field_path, seconds, is_in_range(seconds, 1, _MAX_INT32))
-        for name in ("hostname", "subdomain"):
-            if value := spec.get(name):
-                errors += faulty(f"{path}.{name}", value, is_dns1123_label(value))
-        return errors
-
-    def _rest(self) -> list[FieldError]:
-        spec, path, tolerated = self._spec, self._path, self._tolerated
-        errors: list[FieldError] = []
-        if tolerations := spec.get("tolerations"):
-            errors += validate_tolerations(
-                tolerations, f"{path}.tolerations", comparing=tolerated.comparing_tolerations
-            )
-        for index, alias in enumerate(spec.get("hostAliases") or ()):
-            field_path = f"{path}.hostAliases[{index}]"
-            errors += validate_address(f"{field_path}.ip", alias.get("ip") or "")
-            for position, name in enumerate(alias.get("hostnames") or ()):
-                errors += faulty(
-                    f"{field_path}.hostnames[{position}]", name, is_dns1123_subdomain(name)
-                )
-        if name := spec.get("priorityClassName"):
-            errors += faulty(f"{path}.priorityClassName", name, is_dns1123_subdomain(name))
-        if (name := spec.get("runtimeClassName")) is not None:
-            errors += faulty(f"{path}.runtimeClassName", name, is_dns1123_subdomain(name))
-        if (policy := spec.get("preemptionPolicy")) is not None:
-            errors += enumerated(policy, f"{path}.preemptionPolicy", _PREEMPTION_POLICIES)
-        if overhead := spec.get("overhead"):
-            field_path = f"{path}.overhead"
-            errors += validate_resources(
-                {"limits": overhead}, field_path, any_pages=tolerated.any_huge_pages
-            )
-        if "os" in spec:
-            errors += validate_operating_system(spec, containers_with_paths(spec, path), path)
-        return errors + self._file_keys()
-
-    def _file_keys(self) -> list[FieldError]:
-        """Check that variables from files refer to ``emptyDir`` volumes."""
-        errors = []
-        volumes = {volume.get("name") or "": volume for volume in self._spec.get("volumes") or ()}
-        for field_path, container in containers_with_paths(self._spec, self._path):
-            for index, variable in enumerate(container.get("env") or ()):
-                reference = (variable.get("valueFrom") or {}).get("fileKeyRef")
-                if reference is None:
-                    continue
-                name = reference.get("volumeName") or ""
-                field = f"{field_path}.env[{index}].valueFrom.fileKeyRef.volumeName"
-                if name not in volumes:
-                    errors.append(not_found(field, name))
-                elif "emptyDir" not in volumes[name]:
-                    detail = "referenced volume must be of type emptyDir"
-                    errors.append(invalid(field, name, detail))
-        return errors
-
-    def _only_of_pods(self) -> list[FieldError]:
-        errors: list[FieldError] = []
-        spec, path = self._spec, self._path
-        if not spec.get("serviceAccountName"):
-            detail = "must not be specified when serviceAccountName is not set"
-            for index, volume in enumerate(spec.get("volumes") or ()):
-                sources = (volume.get("projected") or {}).get("sources") or ()
-                field_path = f"{path}.volumes[{index}].projected.sources"
-                errors += [forbidden(f"{field_path}[{position}].serviceAccountToken", detail)
-                           for position, source in enumerate(sources)
-                           if "serviceAccountToken" in source]  # fmt: skip
-        for part in ("containers", "initContainers"):
-            for index, container in enumerate(spec.get(part) or ()):
-                errors += validate_image(container, f"{path}.{part}[{index}]")
-        return errors
-
-
-def _dns(config: Object | None, policy: str | None, path: str) -> list[FieldError]:
-    if config is None:
-        return [required(path, "must provide `dnsConfig` when `dnsPolicy` is None")]
-    servers, searches = config.get("nameservers") or (), config.get("searches") or ()
-    if policy == "None" and not servers:
-        detail = "must provide at least one DNS nameserver when `dnsPolicy` is None"
-        return [required(f"{path}.nameservers", detail)]
-    errors = []
-    if len(servers) > _MAX_SERVERS:
-        detail = f"must not have more than {_MAX_SERVERS} nameservers"
-        errors.append(invalid(f"{path}.nameservers", servers, detail))
-    for index, server in enumerate(servers):
-        errors += validate_address(f"{path}.nameservers[{index}]", server)
-    if len(searches) > _MAX_SEARCHES:
-        detail = f"must not have more than {_MAX_SEARCHES} search paths"
-        errors.append(invalid(f"{path}.searches", searches, detail))
-    if len(" ".join(searches)) > _MAX_LETTERS:
-        detail = (
-            f"must not have more than {_MAX_LETTERS} characters (including spaces) in the search "
-            "list"
-        )
-        errors.append(invalid(f"{path}.searches", searches, detail))
-    for index, search in enumerate(searches):
-        if search != ".":
-            name = search.removesuffix(".")
-            errors += faulty(f"{path}.searches[{index}]", name, is_dns_search_domain(name))
-    for index, option in enumerate(config.get("options") or ()):
-        if not option.get("name"):
-            errors.append(required(f"{path}.options[{index}]", "must not be empty"))
+            volumes = {volume.get("name") or "": volume for volume in spec.get("volumes") or ()}
+            name = reference.get("volumeName") or ""
+            name_path = f"{container_path}.env[{index}].valueFrom.fileKeyRef.volumeName"
+            if name not in volumes:
+                errors.append(not_found(name_path, name))
+            elif "emptyDir" not in volumes[name]:
+                detail = "referenced volume must be of type emptyDir"
+                errors.append(invalid(name_path, name, detail))
     return errors
 
 
-def validate_scheduling_gates(gates: Sequence[Object], path: str) -> list[FieldError]:
-    """Return what is wrong with the scheduling gates of a pod."""
-    errors = []
-    seen: list[str] = []
-    for index, gate in enumerate(gates):
-        name = gate.get("name") or ""
-        errors += faulty(f"{path}[{index}]", name, is_qualified_name(name))
-        if name in seen:
-            errors.append(duplicate(f"{path}[{index}]", name))
-        seen.append(name)
-    return errors
+_DNS_CONFIG: Final = k8s.table(
+    k8s.optional(
+        "nameservers",
+        k8s.max_items(3, "must not have more than 3 nameservers"),
+        k8s.items(validate_address),
+    ),
+    k8s.optional(
+        "searches",
+        k8s.max_items(32, "must not have more than 32 search paths"),
+        k8s.satisfies(
+            lambda searches: len(" ".join(searches)) <= 2048,
+            "must not have more than 2048 characters (including spaces) in the search list",
+        ),
+        k8s.items(_search_domain),
+    ),
+    k8s.optional("options", k8s.items(k8s.required("name", detail="must not be empty", at=""))),
+)
+_NAME_SERVER: Final = k8s.required(
+    "nameservers", detail="must provide at least one DNS nameserver when `dnsPolicy` is None"
+)
+_OWN_DNS: Final = k8s.required_pointer(
+    "dnsConfig",
+    k8s.first(_NAME_SERVER, _DNS_CONFIG),
+    detail="must provide `dnsConfig` when `dnsPolicy` is None",
+)
+_NOT_WITH_OWN_USERS: Final = k8s.forbidden("when `hostUsers` is false")
+_OWN_USERS: Final = k8s.table(
+    k8s.optional("hostNetwork", _NOT_WITH_OWN_USERS),
+    k8s.optional("hostPID", _NOT_WITH_OWN_USERS, at="HostPID"),
+    k8s.optional("hostIPC", _NOT_WITH_OWN_USERS, at="HostIPC"),
+    k8s.unless("any_device", _no_devices),
+)
+_HOST_NETWORK_PORTS: Final = k8s.optional("ports", k8s.items(k8s.using(_host_network_port, "pod")))
+_HOST_ALIAS: Final = k8s.table(
+    k8s.text("ip", validate_address), k8s.optional("hostnames", k8s.items(k8s.DNS_SUBDOMAIN))
+)
+_SPEC: Final = k8s.table(
+    k8s.optional("resourceClaims", k8s.using(_claims, "pod")),
+    k8s.required("containers", REGULAR_CONTAINERS),
+    k8s.optional("initContainers", INIT_CONTAINERS),
+    k8s.optional("ephemeralContainers", EPHEMERAL_CONTAINERS),
+    k8s.pointer("resources", k8s.using(validate_pod_resources, "spec", "claims")),
+    k8s.when("hostNetwork", True, k8s.optional("containers", k8s.items(_HOST_NETWORK_PORTS))),
+    k8s.required("restartPolicy", k8s.enum("Always", "OnFailure", "Never")),
+    k8s.required(
+        "dnsPolicy", k8s.enum("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
+    ),
+    k8s.optional("nodeSelector", validate_labels),
+    k8s.struct("securityContext", POD_SECURITY),
+    k8s.optional("affinity", AFFINITY),
+    k8s.when("dnsPolicy", "None", _OWN_DNS, otherwise=k8s.pointer("dnsConfig", _DNS_CONFIG)),
+    k8s.optional("readinessGates", k8s.items(k8s.text("conditionType", k8s.LABEL_KEY))),
+    k8s.optional(
+        "schedulingGates", k8s.items(k8s.text("name", k8s.LABEL_KEY, k8s.unique(), at=""))
+    ),
+    k8s.optional(
+        "topologySpreadConstraints", k8s.using(validate_topology_spread, "any_spread_selector")
+    ),
+    _host_processes,
+    k8s.when("hostUsers", False, _OWN_USERS),
+    k8s.pointer("hostnameOverride", k8s.using(_hostname_override, "spec")),
+    k8s.pointer("hostnameOverride", k8s.max_length(64), k8s.DNS_SUBDOMAIN),
+    k8s.optional("serviceAccountName", k8s.DNS_SUBDOMAIN),
+    k8s.optional("nodeName", k8s.DNS_SUBDOMAIN),
+    k8s.pointer("activeDeadlineSeconds", k8s.between(1, 2**31 - 1)),
+    k8s.optional("hostname", k8s.DNS_LABEL),
+    k8s.optional("subdomain", k8s.DNS_LABEL),
+    k8s.optional("tolerations", TOLERATIONS),
+    k8s.optional("hostAliases", k8s.items(_HOST_ALIAS)),
+    k8s.optional("priorityClassName", k8s.DNS_SUBDOMAIN),
+    k8s.pointer("runtimeClassName", k8s.DNS_SUBDOMAIN),
+    k8s.pointer("preemptionPolicy", PREEMPTION_POLICY),
+    k8s.optional("overhead", k8s.using(_overhead, "any_huge_pages")),
+    k8s.having("os", _operating_system),
+    _file_keys,
+)
+_NO_TOKEN: Final = k8s.pointer(
+    "serviceAccountToken", k8s.forbidden("must not be specified when serviceAccountName is not set")
+)
+_VOLUME_WITHOUT_TOKEN: Final = k8s.optional(
+    "projected", k8s.optional("sources", k8s.items(_NO_TOKEN))
+)
+_ONLY_OF_PODS: Final = k8s.table(
+    k8s.when("serviceAccountName", "", k8s.optional("volumes", k8s.items(_VOLUME_WITHOUT_TOKEN))),
+    k8s.optional("containers", k8s.items(TRIMMED_IMAGE)),
+    k8s.optional("initContainers", k8s.items(TRIMMED_IMAGE)),
+)

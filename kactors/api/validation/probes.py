@@ -4,7 +4,7 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``validateProbe``,
 ``validateHandler``.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Final
 
 from kactors.api.field_errors import (
@@ -15,102 +15,65 @@ from kactors.api.field_errors import (
 )
 from kactors.api.names import is_http_header_name
 from kactors.api.objects import Object
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import (
-    above_zero,
-    faulty,
-    non_negative,
-    one_of,
     port_name_or_number,
-    port_number,
 )
 
-_NUMBERS: Final = ("initialDelaySeconds", "timeoutSeconds", "periodSeconds", "successThreshold",
-                   "failureThreshold")  # fmt: skip
+_EXEC: Final = k8s.required("command")
+_HTTP_GET: Final = k8s.table(
+    k8s.required("path"),
+    k8s.number("port", port_name_or_number),
+    k8s.text("scheme", k8s.enum("HTTP", "HTTPS")),
+    k8s.optional(
+        "httpHeaders",
+        k8s.items(k8s.text("name", k8s.formatted(is_http_header_name), at=""), indexed=False),
+    ),
+)
+_TCP_SOCKET: Final = k8s.number("port", port_name_or_number)
+_GRPC: Final = k8s.number("port", k8s.PORT_NUMBER)
 
 
-Actions = Mapping[str, Callable[[Object, str], list[FieldError]]]
+def _handler(handler: Object, path: str, actions: Mapping[str, k8s.Check]) -> list[FieldError]:
+    """Return what is wrong with a probe or hook, which must have exactly one of ``actions``."""
+    present = [name for name in actions if handler.get(name) is not None]
+    if not present:
+        return [required(path, "must specify a handler type")]
+    name, *others = present
+    errors = [*actions[name](handler[name], f"{path}.{name}")]
+    detail = "may not specify more than 1 handler type"
+    return errors + [forbidden(f"{path}.{other}", detail) for other in others]
 
 
-def _exec(action: Object, path: str) -> list[FieldError]:
-    return [] if action.get("command") else [required(f"{path}.command")]
+def _hook(hook: Object, path: str, spec: Object) -> list[FieldError]:
+    grace_s = spec.get("terminationGracePeriodSeconds")
+    detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_s})"
 
-
-def _http(action: Object, path: str) -> list[FieldError]:
-    errors = [] if action.get("path") else [required(f"{path}.path")]
-    errors += port_name_or_number(action.get("port"), f"{path}.port")
-    errors += one_of(action.get("scheme"), f"{path}.scheme", ("HTTP", "HTTPS"))
-    for header in action.get("httpHeaders") or ():
-        name = header.get("name") or ""
-        errors += faulty(f"{path}.httpHeaders", name, is_http_header_name(name))
-    return errors
-
-
-def _tcp(action: Object, path: str) -> list[FieldError]:
-    return port_name_or_number(action.get("port"), f"{path}.port")
-
-
-def _grpc(action: Object, path: str) -> list[FieldError]:
-    return port_number(action.get("port"), f"{path}.port")
-
-
-_OF_PROBES: Final[Actions] = {"exec": _exec, "httpGet": _http, "tcpSocket": _tcp, "grpc": _grpc}
-
-
-def _handler(handler: Object, path: str, actions: Actions) -> list[FieldError]:
-    errors: list[FieldError] = []
-    has_handler = False
-    for name, check in actions.items():
-        if (action := handler.get(name)) is None:
-            continue
-        if has_handler:
-            detail = "may not specify more than 1 handler type"
-            errors.append(forbidden(f"{path}.{name}", detail))
-        else:
-            errors += check(action, f"{path}.{name}")
-        has_handler = True
-    return errors if has_handler else [required(path, "must specify a handler type")]
-
-
-def validate_probes(container: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the probes of a container."""
-    errors: list[FieldError] = []
-    for name in ("livenessProbe", "readinessProbe", "startupProbe"):
-        if (probe := container.get(name)) is None:
-            continue
-        field_path = f"{path}.{name}"
-        errors += _handler(probe, field_path, _OF_PROBES)
-        errors += non_negative(probe, field_path, *_NUMBERS)
-        errors += above_zero(probe, field_path, "terminationGracePeriodSeconds")
-        if name == "readinessProbe":
-            if (seconds := probe.get("terminationGracePeriodSeconds")) is not None:
-                detail = "must not be set for readinessProbes"
-                errors.append(
-                    invalid(f"{field_path}.terminationGracePeriodSeconds", seconds, detail)
-                )
-        elif (threshold := probe.get("successThreshold") or 0) != 1:
-            errors.append(invalid(f"{field_path}.successThreshold", threshold, "must be 1"))
-    return errors
-
-
-def validate_lifecycle(
-    lifecycle: Object, path: str, grace_s: int | None = None
-) -> list[FieldError]:
-    """Return what is wrong with the ``postStart`` and ``preStop`` handlers of a container.
-
-    Args:
-        grace_s: the grace period of the pod; None if it is unknown.
-    """
-
-    def sleep(action: Object, where: str) -> list[FieldError]:
+    def sleep(action: Object, sleep_path: str) -> list[FieldError]:
         seconds = action.get("seconds") or 0
-        if grace_s is None or 0 <= seconds <= grace_s:
-            return []
-        detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_s})"
-        return [invalid(where, seconds, detail)]
+        fits = grace_s is None or 0 <= seconds <= grace_s
+        return [] if fits else [invalid(sleep_path, seconds, detail)]
 
-    actions = {"exec": _exec, "httpGet": _http, "tcpSocket": _tcp, "sleep": sleep}
-    errors: list[FieldError] = []
-    for name in ("postStart", "preStop"):
-        if (hook := lifecycle.get(name)) is not None:
-            errors += _handler(hook, f"{path}.{name}", actions)
-    return errors
+    return _handler(hook, path, {**_ACTIONS, "sleep": sleep})
+
+
+_ACTIONS: Final = {"exec": _EXEC, "httpGet": _HTTP_GET, "tcpSocket": _TCP_SOCKET}
+_PROBE_ACTIONS: Final = {**_ACTIONS, "grpc": _GRPC}
+_PROBE: Final = k8s.table(
+    lambda probe, path: _handler(probe, path, _PROBE_ACTIONS),
+    k8s.non_negative("initialDelaySeconds", "timeoutSeconds", "periodSeconds"),
+    k8s.non_negative("successThreshold", "failureThreshold"),
+    k8s.pointer("terminationGracePeriodSeconds", k8s.minimum(1, "must be greater than 0")),
+)
+_ONE_SUCCESS: Final = k8s.number("successThreshold", k8s.between(1, 1, "must be 1"))
+_NO_GRACE: Final = k8s.pointer(
+    "terminationGracePeriodSeconds", k8s.rejected("must not be set for readinessProbes")
+)
+_HOOK: Final = k8s.using(_hook, "spec")
+HOOKS_AND_PROBES: Final = k8s.table(
+    k8s.pointer("lifecycle", k8s.pointer("postStart", _HOOK), k8s.pointer("preStop", _HOOK)),
+    k8s.pointer("livenessProbe", _PROBE, _ONE_SUCCESS),
+    k8s.pointer("readinessProbe", _PROBE, _NO_GRACE),
+    k8s.pointer("startupProbe", _PROBE, _ONE_SUCCESS),
+)
+"""The fields of regular containers and sidecars; the option ``spec`` is the pod's spec."""

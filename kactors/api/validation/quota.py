@@ -189,8 +189,8 @@ def _limit(limit: Object, kind: str, path: str) -> list[FieldError]:
         if name == "defaultRequest" and kind == "PersistentVolumeClaim" and not bounded:
             detail = "either minimum or maximum storage value is required, but neither was provided"
             errors.append(required(f"{path}.limits", detail))
-    for resource in dict.fromkeys(key for found in amounts.values() for key in found):
-        values = {name: found.get(resource) for name, found in amounts.items()}
+    for resource in dict.fromkeys(key for quantities in amounts.values() for key in quantities):
+        values = {name: quantities.get(resource) for name, quantities in amounts.items()}
         errors += _compare(values, resource, path)
         errors += _ratio(values, resource, path)
         default, request = values["default"], values["defaultRequest"]

@@ -4,20 +4,21 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``ValidateEnv``, ``Va
 kubernetes pkg/apis/core/validation/validation.go, ``validateProjectionSources``.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
 from kactors.api.names import (
     is_config_map_key,
-    is_dns1123_label,
     is_dns1123_subdomain,
     is_env_var_name,
     is_qualified_name,
     prefix_of,
 )
 from kactors.api.objects import Object
-from kactors.api.validation.common import faulty, without_backsteps
+from kactors.api.validation import rules as k8s
+from kactors.api.validation.common import RELATIVE_PATH, TOKEN_LIFETIME, faulty, without_backsteps
 
 _OF_VARIABLES: Final = ("metadata.name", "metadata.namespace", "metadata.uid", "spec.nodeName",
                         "spec.serviceAccountName", "status.hostIP", "status.hostIPs",
@@ -32,16 +33,7 @@ _RESOURCES: Final = ("limits.cpu", "limits.ephemeral-storage", "limits.memory", 
                      "requests.ephemeral-storage", "requests.memory")  # fmt: skip
 _HUGE: Final = ("limits.hugepages-", "requests.hugepages-")
 _BYTES: Final = ("1", "1k", "1M", "1G", "1T", "1P", "1E", "1Ki", "1Mi", "1Gi", "1Ti", "1Pi", "1Ei")
-
-
-def validate_field_of_variable(reference: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with a variable's reference to a field of the pod."""
-    return _field(reference, path, _OF_VARIABLES)
-
-
-def validate_field_of_volume(reference: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with a volume's reference to a field of the pod."""
-    return _field(reference, path, _OF_VOLUMES)
+_SEVERAL: Final = "may not have more than one field specified at a time"
 
 
 def _field(reference: Object, path: str, valid: Sequence[str]) -> list[FieldError]:
@@ -71,9 +63,7 @@ def _unconvertible(path: str, name: str, why: str) -> list[FieldError]:
     return [invalid(path, name, f"error converting fieldPath: {why}")]
 
 
-def validate_resource_field(
-    reference: Object, path: str, *, in_volume: bool = False
-) -> list[FieldError]:
+def _resource_field(reference: Object, path: str, *, in_volume: bool = False) -> list[FieldError]:
     """Return what is wrong with a reference to the requests or limits of a container."""
     name = reference.get("resource") or ""
     errors = []
@@ -101,141 +91,90 @@ def _divisor(name: str, divisor: str, path: str) -> list[FieldError]:
     return [invalid(path, name, detail)]
 
 
-def validate_key(reference: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with a reference to a key of a ConfigMap or Secret."""
-    name, key = reference.get("name") or "", reference.get("key") or ""
-    errors = faulty(f"{path}.name", name, is_dns1123_subdomain(name))
-    if not key:
-        return [*errors, required(f"{path}.key")]
-    return errors + faulty(f"{path}.key", key, is_config_map_key(key))
-
-
-def validate_file_key(reference: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with a ``fileKeyRef``, which reads a variable from a volume's file."""
-    key, volume, file = (reference.get(name) or "" for name in ("key", "volumeName", "path"))
-    errors = faulty(f"{path}.key", key, is_env_var_name(key)) if key else [required(f"{path}.key")]
-    if volume:
-        errors += faulty(f"{path}.volumeName", volume, is_dns1123_label(volume))
-    else:
-        errors.append(required(f"{path}.volumeName"))
-    if file:
-        return errors + without_backsteps(file, f"{path}.path")
-    return [*errors, required(f"{path}.path")]
-
-
-_SOURCES: Final[Mapping[str, Callable[[Object, str], list[FieldError]]]] = {
-    "fieldRef": validate_field_of_variable,
-    "resourceFieldRef": validate_resource_field,
-    "configMapKeyRef": validate_key,
-    "secretKeyRef": validate_key,
-    "fileKeyRef": validate_file_key,
-}
-_NONE_GIVEN: Final = (
-    "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or "
-    "`fileKeyRef`"
-)
-_SEVERAL: Final = "may not have more than one field specified at a time"
-
-
-def validate_env(variables: Sequence[Object], path: str) -> list[FieldError]:
-    """Return what is wrong with the variables of a container."""
-    errors = []
-    for index, variable in enumerate(variables):
-        name = variable.get("name")
-        if not name:
-            errors.append(required(f"{path}[{index}].name"))
-        elif faults := is_env_var_name(name):
-            errors += faulty(f"{path}[{index}].name", name, faults)
-        if (source := variable.get("valueFrom")) is not None:
-            errors += _value_from(variable, source, f"{path}[{index}].valueFrom")
-    return errors
-
-
-def _value_from(variable: Object, source: Object, path: str) -> list[FieldError]:
-    errors = []
-    present = [name for name in _SOURCES if source.get(name) is not None]
-    for name in present:
-        errors += _SOURCES[name](source[name], f"{path}.{name}")
-    if not present:
-        errors.append(invalid(path, "", _NONE_GIVEN))
+def _one_value_source(variable: Object, path: str) -> list[FieldError]:
+    if not variable["valueFrom"]:
+        detail = (
+            "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, "
+            "`secretKeyRef` or `fileKeyRef`"
+        )
     elif variable.get("value"):
-        errors.append(invalid(path, "", "may not be specified when `value` is not empty"))
-    elif len(present) > 1:
-        errors.append(invalid(path, "", _SEVERAL))
-    return errors
-
-
-def validate_env_from(sources: Sequence[Object], path: str) -> list[FieldError]:
-    """Return what is wrong with the ``envFrom`` sources of a container."""
-    errors = []
-    for index, source in enumerate(sources):
-        field_path = f"{path}[{index}]"
-        if prefix := source.get("prefix"):
-            errors += faulty(f"{field_path}.prefix", prefix, is_env_var_name(prefix))
-        present = [name for name in ("configMapRef", "secretRef") if source.get(name) is not None]
-        for name in present:
-            if not (referenced := source[name].get("name")):
-                errors.append(required(f"{field_path}.{name}.name"))
-            else:
-                faults = prefix_of(is_dns1123_subdomain)(referenced)
-                errors += faulty(f"{field_path}.{name}.name", referenced, faults)
-        if not present:
-            detail = "must specify one of: `configMapRef` or `secretRef`"
-            errors.append(invalid(path, "", detail))
-        elif len(present) > 1:
-            errors.append(invalid(path, "", _SEVERAL))
-    return errors
-
-
-_CONFLICT: Final = "conflicting duplicate paths"
-
-
-def file_mode(source: Object, name: str, path: str) -> list[FieldError]:
-    """Return what is wrong with the mode of a file."""
-    mode = source.get(name)
-    if mode is None or 0 <= mode <= 0o777:
-        return []
-    detail = "must be a number between 0 and 0777 (octal), both inclusive"
-    return [invalid(f"{path}.{name}", mode, detail)]
-
-
-def _inner_path(text: str, path: str) -> list[FieldError]:
-    """Return what is wrong with a path within a volume."""
-    errors = without_backsteps(text, path, relative=True)
-    if text.startswith("..") and not text.startswith("../"):
-        errors.append(invalid(path, text, "must not start with '..'"))
-    return errors
-
-
-def validate_items(source: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the items of a ConfigMap or Secret volume."""
-    errors: list[FieldError] = []
-    for index, item in enumerate(source.get("items") or ()):
-        errors += _item(item, f"{path}.items[{index}]")
-    return errors
-
-
-def _item(item: Object, path: str) -> list[FieldError]:
-    errors = [required(f"{path}.{name}") for name in ("key", "path") if not item.get(name)]
-    errors += _inner_path(item.get("path") or "", f"{path}.path")
-    return errors + file_mode(item, "mode", path)
-
-
-def validate_downward_file(item: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with a file of a ``downwardAPI`` volume."""
-    errors = [] if item.get("path") else [required(f"{path}.path")]
-    errors += _inner_path(item.get("path") or "", f"{path}.path")
-    of_pod, of_container = item.get("fieldRef"), item.get("resourceFieldRef")
-    if of_pod is not None:
-        errors += validate_field_of_volume(of_pod, f"{path}.fieldRef")
-        if of_container is not None:
-            detail = "fieldRef and resourceFieldRef can not be specified simultaneously"
-            errors.append(invalid(path, "resource", detail))
-    elif of_container is not None:
-        errors += validate_resource_field(of_container, f"{path}.resourceFieldRef", in_volume=True)
+        detail = "may not be specified when `value` is not empty"
+    elif len(variable["valueFrom"]) > 1:
+        detail = _SEVERAL
     else:
-        errors.append(required(path, "one of fieldRef and resourceFieldRef is required"))
-    return errors + file_mode(item, "mode", path)
+        return []
+    return [invalid(f"{path}.valueFrom", "", detail)]
+
+
+def _one_env_source(source: Object, path: str) -> list[FieldError]:
+    if ("configMapRef" in source) != ("secretRef" in source):
+        return []
+    neither = "must specify one of: `configMapRef` or `secretRef`"
+    list_path = path.rpartition("[")[0]  # upstream omits the index
+    return [invalid(list_path, "", _SEVERAL if "secretRef" in source else neither)]
+
+
+_VARIABLE_NAME: Final = k8s.formatted(is_env_var_name)
+_KEY_SELECTOR: Final = k8s.table(
+    k8s.text("name", k8s.DNS_SUBDOMAIN), k8s.required("key", k8s.formatted(is_config_map_key))
+)
+_FILE_KEY_SELECTOR: Final = k8s.table(
+    k8s.required("key", _VARIABLE_NAME),
+    k8s.required("volumeName", k8s.DNS_LABEL),
+    k8s.required("path", without_backsteps),
+)
+ENV: Final = k8s.items(
+    k8s.required("name", _VARIABLE_NAME),
+    k8s.pointer(
+        "valueFrom",
+        k8s.pointer("fieldRef", partial(_field, valid=_OF_VARIABLES)),
+        k8s.pointer("resourceFieldRef", _resource_field),
+        k8s.pointer("configMapKeyRef", _KEY_SELECTOR),
+        k8s.pointer("secretKeyRef", _KEY_SELECTOR),
+        k8s.pointer("fileKeyRef", _FILE_KEY_SELECTOR),
+    ),
+    k8s.having("valueFrom", _one_value_source),
+)
+_SOURCE_NAME: Final = k8s.required("name", k8s.formatted(prefix_of(is_dns1123_subdomain)))
+ENV_FROM: Final = k8s.items(
+    k8s.optional("prefix", _VARIABLE_NAME),
+    k8s.pointer("configMapRef", _SOURCE_NAME),
+    k8s.pointer("secretRef", _SOURCE_NAME),
+    _one_env_source,
+)
+
+
+def _downward_source(file: Object, path: str) -> list[FieldError]:
+    of_pod, of_container = file.get("fieldRef"), file.get("resourceFieldRef")
+    if of_pod is None and of_container is None:
+        return [required(path, "one of fieldRef and resourceFieldRef is required")]
+    if of_pod is None:
+        return _resource_field(file["resourceFieldRef"], f"{path}.resourceFieldRef", in_volume=True)
+    errors = _field(of_pod, f"{path}.fieldRef", _OF_VOLUMES)
+    if of_container is not None:
+        detail = "fieldRef and resourceFieldRef can not be specified simultaneously"
+        errors.append(invalid(path, "resource", detail))
+    return errors
+
+
+FILE_MODE: Final = k8s.between(
+    0, 0o777, "must be a number between 0 and 0777 (octal), both inclusive"
+)
+_PATH_IN_VOLUME: Final = k8s.table(
+    RELATIVE_PATH,
+    k8s.satisfies(
+        lambda text: not text.startswith("..") or text.startswith("../"), "must not start with '..'"
+    ),
+)
+KEY_TO_PATH: Final = k8s.table(
+    k8s.required("key"), k8s.required("path", _PATH_IN_VOLUME), k8s.pointer("mode", FILE_MODE)
+)
+DOWNWARD_FILE: Final = k8s.table(
+    k8s.required("path", _PATH_IN_VOLUME), _downward_source, k8s.pointer("mode", FILE_MODE)
+)
+_DEFAULT_MODE: Final = k8s.pointer("defaultMode", FILE_MODE)
+_TOKEN_LIFETIME: Final = k8s.number("expirationSeconds", TOKEN_LIFETIME)
+_TOKEN_PATH: Final = k8s.required("path", k8s.unless("any_token_path", _PATH_IN_VOLUME))
 
 
 def validate_projected(source: Object, path: str, any_token_path: bool = False) -> list[FieldError]:
@@ -244,8 +183,8 @@ def validate_projected(source: Object, path: str, any_token_path: bool = False) 
     Args:
         any_token_path: accept token paths that leave the volume.
     """
-    errors = file_mode(source, "defaultMode", path)
-    taken: dict[str, None] = {}
+    errors = _DEFAULT_MODE(source, path)
+    taken: set[str] = set()
     for index, projection in enumerate(source.get("sources") or ()):
         field_path = f"{path}.sources[{index}]"
         for name in ("secret", "configMap"):
@@ -253,48 +192,30 @@ def validate_projected(source: Object, path: str, any_token_path: bool = False) 
                 errors += _projected_keys(keys, f"{field_path}.{name}", path, taken)
         if (fields := projection.get("downwardAPI")) is not None:
             for item in fields.get("items") or ():
-                errors += validate_downward_file(item, f"{field_path}.downwardAPI")
+                errors += DOWNWARD_FILE(item, f"{field_path}.downwardAPI")
                 errors += _take(item.get("path") or "", path, taken)
         if (token := projection.get("serviceAccountToken")) is not None:
-            errors += _token(token, f"{field_path}.serviceAccountToken", path, any_token_path)
+            errors += _TOKEN_LIFETIME(token, f"{field_path}.serviceAccountToken")
+            # Upstream reports the token's path as a field of the volume.
+            errors += _TOKEN_PATH(token, path, any_token_path=any_token_path)
         if len(projection) > 1:
             detail = "may not specify more than 1 volume type per source"
             errors.append(forbidden(field_path, detail))
     return errors
 
 
-def _take(text: str, path: str, taken: dict[str, None], shown: str = "") -> list[FieldError]:
+def _take(text: str, path: str, taken: set[str], shown: str = "") -> list[FieldError]:
     """Add the path of a file to ``taken``; return an error if another file has it."""
-    if not text:
-        return []
-    if text in taken:
-        return [invalid(path, shown or text, _CONFLICT)]
-    taken[text] = None
+    if text and text in taken:
+        return [invalid(path, shown or text, "conflicting duplicate paths")]
+    taken.add(text)
     return []
 
 
-def _projected_keys(
-    keys: Object, field_path: str, path: str, taken: dict[str, None]
-) -> list[FieldError]:
+def _projected_keys(keys: Object, field_path: str, path: str, taken: set[str]) -> list[FieldError]:
     name = keys.get("name") or ""
     errors = [] if name else [required(f"{field_path}.name")]
     for index, item in enumerate(keys.get("items") or ()):
-        errors += _item(item, f"{field_path}.items[{index}]")
+        errors += KEY_TO_PATH(item, f"{field_path}.items[{index}]")
         errors += _take(item.get("path") or "", path, taken, name)
-    return errors
-
-
-def _token(token: Object, field_path: str, path: str, any_path: bool) -> list[FieldError]:
-    errors = []
-    seconds = token.get("expirationSeconds") or 0
-    if seconds < 600:
-        detail = "may not specify a duration less than 10 minutes"
-        errors.append(invalid(f"{field_path}.expirationSeconds", seconds, detail))
-    if seconds > 1 << 32:
-        detail = "may not specify a duration larger than 2^32 seconds"
-        errors.append(invalid(f"{field_path}.expirationSeconds", seconds, detail))
-    if not (text := token.get("path")):
-        errors.append(required(f"{path}.path"))
-    elif not any_path:
-        errors += _inner_path(text, f"{path}.path")
     return errors

@@ -3,56 +3,43 @@
 Source: kubernetes pkg/apis/resource/validation/validation.go.
 """
 
-import re
-from collections.abc import Sequence
-from typing import Any, Final
+from collections.abc import Iterable, Sequence
+from functools import partial
+from typing import Final
 
 from kactors.api.field_errors import (
     FieldError,
     forbidden,
     invalid,
     required,
-    too_long,
-    too_many,
 )
-from kactors.api.names import is_dns1123_label, is_dns1123_subdomain
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity, value
 from kactors.api.schema.types import as_internal
-from kactors.api.validation.common import faulty
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.device_parts import (
-    each_of,
-    limited_map,
-    validate_binding_conditions,
+    BINDING_CONDITIONS,
+    limited,
+    map_entries,
+    unique_by,
     validate_device_taint,
     validate_pool_name,
     validate_qualified_name,
 )
-from kactors.api.validation.metadata import immutable
-from kactors.api.validation.scheduling import validate_node_selector
-from kactors.api.validation.volume_sources import validate_driver_name
+from kactors.api.validation.scheduling import NODE_SELECTOR
+from kactors.api.validation.volume_sources import DRIVER_NAME
 
 _MAX_DEVICES, _MAX_ADVANCED = 128, 64
-_MAX_ATTRIBUTES, _MAX_VALUES, _LONGEST_VALUE = 32, 48, 64
+_MAX_ATTRIBUTES, _MAX_VALUES = 32, 48
 _MAX_OPTIONS: Final = 10
-_PLACES: Final = ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection")
-_VALUES: Final = ("bool", "int", "string", "version", "bools", "ints", "strings", "versions")
+_NODE_FIELDS: Final = ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection")
+_VALUE_LISTS: Final = ("bools", "ints", "strings", "versions")
 _NUMBER: Final = r"(0|[1-9]\d*)"
 _PRE: Final = r"(0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)"
 _BUILD: Final = "[0-9a-zA-Z-]+"
-_SEMVER: Final = re.compile(
-    rf"{_NUMBER}\.{_NUMBER}\.{_NUMBER}(-{_PRE}(\.{_PRE})*)?(\+{_BUILD}(\.{_BUILD})*)?", re.ASCII
+_SEMVER: Final = (
+    rf"(?a){_NUMBER}\.{_NUMBER}\.{_NUMBER}(-{_PRE}(\.{_PRE})*)?(\+{_BUILD}(\.{_BUILD})*)?"
 )
-
-
-def validate_resource_slice(obj: Object) -> list[FieldError]:
-    """Return what is wrong with a new ResourceSlice."""
-    return _spec(obj.get("spec") or {}, None)
-
-
-def validate_resource_slice_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an updated ResourceSlice: driver, pool and node are immutable."""
-    return _spec(new.get("spec") or {}, old.get("spec") or {})
 
 
 def resource_slice_warnings(obj: Object, old: Object | None) -> list[str]:
@@ -65,107 +52,58 @@ def resource_slice_warnings(obj: Object, old: Object | None) -> list[str]:
     return [f"spec.driver: {detail}"]
 
 
-def _spec(spec: Object, old: Object | None) -> list[FieldError]:
-    pool: Object = spec.get("pool") or {}
-    errors = validate_driver_name(spec.get("driver") or "", "spec.driver")
-    errors += validate_pool_name(pool.get("name") or "", "spec.pool.name")
-    if (count := pool.get("resourceSliceCount") or 0) <= 0:
-        errors.append(invalid("spec.pool.resourceSliceCount", count, "must be greater than zero"))
-    if (generation := pool.get("generation") or 0) < 0:
-        detail = "must be greater than or equal to zero"
-        errors.append(invalid("spec.pool.generation", generation, detail))
-    if old is not None:
-        former = (old.get("pool") or {}).get("name")
-        errors += immutable(pool.get("name") or "", former, "spec.pool.name")
-        errors += immutable(spec.get("driver"), old.get("driver"), "spec.driver")
-        errors += immutable(spec.get("nodeName"), old.get("nodeName"), "spec.nodeName")
-    errors += _place(spec)
-    devices, counters = spec.get("devices"), spec.get("sharedCounters")
-    if devices is not None and counters is not None:
-        detail = "only one of `sharedCounters` or `devices` is allowed"
-        errors.append(invalid("spec", "", detail))
-    known = {device.get("name"): device for device in (old or {}).get("devices") or ()}
-    apart = spec.get("perDeviceNodeSelection") or False
-    advanced = any(
-        device.get("taints") or device.get("consumesCounters") for device in devices or ()
-    )
-    errors += each_of(
-        devices or (),
-        "spec.devices",
-        _MAX_ADVANCED if advanced else _MAX_DEVICES,
-        lambda device, path: _device(device, known.get(device.get("name")), path, apart),
-        lambda item: item.get("name") or "",
-    )
-    return errors + each_of(
-        counters or (), "spec.sharedCounters", 8, _counter_set, lambda item: item.get("name") or ""
-    )
-
-
-def _place(spec: Object) -> list[FieldError]:
-    """Return what is wrong with the fields that select the nodes of the devices."""
-    errors, chosen = _chosen(
-        spec, "spec", _PLACES, "must be either unset or set to a non-empty string"
-    )
-    terms = (spec.get("nodeSelector") or {}).get("nodeSelectorTerms")
-    if spec.get("nodeSelector") is not None and len(terms or ()) != 1:
-        detail = "must have exactly one node selector term"
-        shown = terms and [as_internal("core.NodeSelectorTerm", term) for term in terms]
-        errors.append(invalid("spec.nodeSelector.nodeSelectorTerms", shown, detail))
-    detail = f"exactly one of {', '.join(f'`{name}`' for name in _PLACES)} is required"
-    return errors + _one("spec", chosen, detail, f"{detail}, but multiple fields are set")
-
-
-def _one(path: str, chosen: Sequence[str], missing: str, surplus: str) -> list[FieldError]:
+def _one_node_field(holder: Object, path: str, missing: str, surplus: str) -> list[FieldError]:
+    """Return an error unless exactly one field selects the nodes of a slice or device."""
+    chosen = [f"`{name}`" for name in _NODE_FIELDS if holder.get(name) or holder.get(name) == {}]
     if not chosen:
         return [required(path, missing)]
     return [invalid(path, f"{{{', '.join(chosen)}}}", surplus)] if len(chosen) > 1 else []
 
 
-def _chosen(
-    obj: Object, path: str, names: Sequence[str], empty: str
-) -> tuple[list[FieldError], list[str]]:
-    """Return what is wrong with fields of which exactly one must be set, and those that are set."""
-    errors: list[FieldError] = []
-    chosen = []
-    for name in names:
-        selection, field_path = obj.get(name), f"{path}.{name}"
-        if selection is None:
-            continue
-        if name == "nodeSelector":
-            errors += validate_node_selector(selection, field_path)
-        elif not selection:
-            detail = empty if name == "nodeName" else "must be either unset or set to true"
-            errors.append(invalid(field_path, selection, detail))
-            continue
-        elif name == "nodeName":
-            errors += faulty(field_path, selection, is_dns1123_subdomain(selection))
-        chosen.append(f"`{name}`")
-    return errors, chosen
-
-
-def _counter_set(counters: Object, path: str) -> list[FieldError]:
-    return _counters(counters, path, "name")
-
-
-def _counters(obj: Object, path: str, key: str) -> list[FieldError]:
-    """Return what is wrong with a counter set, whose name is the field ``key``."""
-    name, counters = obj.get(key) or "", obj.get("counters") or {}
-    field_path = f"{path}.{key}"
-    errors = faulty(field_path, name, is_dns1123_label(name)) if name else [required(field_path)]
-    if not counters:
-        return [*errors, required(f"{path}.counters")]
-    return errors + limited_map(
-        counters,
-        f"{path}.counters",
-        32,
-        lambda name, item_path: faulty(item_path, name, is_dns1123_label(name)),
-        lambda _each, _place: (),
+def _node_fields(empty_name: str) -> k8s.Rule:
+    is_true = k8s.satisfies(bool, "must be either unset or set to true")
+    return k8s.table(
+        k8s.pointer("nodeName", k8s.first(k8s.satisfies(bool, empty_name), k8s.DNS_SUBDOMAIN)),
+        k8s.pointer("nodeSelector", NODE_SELECTOR),
+        k8s.pointer("allNodes", is_true),
+        k8s.pointer("perDeviceNodeSelection", is_true),
     )
 
 
-def _device(device: Object, old: Object | None, path: str, apart: bool) -> list[FieldError]:
-    name = device.get("name") or ""
-    errors = faulty(f"{path}.name", name, is_dns1123_label(name))
+def _one_term(selector: Object, path: str) -> list[FieldError]:
+    terms = selector.get("nodeSelectorTerms")
+    if len(terms or ()) == 1:
+        return []
+    shown = terms and [as_internal("core.NodeSelectorTerm", term) for term in terms]
+    return [invalid(f"{path}.nodeSelectorTerms", shown, "must have exactly one node selector term")]
+
+
+def _devices_or_counters(spec: Object, path: str) -> list[FieldError]:
+    if "devices" not in spec or "sharedCounters" not in spec:
+        return []
+    return [invalid(path, "", "only one of `sharedCounters` or `devices` is allowed")]
+
+
+def _devices(spec: Object, path: str, old: Object | None) -> list[FieldError]:
+    devices, path = spec["devices"], f"{path}.devices"
+    advanced = any(device.get("taints") or device.get("consumesCounters") for device in devices)
+    if errors := k8s.max_items(_MAX_ADVANCED if advanced else _MAX_DEVICES)(devices, path):
+        return errors
+    old_devices = ((old or {}).get("spec") or {}).get("devices") or ()
+    old_taints = {device.get("name"): device.get("taints") for device in old_devices}
+    for index, device in enumerate(devices):
+        errors += _DEVICE(
+            device,
+            f"{path}[{index}]",
+            shared=device.get("allowMultipleAllocations"),
+            same_taints=old_taints.get(device.get("name")) == device.get("taints"),
+            per_device=spec.get("perDeviceNodeSelection"),
+        )
+    return errors + k8s.items(unique_by("name"))(devices, path)
+
+
+def _totals(device: Object, path: str) -> list[FieldError]:
+    errors = []
     attributes, capacity = device.get("attributes") or {}, device.get("capacity") or {}
     if (count := len(attributes) + len(capacity)) > _MAX_ATTRIBUTES:
         detail = f"the total number of attributes and capacities must not exceed {_MAX_ATTRIBUTES}"
@@ -173,75 +111,31 @@ def _device(device: Object, old: Object | None, path: str, apart: bool) -> list[
     if (count := sum(map(_count_values, attributes.values()))) > _MAX_VALUES:
         detail = f"the total number of attribute values must not exceed {_MAX_VALUES}"
         errors.append(invalid(path, count, detail))
-    errors += limited_map(
-        attributes, f"{path}.attributes", None, validate_qualified_name, _attribute
-    )
-    shared = bool(device.get("allowMultipleAllocations"))
-    errors += limited_map(
-        capacity,
-        f"{path}.capacity",
-        None,
-        validate_qualified_name,
-        lambda capacity, field_path: _capacity(capacity, field_path, shared),
-    )
-    taints = device.get("taints") or ()
-    if old is None or (old.get("taints") or ()) != taints:
-        errors += each_of(taints, f"{path}.taints", 16, validate_device_taint)
-    errors += each_of(
-        device.get("consumesCounters") or (),
-        f"{path}.consumesCounters",
-        2,
-        lambda counters, field_path: _counters(counters, field_path, "counterSet"),
-        lambda consumption: consumption.get("counterSet") or "",
-    )
-    return (
-        errors + _place_of_device(device, path, apart) + validate_binding_conditions(device, path)
-    )
-
-
-def _place_of_device(device: Object, path: str, apart: bool) -> list[FieldError]:
-    names = _PLACES[:3]
-    when = "`perDeviceNodeSelection` is set to true in the ResourceSlice spec"
-    if not apart:
-        detail = f"`nodeName`, `nodeSelector` and `allNodes` can only be set if {when}"
-        surplus = any(device.get(name) is not None for name in names)
-        return [invalid(path, None, detail)] if surplus else []
-    errors, chosen = _chosen(device, path, names, "must not be empty")
-    detail = f"exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when {when}"
-    return errors + _one(path, chosen, detail, detail)
-
-
-def _count_values(attribute: Object) -> int:
-    return sum(len(attribute.get(name) or ()) for name in _VALUES[4:]) or 1
-
-
-def _attribute(attribute: Object, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    present = [name for name in _VALUES if attribute.get(name) is not None]
-    for name in present:
-        content, field_path = attribute[name], f"{path}.{name}"
-        if name in _VALUES[4:] and not content:
-            errors.append(invalid(field_path, content, "must not be empty if specified"))
-        if name.startswith(("string", "version")):
-            texts = {field_path: content} if isinstance(content, str) else {
-                f"{field_path}[{index}]": item for index, item in enumerate(content)
-            }  # fmt: skip
-            for text_path, text in texts.items():
-                errors += _text(text, text_path, versioned=name.startswith("version"))
-    if len(present) != 1:
-        shown: Any = as_internal("resource.DeviceAttribute", attribute) if present else ""
-        errors.append(invalid(path, shown, "exactly one value must be specified"))
     return errors
 
 
-def _text(text: str, path: str, *, versioned: bool) -> list[FieldError]:
-    errors = []
-    if versioned and not _SEMVER.fullmatch(text):
-        detail = "must be a string compatible with semver.org spec 2.0.0"
-        errors.append(invalid(path, text, detail))
-    return (
-        [*errors, too_long(path, _LONGEST_VALUE)] if len(text.encode()) > _LONGEST_VALUE else errors
-    )
+def _count_values(attribute: Object) -> int:
+    return sum(len(attribute.get(name) or ()) for name in _VALUE_LISTS) or 1
+
+
+def _nodes_of_device(device: Object, path: str, per_device: bool) -> list[FieldError]:
+    when = "`perDeviceNodeSelection` is set to true in the ResourceSlice spec"
+    if not per_device:
+        detail = f"`nodeName`, `nodeSelector` and `allNodes` can only be set if {when}"
+        return [invalid(path, None, detail)] if any(name in device for name in _NODE_FIELDS) else []
+    detail = f"exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when {when}"
+    return _DEVICE_NODES(device, path) + _one_node_field(device, path, detail, detail)
+
+
+def _one_value(attribute: Object, path: str) -> list[FieldError]:
+    if len(attribute) == 1:
+        return []
+    shown = as_internal("resource.DeviceAttribute", attribute) if attribute else ""
+    return [invalid(path, shown, "exactly one value must be specified")]
+
+
+def _capacities(capacities: Object, path: str, shared: bool) -> Iterable[FieldError]:
+    return map_entries(validate_qualified_name, partial(_capacity, shared=shared))(capacities, path)
 
 
 def _capacity(capacity: Object, path: str, shared: bool) -> list[FieldError]:
@@ -281,21 +175,13 @@ def _options(options: Sequence[str], default: str, most: str, path: str) -> list
     errors = [invalid(f"{path}[{index + 1}]", options[index + 1], detail)
               for index in range(len(options) - 1)
               if amounts[index + 1] < amounts[index]]  # fmt: skip
-    if len(options) > _MAX_OPTIONS:
-        errors.append(too_many(path, len(options), _MAX_OPTIONS))
-    else:
-        larger = f"option is larger than capacity value: {most}"
-        errors += each_of(
-            options,
-            path,
-            _MAX_OPTIONS,
-            lambda amount, field_path: (
-                [invalid(field_path, amount, larger)]
-                if parse_quantity(most) < parse_quantity(amount)
-                else []
-            ),
-            lambda amount: str(value(amount)),
-        )
+    fits = k8s.satisfies(
+        lambda option: parse_quantity(option) <= parse_quantity(most),
+        f"option is larger than capacity value: {most}",
+    )
+    errors += limited(_MAX_OPTIONS, fits)(options, path)
+    if len(options) <= _MAX_OPTIONS:
+        errors += k8s.items(k8s.unique())([str(value(option)) for option in options], path)
     if parse_quantity(default) not in amounts:
         detail = "default value is not valid according to the requestPolicy"
         errors.append(invalid(path, default, detail))
@@ -339,3 +225,60 @@ def _range(scope: Object, default: str, whole: str, path: str) -> list[FieldErro
     amounts = [amount for amount in (default, most) if amount is not None]
     uneven = [amount for amount in amounts if (value(amount) - value(least)) % value(step)]
     return errors + [invalid(f"{path}.step", amount, detail) for amount in uneven]
+
+
+_STRING: Final = k8s.max_bytes(64)
+_VERSION: Final = k8s.table(
+    k8s.pattern(_SEMVER, "must be a string compatible with semver.org spec 2.0.0"), _STRING
+)
+_ATTRIBUTE: Final = k8s.table(
+    k8s.pointer("string", _STRING),
+    k8s.pointer("version", _VERSION),
+    k8s.optional("strings", k8s.items(_STRING)),
+    k8s.optional("versions", k8s.items(_VERSION)),
+    _one_value,
+)
+_COUNTERS: Final = k8s.required(
+    "counters", k8s.first(k8s.max_items(32), k8s.items(k8s.DNS_LABEL, indexed=False))
+)
+_CONSUMPTION: Final = k8s.table(k8s.required("counterSet", k8s.DNS_LABEL), _COUNTERS)
+_COUNTER_SET: Final = k8s.table(k8s.required("name", k8s.DNS_LABEL), _COUNTERS)
+_DEVICE_NODES: Final = _node_fields("must not be empty")
+_DEVICE: Final = k8s.table(
+    k8s.text("name", k8s.DNS_LABEL),
+    _totals,
+    k8s.optional("attributes", map_entries(validate_qualified_name, _ATTRIBUTE)),
+    k8s.optional("capacity", k8s.using(_capacities, "shared")),
+    k8s.unless("same_taints", k8s.optional("taints", limited(16, validate_device_taint))),
+    k8s.optional("consumesCounters", limited(2, _CONSUMPTION, key=unique_by("counterSet"))),
+    k8s.using(_nodes_of_device, "per_device"),
+    BINDING_CONDITIONS,
+)
+_POOL: Final = k8s.table(
+    k8s.required("name", validate_pool_name),
+    k8s.number("resourceSliceCount", k8s.POSITIVE),
+    k8s.optional("generation", k8s.minimum(0, "must be greater than or equal to zero")),
+)
+_IDENTITY: Final = k8s.struct(
+    "spec", k8s.required("driver", DRIVER_NAME), k8s.struct("pool", _POOL)
+)
+_ONE_FIELD: Final = f"exactly one of {', '.join(f'`{name}`' for name in _NODE_FIELDS)} is required"
+_CONTENT: Final = k8s.struct(
+    "spec",
+    _node_fields("must be either unset or set to a non-empty string"),
+    k8s.pointer("nodeSelector", _one_term),
+    partial(
+        _one_node_field, missing=_ONE_FIELD, surplus=f"{_ONE_FIELD}, but multiple fields are set"
+    ),
+    _devices_or_counters,
+    k8s.having("devices", k8s.using(_devices, "old")),
+    k8s.optional("sharedCounters", limited(8, _COUNTER_SET, key=unique_by("name"))),
+)
+validate_resource_slice: Final = k8s.table(_IDENTITY, _CONTENT)
+validate_resource_slice_update: Final = k8s.update(
+    _IDENTITY,
+    k8s.immutable("spec.pool.name", lambda name: name or ""),
+    k8s.immutable("spec.driver"),
+    k8s.immutable("spec.nodeName"),
+    _CONTENT,
+)

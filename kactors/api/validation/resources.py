@@ -12,10 +12,11 @@ from kactors.api.field_errors import (
     not_supported,
     required,
 )
-from kactors.api.names import is_dns1123_label, is_qualified_name
+from kactors.api.names import is_qualified_name
 from kactors.api.objects import Object
 from kactors.api.pods import Amounts, total_requests
 from kactors.api.quantity import Quantity, parse_quantity
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import faulty
 
 _OF_CONTAINERS: Final = ("cpu", "memory", "ephemeral-storage")
@@ -119,9 +120,9 @@ def validate_resources(
     resources: Object,
     path: str,
     claims: Collection[str] = (),
+    any_huge_pages: bool = False,
     *,
     check: Callable[[str, str], list[FieldError]] = validate_container_resource,
-    any_pages: bool = False,
 ) -> list[FieldError]:
     """Return what is wrong with requests and limits.
 
@@ -129,7 +130,7 @@ def validate_resources(
         resources: the resources of a container or, at pod level, of a pod.
         claims: the names of the pod's resource claims.
         check: returns what is wrong with a resource name.
-        any_pages: accept amounts of huge pages that are not a multiple of the page size.
+        any_huge_pages: accept amounts of huge pages that are not a multiple of the page size.
     """
     if not resources:
         return []
@@ -142,7 +143,7 @@ def validate_resources(
             errors += check(name, field_path) + validate_amount(name, text, field_path)
             if kind == "requests":
                 errors += _within(name, text, limits.get(name), path)
-            if is_huge(name) and not any_pages and _undivided(name, text):
+            if is_huge(name) and not any_huge_pages and _undivided(name, text):
                 detail = f"{text} is not positive integer multiple of {name}"
                 errors.append(invalid(field_path, text, detail))
     names = {**limits, **requests}
@@ -182,7 +183,7 @@ def _claims(claims: Sequence[Object], known: Collection[str], path: str) -> list
         else:
             key = name
             if request := claim.get("request"):
-                errors += faulty(f"{field_path}.request", request, is_dns1123_label(request))
+                errors += k8s.DNS_LABEL(request, f"{field_path}.request")
                 key = f"{name}/{request}"
             if key in taken:
                 errors.append(duplicate(field_path, key))
@@ -198,24 +199,22 @@ def _claims(claims: Sequence[Object], known: Collection[str], path: str) -> list
 
 
 def validate_pod_resources(
-    spec: Object, resources: Object, path: str, claims: Collection[str]
+    resources: Object, path: str, spec: Object, claims: Collection[str]
 ) -> list[FieldError]:
     """Return what is wrong with pod-level resources, also compared to those of the containers.
 
     Source: kubernetes pkg/apis/core/validation/validation.go, ``validatePodResources``.
 
     Args:
-        path: the path of the spec.
         claims: the names of the pod's resource claims.
     """
-    field_path = f"{path}.resources"
     if (spec.get("os") or {}).get("name") == "windows":
-        return [forbidden(field_path, "may not be set for a windows pod")]
+        return [forbidden(path, "may not be set for a windows pod")]
     errors = []
     if resources.get("claims") is not None:
         detail = "claims may not be set for Resources at pod-level"
-        errors.append(forbidden(f"{field_path}.claims", detail))
-    errors += validate_resources(resources, field_path, claims, check=validate_pod_resource)
+        errors.append(forbidden(f"{path}.claims", detail))
+    errors += validate_resources(resources, path, claims, check=validate_pod_resource)
     requests: Object = resources.get("requests") or {}
     limits: Object = resources.get("limits") or {}
     for kind, amounts in (("requests", requests), ("limits", limits)):
@@ -225,12 +224,12 @@ def validate_pod_resources(
                 continue
             if parse_quantity(text) < total:
                 detail = f"must be greater than or equal to aggregate container {kind} of {total}"
-                errors.append(invalid(f"{field_path}.{kind}[{name}]", text, detail))
+                errors.append(invalid(f"{path}.{kind}[{name}]", text, detail))
     for index, container in enumerate(spec.get("containers") or ()):
         for name, text in ((container.get("resources") or {}).get("limits") or {}).items():
             most = limits.get(name)
             if most is not None and parse_quantity(most) < parse_quantity(text):
-                field = f"{field_path}.containers[{index}][{name}].limits"
+                field = f"{path}.containers[{index}][{name}].limits"
                 detail = f"must be less than or equal to pod limits of {most}"
                 errors.append(invalid(field, text, detail))
     return errors

@@ -6,6 +6,7 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``validateAffinity``,
 
 import re
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 import attrs
@@ -18,59 +19,38 @@ from kactors.api.field_errors import (
     not_supported,
     required,
 )
-from kactors.api.names import is_dns1123_label, is_dns1123_subdomain, is_label_value
-from kactors.api.names import is_qualified_name as is_label_name
+from kactors.api.names import Faults, is_label_value
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import (
-    enumerated,
+    LABEL_SELECTOR,
+    SET_OPERATORS,
+    VALUES_OF_OPERATOR,
     faulty,
-    one_of,
+    selector_operator,
     validate_label_selector,
 )
 
-_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
-_COMPARING: Final = ("Lt", "Gt")
+REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
+_EFFECT: Final = k8s.enum("NoSchedule", "PreferNoSchedule", "NoExecute")
 
 
-def validate_tolerations(
-    tolerations: Sequence[Object], path: str, *, comparing: bool = False
-) -> list[FieldError]:
-    """Return what is wrong with the tolerations of a pod.
-
-    Args:
-        comparing: accept the operators ``Lt`` and ``Gt``.
-    """
-    errors = []
-    for index, toleration in enumerate(tolerations):
-        field_path = f"{path}[{index}]"
-        key, operator = toleration.get("key") or "", toleration.get("operator") or ""
-        effect, value = toleration.get("effect") or "", toleration.get("value") or ""
-        if key:
-            errors += faulty(f"{field_path}.key", key, is_label_name(key))
-        elif operator != "Exists":
-            detail = (
-                "operator must be Exists when `key` is empty, which means "
-                '"match all values and all keys"'
-            )
-            errors.append(invalid(f"{field_path}.operator", operator, detail))
-        if toleration.get("tolerationSeconds") is not None and effect != "NoExecute":
-            detail = "effect must be 'NoExecute' when `tolerationSeconds` is set"
-            errors.append(invalid(f"{field_path}.effect", effect, detail))
-        errors += _operator(operator, value, field_path, comparing)
-        errors += enumerated(effect, f"{field_path}.effect", _EFFECTS, optional=True)
-    return errors
+def _joined_value_faults(value: str) -> Faults:
+    return (";".join(faults),) if (faults := is_label_value(value)) else ()
 
 
-def _operator(operator: str, value: str, path: str, comparing: bool) -> list[FieldError]:
+def _operator(toleration: Object, path: str, comparing: bool) -> list[FieldError]:
+    """Return what is wrong with operator and value; upstream mostly blames the operator."""
+    operator, value = toleration.get("operator") or "", toleration.get("value") or ""
     field_path = f"{path}.operator"
     if operator in {"", "Equal"}:
-        faults = is_label_value(value)
-        return [invalid(field_path, value, ";".join(faults))] if faults else []
+        return faulty(field_path, value, _joined_value_faults(value))
     if operator == "Exists":
         detail = "value must be empty when `operator` is 'Exists'"
         return [invalid(field_path, value, detail)] if value else []
-    if operator not in _COMPARING:
+    if operator not in {"Lt", "Gt"}:
         return [not_supported(field_path, operator, ("Equal", "Exists"))]
     if not comparing:
         return [not_supported(field_path, operator, ("Equal", "Exists", "Lt", "Gt"))]
@@ -79,199 +59,41 @@ def _operator(operator: str, value: str, path: str, comparing: bool) -> list[Fie
     return [invalid(f"{path}.value", value, "must be a valid decimal integer in canonical form")]
 
 
+_WITHOUT_KEY: Final = (
+    'operator must be Exists when `key` is empty, which means "match all values and all keys"'
+)
+_WITH_SECONDS: Final = "effect must be 'NoExecute' when `tolerationSeconds` is set"
+TOLERATIONS: Final = k8s.items(
+    k8s.optional("key", k8s.LABEL_KEY),
+    k8s.when("key", "", k8s.text("operator", k8s.enum("Exists", detail=_WITHOUT_KEY))),
+    k8s.having(
+        "tolerationSeconds", k8s.text("effect", k8s.enum("NoExecute", detail=_WITH_SECONDS))
+    ),
+    k8s.using(_operator, "comparing_tolerations"),
+    k8s.optional("effect", _EFFECT),
+)
+_TAINT: Final = k8s.table(
+    k8s.text("key", k8s.LABEL_KEY),
+    k8s.optional("value", k8s.formatted(_joined_value_faults)),
+    k8s.required("effect", _EFFECT),
+)
+
+
 def validate_taints(taints: Sequence[Object], path: str) -> list[FieldError]:
     """Return what is wrong with the taints of a node."""
     errors = []
-    seen: list[tuple[str, str]] = []
+    pairs = [(taint.get("key") or "", taint.get("effect") or "") for taint in taints]
     for index, taint in enumerate(taints):
-        field_path = f"{path}[{index}]"
-        key, effect = taint.get("key") or "", taint.get("effect") or ""
-        errors += faulty(f"{field_path}.key", key, is_label_name(key))
-        value = taint.get("value") or ""
-        if faults := is_label_value(value):
-            errors.append(invalid(f"{field_path}.value", value, ";".join(faults)))
-        errors += enumerated(effect, f"{field_path}.effect", _EFFECTS)
-        if (key, effect) in seen:
-            detail = "taints must be unique by key and effect pair"
-            error = duplicate(field_path, as_internal("core.Taint", taint))
-            errors.append(attrs.evolve(error, detail=detail))
-        seen.append((key, effect))
-    return errors
-
-
-def validate_topology_spread(
-    constraints: Sequence[Object], path: str, *, any_selector: bool = False
-) -> list[FieldError]:
-    """Return what is wrong with the topology spread constraints of a pod."""
-    errors = []
-    pairs = [(constraint.get("topologyKey") or "", constraint.get("whenUnsatisfiable") or "")
-             for constraint in constraints]  # fmt: skip
-    for index, constraint in enumerate(constraints):
-        field_path = f"{path}[{index}]"
-        skew, (key, action) = constraint.get("maxSkew") or 0, pairs[index]
-        if skew <= 0:
-            errors.append(invalid(f"{field_path}.maxSkew", skew, "must be greater than zero"))
-        if not key:
-            errors.append(required(f"{field_path}.topologyKey", "can not be empty"))
-        unsatisfiable = ("DoNotSchedule", "ScheduleAnyway")
-        errors += one_of(action, f"{field_path}.whenUnsatisfiable", unsatisfiable)
-        if pairs[index] in pairs[index + 1 :]:
-            field = f"{field_path}.{{topologyKey, whenUnsatisfiable}}"
-            errors.append(duplicate(field, f"{{{key}, {action}}}"))
-        errors += _min_domains(constraint.get("minDomains"), action, f"{field_path}.minDomains")
-        for name in ("nodeAffinityPolicy", "nodeTaintsPolicy"):
-            if (policy := constraint.get(name)) is not None:
-                errors += one_of(policy, f"{field_path}.{name}", ("Honor", "Ignore"))
-        errors += validate_label_keys(constraint, field_path)
-        if not any_selector:
-            errors += validate_label_selector(
-                constraint.get("labelSelector"), f"{field_path}.labelSelector"
+        errors += _TAINT(taint, f"{path}[{index}]")
+        if pairs[index] in pairs[:index]:
+            error = duplicate(f"{path}[{index}]", as_internal("core.Taint", taint))
+            errors.append(
+                attrs.evolve(error, detail="taints must be unique by key and effect pair")
             )
     return errors
 
 
-def _min_domains(domains: int | None, action: str, path: str) -> list[FieldError]:
-    if domains is None:
-        return []
-    errors = []
-    if domains <= 0:
-        errors.append(invalid(path, domains, "must be greater than zero"))
-    if action != "DoNotSchedule":
-        detail = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}"
-        errors.append(invalid(path, domains, detail))
-    return errors
-
-
-REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
-PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
-
-
-def validate_affinity(
-    affinity: Object, path: str, *, any_pod_value: bool = False, any_node_value: bool = False
-) -> list[FieldError]:
-    """Return what is wrong with the affinity of a pod.
-
-    Args:
-        any_pod_value: accept invalid label values in selectors of pods.
-        any_node_value: accept invalid label values in required node affinity.
-    """
-    errors: list[FieldError] = []
-    if (rules := affinity.get("nodeAffinity")) is not None:
-        field_path = f"{path}.nodeAffinity"
-        if (selector := rules.get(REQUIRED)) is not None:
-            errors += validate_node_selector(
-                selector, f"{field_path}.{REQUIRED}", any_value=any_node_value
-            )
-        for index, preferred in enumerate(rules.get(PREFERRED) or ()):
-            inner = f"{field_path}.{PREFERRED}[{index}]"
-            errors += _weight(preferred, inner)
-            errors += _node_term(preferred.get("preference") or {}, f"{inner}.preference", True)
-    for name in ("podAffinity", "podAntiAffinity"):
-        rules = affinity.get(name) or {}
-        for index, required_term in enumerate(rules.get(REQUIRED) or ()):
-            errors += _pod_term(required_term, f"{path}.{name}.{REQUIRED}[{index}]", any_pod_value)
-        for index, preferred in enumerate(rules.get(PREFERRED) or ()):
-            inner = f"{path}.{name}.{PREFERRED}[{index}]"
-            errors += _weight(preferred, inner)
-            term = preferred.get("podAffinityTerm") or {}
-            errors += _pod_term(term, f"{inner}.podAffinityTerm", any_pod_value)
-    return errors
-
-
-def _weight(term: Object, path: str) -> list[FieldError]:
-    weight = term.get("weight") or 0
-    if 1 <= weight <= 100:
-        return []
-    return [invalid(f"{path}.weight", weight, "must be in the range 1-100")]
-
-
-def validate_node_selector(
-    selector: Object, path: str, *, any_value: bool = False
-) -> list[FieldError]:
-    """Return what is wrong with the terms of a ``NodeSelector``."""
-    terms = selector.get("nodeSelectorTerms") or ()
-    if not terms:
-        detail = "must have at least one node selector term"
-        return [required(f"{path}.nodeSelectorTerms", detail)]
-    errors = []
-    for index, term in enumerate(terms):
-        errors += _node_term(term, f"{path}.nodeSelectorTerms[{index}]", any_value)
-    return errors
-
-
-def has_bad_value(selector: Object) -> bool:
-    """Return whether a ``NodeSelector`` contains an invalid label value."""
-    strict = len(validate_node_selector(selector, ""))
-    return strict > len(validate_node_selector(selector, "", any_value=True))
-
-
-def _node_term(term: Object, path: str, any_value: bool) -> list[FieldError]:
-    errors = []
-    for index, expression in enumerate(term.get("matchExpressions") or ()):
-        errors += _node_expression(expression, f"{path}.matchExpressions[{index}]", any_value)
-    for index, field in enumerate(term.get("matchFields") or ()):
-        errors += _node_field(field, f"{path}.matchFields[{index}]")
-    return errors
-
-
-def _node_expression(expression: Object, path: str, any_value: bool) -> list[FieldError]:
-    errors = []
-    values = expression.get("values") or ()
-    match expression.get("operator") or "":
-        case "In" | "NotIn":
-            if not values:
-                detail = "must be specified when `operator` is 'In' or 'NotIn'"
-                errors.append(required(f"{path}.values", detail))
-        case "Exists" | "DoesNotExist":
-            if values:
-                detail = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
-                errors.append(forbidden(f"{path}.values", detail))
-        case "Gt" | "Lt":
-            if len(values) != 1:
-                detail = "must be specified single value when `operator` is 'Lt' or 'Gt'"
-                errors.append(required(f"{path}.values", detail))
-        case other:
-            errors.append(invalid(f"{path}.operator", other, "not a valid selector operator"))
-    key = expression.get("key") or ""
-    errors += faulty(f"{path}.key", key, is_label_name(key))
-    if not any_value:
-        for index, value in enumerate(values):
-            errors += faulty(f"{path}.values[{index}]", value, is_label_value(value))
-    return errors
-
-
-def _node_field(requirement: Object, path: str) -> list[FieldError]:
-    errors = []
-    operator, values = requirement.get("operator") or "", requirement.get("values") or ()
-    if operator not in {"In", "NotIn"}:
-        errors.append(invalid(f"{path}.operator", operator, "not a valid selector operator"))
-    elif len(values) != 1:
-        detail = "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
-        errors.append(required(f"{path}.values", detail))
-    key = requirement.get("key") or ""
-    if key != "metadata.name":
-        return [*errors, invalid(f"{path}.key", key, "not a valid field selector key")]
-    for index, value in enumerate(values):
-        errors += faulty(f"{path}.values[{index}]", value, is_dns1123_subdomain(value))
-    return errors
-
-
-def _pod_term(term: Object, path: str, any_value: bool) -> list[FieldError]:
-    selector = term.get("labelSelector")
-    errors = validate_label_selector(selector, f"{path}.labelSelector", any_value=any_value)
-    errors += validate_label_selector(
-        term.get("namespaceSelector"), f"{path}.namespaceSelector", any_value=any_value
-    )
-    for namespace in term.get("namespaces") or ():
-        errors += faulty(f"{path}.namespace", namespace, is_dns1123_label(namespace))
-    errors += validate_label_keys(term, path)
-    key, field_path = term.get("topologyKey") or "", f"{path}.topologyKey"
-    if not key:
-        errors.append(required(field_path, "can not be empty"))
-    return errors + faulty(field_path, key, is_label_name(key))
-
-
-def validate_label_keys(term: Object, path: str) -> list[FieldError]:
+def _label_keys(term: Object, path: str) -> list[FieldError]:
     """Return what is wrong with ``matchLabelKeys`` and ``mismatchLabelKeys``."""
     same: Sequence[str] = term.get("matchLabelKeys") or ()
     other: Sequence[str] = term.get("mismatchLabelKeys") or ()
@@ -282,9 +104,8 @@ def validate_label_keys(term: Object, path: str) -> list[FieldError]:
         if keys and selector is None:
             detail = "must not be specified when labelSelector is not set"
             errors.append(forbidden(f"{path}.{name}", detail))
-            continue
-        for index, key in enumerate(keys):
-            errors += faulty(f"{path}.{name}[{index}]", key, is_label_name(key))
+        else:
+            errors += k8s.items(k8s.LABEL_KEY)(keys, f"{path}.{name}")
     seen = [*((selector or {}).get("matchLabels") or ())]
     for expression in (selector or {}).get("matchExpressions") or ():
         key = expression.get("key") or ""
@@ -295,3 +116,112 @@ def validate_label_keys(term: Object, path: str) -> list[FieldError]:
     detail = "exists in both matchLabelKeys and mismatchLabelKeys"
     return errors + [invalid(f"{path}.matchLabelKeys[{index}]", key, detail)
                      for index, key in enumerate(same) if key in other]  # fmt: skip
+
+
+def _repeated_later(constraint: Object, path: str, later: Sequence[Object]) -> list[FieldError]:
+    """Return an error if a later constraint is the same; upstream blames the earlier one."""
+    names = ("topologyKey", "whenUnsatisfiable")
+    pair, *others = ([other.get(name) or "" for name in names] for other in (constraint, *later))
+    error = duplicate(f"{path}.{{{', '.join(names)}}}", f"{{{', '.join(pair)}}}")
+    return [error] if pair in others else []
+
+
+def _min_domains(constraint: Object, path: str) -> list[FieldError]:
+    if (action := constraint.get("whenUnsatisfiable") or "") == "DoNotSchedule":
+        return []
+    detail = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}"
+    return [invalid(f"{path}.minDomains", constraint["minDomains"], detail)]
+
+
+_CONSTRAINT: Final = k8s.table(
+    k8s.number("maxSkew", k8s.POSITIVE),
+    k8s.required("topologyKey", detail="can not be empty"),
+    k8s.text("whenUnsatisfiable", k8s.enum("DoNotSchedule", "ScheduleAnyway")),
+    k8s.using(_repeated_later, "later"),
+    k8s.pointer("minDomains", k8s.POSITIVE),
+    k8s.having("minDomains", _min_domains),
+    k8s.pointer("nodeAffinityPolicy", k8s.enum("Honor", "Ignore")),
+    k8s.pointer("nodeTaintsPolicy", k8s.enum("Honor", "Ignore")),
+    _label_keys,
+    k8s.unless("any_selector", k8s.optional("labelSelector", validate_label_selector)),
+)
+
+
+def validate_topology_spread(
+    constraints: Sequence[Object], path: str, any_selector: bool
+) -> list[FieldError]:
+    """Return what is wrong with the topology spread constraints of a pod."""
+    errors = []
+    for index, constraint in enumerate(constraints):
+        later = constraints[index + 1 :]
+        errors += _CONSTRAINT(
+            constraint, f"{path}[{index}]", later=later, any_selector=any_selector
+        )
+    return errors
+
+
+def _single_value(detail: str) -> k8s.Check:
+    return lambda requirement, path: (
+        [] if len(requirement.get("values") or ()) == 1 else [required(f"{path}.values", detail)]
+    )
+
+
+_NODE_EXPRESSION: Final = k8s.table(
+    VALUES_OF_OPERATOR,
+    k8s.when(
+        "operator",
+        ("Gt", "Lt"),
+        _single_value("must be specified single value when `operator` is 'Lt' or 'Gt'"),
+    ),
+    selector_operator(*SET_OPERATORS, "Gt", "Lt"),
+    k8s.text("key", k8s.LABEL_KEY),
+    k8s.unless("any_node_value", k8s.optional("values", k8s.items(k8s.LABEL_VALUE))),
+)
+_ONE_NODE: Final = (
+    "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
+)
+_NODE_FIELD: Final = k8s.table(
+    k8s.first(selector_operator("In", "NotIn"), _single_value(_ONE_NODE)),
+    k8s.first(
+        k8s.text("key", k8s.enum("metadata.name", detail="not a valid field selector key")),
+        k8s.optional("values", k8s.items(k8s.DNS_SUBDOMAIN)),
+    ),
+)
+_NODE_TERM: Final = k8s.table(
+    k8s.optional("matchExpressions", k8s.items(_NODE_EXPRESSION)),
+    k8s.optional("matchFields", k8s.items(_NODE_FIELD)),
+)
+NODE_SELECTOR: Final = k8s.required(
+    "nodeSelectorTerms", k8s.items(_NODE_TERM), detail="must have at least one node selector term"
+)
+"""With the option ``any_node_value``, the values of expressions are not checked."""
+
+
+def has_bad_value(selector: Object) -> bool:
+    """Return whether a ``NodeSelector`` contains an invalid label value."""
+    return len(NODE_SELECTOR(selector)) > len(NODE_SELECTOR(selector, any_node_value=True))
+
+
+_WEIGHT: Final = k8s.number("weight", k8s.between(1, 100, "must be in the range 1-100"))
+_PREFERENCE: Final = k8s.struct("preference", partial(_NODE_TERM, any_node_value=True))
+_POD_TERM: Final = k8s.table(
+    k8s.optional("labelSelector", LABEL_SELECTOR),
+    k8s.optional("namespaceSelector", LABEL_SELECTOR),
+    k8s.optional("namespaces", k8s.items(k8s.DNS_LABEL, indexed=False), at="namespace"),
+    _label_keys,
+    k8s.required("topologyKey", detail="can not be empty"),
+    k8s.text("topologyKey", k8s.LABEL_KEY),
+)
+_POD_AFFINITY: Final = k8s.table(
+    k8s.optional(REQUIRED, k8s.items(_POD_TERM)),
+    k8s.optional(PREFERRED, k8s.items(_WEIGHT, k8s.struct("podAffinityTerm", _POD_TERM))),
+)
+AFFINITY: Final = k8s.table(
+    k8s.optional(
+        "nodeAffinity",
+        k8s.pointer(REQUIRED, NODE_SELECTOR),
+        k8s.optional(PREFERRED, k8s.items(_WEIGHT, _PREFERENCE)),
+    ),
+    k8s.optional("podAffinity", _POD_AFFINITY),
+    k8s.optional("podAntiAffinity", _POD_AFFINITY),
+)

@@ -5,194 +5,32 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``validateOS``, ``val
 """
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import Final
 
 from kactors.api.field_errors import (
     FieldError,
-    duplicate,
     forbidden,
     invalid,
     not_supported,
     required,
-    too_long,
 )
-from kactors.api.names import is_dns1123_subdomain, is_in_range
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
-from kactors.api.validation.common import faulty, one_of, without_backsteps
+from kactors.api.validation import rules as k8s
+from kactors.api.validation.common import RELATIVE_PATH
 
-_MAX_ID: Final = 2**31 - 1
-_SYSCTL: Final = re.compile(r"([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?")
-_PROFILES: Final = ("Localhost", "RuntimeDefault", "Unconfined")
-_LONGEST_PROFILE: Final = 4095
+_SYSCTL: Final = r"([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?"
+_NOT_A_SYSCTL: Final = f"must have at most 253 characters and match regex ^{_SYSCTL}$"
 _OF_IPC: Final = ("kernel.sem", "kernel.shmall", "kernel.shmmax", "kernel.shmmni",
                   "kernel.shm_rmid_forced", "kernel.shm", "kernel.msgmax", "kernel.msgmnb",
                   "kernel.msgmni", "kernel.msg")  # fmt: skip
-
-
-def validate_container_security(
-    context: Object, path: str, *, host_users: bool = True
-) -> list[FieldError]:
-    """Return what is wrong with the ``securityContext`` of a container.
-
-    Args:
-        host_users: whether the pod has no user namespace.
-    """
-    if not context:
-        return []
-    errors = _ids(context, path, "runAsUser", "runAsGroup")
-    if (mount := context.get("procMount")) is not None:
-        errors += one_of(mount, f"{path}.procMount", ("Default", "Unmasked"))
-        if host_users and mount == "Unmasked":
-            detail = "`hostUsers` must be false to use `Unmasked`"
-            errors.append(invalid(f"{path}.procMount", mount, detail))
-    errors += _seccomp(context, path)
-    if context.get("allowPrivilegeEscalation") is False:
-        detail = "cannot set `allowPrivilegeEscalation` to false and `{}`"
-        shown = as_internal("core.SecurityContext", context)
-        if context.get("privileged"):
-            errors.append(invalid(path, shown, detail.format("privileged") + " to true"))
-        for added in (context.get("capabilities") or {}).get("add") or ():
-            if added == "CAP_SYS_ADMIN":
-                text = detail.format("capabilities.Add") + " CAP_SYS_ADMIN"
-                errors.append(invalid(path, shown, text))
-    errors += validate_windows_options(context.get("windowsOptions"), f"{path}.windowsOptions")
-    return errors + _app_armor(context, path)
-
-
-def validate_pod_security_context(
-    spec: Object, path: str, *, any_sysctl: bool = False, any_change_policy: bool = False
-) -> list[FieldError]:
-    """Return what is wrong with the ``securityContext`` of a pod.
-
-    Args:
-        any_sysctl: accept sysctls of namespaces that the pod shares with its host.
-        any_change_policy: accept every ``seLinuxChangePolicy``.
-    """
-    context: Object = spec.get("securityContext") or {}
-    both = spec.get("shareProcessNamespace") and spec.get("hostPID")
-    if not context and not both:
-        return []
-    errors = _ids(context, path, "fsGroup", "runAsUser", "runAsGroup")
-    for index, group in enumerate(context.get("supplementalGroups") or ()):
-        errors += faulty(f"{path}.supplementalGroups[{index}]", group, _is_id(group))
-    if both:
-        detail = "ShareProcessNamespace and HostPID cannot both be enabled"
-        errors.append(invalid(f"{path}.shareProcessNamespace", True, detail))
-    errors += _sysctls(context.get("sysctls") or (), spec, f"{path}.sysctls", any_sysctl)
-    if (policy := context.get("fsGroupChangePolicy")) is not None:
-        errors += one_of(policy, f"{path}.fsGroupChangePolicy", ("Always", "OnRootMismatch"))
-    errors += _seccomp(context, path)
-    errors += validate_windows_options(context.get("windowsOptions"), f"{path}.windowsOptions")
-    errors += _app_armor(context, path)
-    if (policy := context.get("supplementalGroupsPolicy")) is not None:
-        errors += one_of(policy, f"{path}.supplementalGroupsPolicy", ("Merge", "Strict"))
-    if (policy := context.get("seLinuxChangePolicy")) is not None:
-        valid = ("MountOption", "Recursive") if any_change_policy else ("Recursive",)
-        errors += one_of(policy, f"{path}.seLinuxChangePolicy", valid)
-    return errors
-
-
-def _is_id(value: int) -> tuple[str, ...]:
-    return is_in_range(value, 0, _MAX_ID)
-
-
-def _ids(context: Object, path: str, *names: str) -> list[FieldError]:
-    errors = []
-    for name in names:
-        if (number := context.get(name)) is not None:
-            errors += faulty(f"{path}.{name}", number, _is_id(number))
-    return errors
-
-
-def _seccomp(context: Object, path: str) -> list[FieldError]:
-    profile = context.get("seccompProfile")
-    if profile is None:
-        return []
-    path = f"{path}.seccompProfile"
-    kind, local = profile.get("type") or "", profile.get("localhostProfile")
-    errors = []
-    if not kind:
-        errors.append(required(f"{path}.type", "type is required when seccompProfile is set"))
-    elif kind not in _PROFILES:
-        errors.append(not_supported(f"{path}.type", kind, _PROFILES))
-    field_path = f"{path}.localhostProfile"
-    if kind != "Localhost":
-        if local is not None:
-            detail = "can only be set when seccomp type is Localhost"
-            errors.append(invalid(field_path, as_internal("core.SeccompProfile", profile), detail))
-    elif local is None:
-        errors.append(required(field_path, "must be set when seccomp type is Localhost"))
-    else:
-        errors += without_backsteps(local, field_path, relative=True)
-    return errors
-
-
-def _app_armor(context: Object, path: str) -> list[FieldError]:
-    profile = context.get("appArmorProfile")
-    if profile is None:
-        return []
-    path = f"{path}.appArmorProfile"
-    kind, local = profile.get("type") or "", profile.get("localhostProfile")
-    field_path, missing = f"{path}.localhostProfile", "must be set when AppArmor type is Localhost"
-    if not kind:
-        return [required(f"{path}.type", "type is required when appArmorProfile is set")]
-    if kind not in _PROFILES:
-        return [not_supported(f"{path}.type", kind, _PROFILES)]
-    if kind != "Localhost":
-        detail = "can only be set when AppArmor type is Localhost"
-        return [] if local is None else [invalid(field_path, local, detail)]
-    if not local:
-        return [required(field_path, missing)]
-    if local != local.strip():
-        return [invalid(field_path, local, "must not be padded with whitespace")]
-    return [too_long(field_path, _LONGEST_PROFILE)] if len(local) > _LONGEST_PROFILE else []
-
-
-def _sysctls(
-    sysctls: Sequence[Object], spec: Object, path: str, any_sysctl: bool
-) -> list[FieldError]:
-    errors = []
-    seen: list[str] = []
-    for index, sysctl in enumerate(sysctls):
-        name = sysctl.get("name") or ""
-        field_path = f"{path}[{index}].name"
-        if not name:
-            errors.append(required(field_path))
-        elif len(name) > 253 or not _SYSCTL.fullmatch(name):
-            detail = f"must have at most 253 characters and match regex ^{_SYSCTL.pattern}$"
-            errors.append(invalid(field_path, name, detail))
-        elif name in seen:
-            errors.append(duplicate(field_path, name))
-        if not any_sysctl and (fault := host_sysctl_fault(name, spec)):
-            errors.append(invalid(field_path, name, fault))
-        seen.append(name)
-    return errors
-
-
-def host_sysctl_fault(name: str, spec: Object) -> str:
-    """Return why a sysctl cannot be set: its namespace is shared with the host."""
-    first = re.search(r"[./]", name)
-    if first is not None and first[0] == "/":
-        name = name.translate({ord("."): "/", ord("/"): "."})
-    name = name.partition("*")[0]
-    if spec.get("hostNetwork") and name.startswith("net."):
-        return "may not be specified when 'hostNetwork' is true"
-    if spec.get("hostIPC") and (name in _OF_IPC or name.startswith("fs.mqueue.")):
-        return "may not be specified when 'hostIPC' is true"
-    return ""
-
-
-_LONGEST_CREDENTIALS: Final = 64 * 1024
 _LONGEST_DOMAIN, _LONGEST_USER = 256, 104
 _NET_BIOS: Final = re.compile(r'[^\\/:*?"<>|.][^\\/:*?"<>|]{0,14}')
 _DNS_LABEL: Final = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
 _DNS: Final = re.compile(rf"{_DNS_LABEL}(?:\.{_DNS_LABEL})*")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 _NOT_IN_USERS: Final = re.compile(r'["/\\:;|=,+*?<>@\[\]]')
-
-
 _ONLY_LINUX_PODS: Final = (
     "securityContext.appArmorProfile", "securityContext.seLinuxOptions", "hostUsers", "hostPID",
     "hostIPC", "securityContext.seccompProfile", "securityContext.fsGroup",
@@ -207,6 +45,19 @@ _ONLY_LINUX_CONTAINERS: Final = (
     "runAsGroup",
 )  # fmt: skip
 _FLAGS: Final = ("hostPID", "hostIPC")
+
+
+def host_sysctl_fault(name: str, spec: Object) -> str:
+    """Return why a sysctl cannot be set: its namespace is shared with the host."""
+    first = re.search(r"[./]", name)
+    if first is not None and first[0] == "/":
+        name = name.translate({ord("."): "/", ord("/"): "."})
+    name = name.partition("*")[0]
+    if spec.get("hostNetwork") and name.startswith("net."):
+        return "may not be specified when 'hostNetwork' is true"
+    if spec.get("hostIPC") and (name in _OF_IPC or name.startswith("fs.mqueue.")):
+        return "may not be specified when 'hostIPC' is true"
+    return ""
 
 
 def validate_operating_system(
@@ -239,27 +90,6 @@ def validate_operating_system(
             errors.append(forbidden(f"{path}.{field}", detail))
     return errors + [forbidden(f"{field_path}.{name}", detail) for field_path, context in contexts
                      for name in _ONLY_LINUX_CONTAINERS if name in context]  # fmt: skip
-
-
-def validate_windows_options(options: Object | None, path: str) -> list[FieldError]:
-    """Return what is wrong with the Windows part of a security context."""
-    if options is None:
-        return []
-    errors = []
-    if (name := options.get("gmsaCredentialSpecName")) is not None:
-        errors += faulty(f"{path}.gmsaCredentialSpecName", name, is_dns1123_subdomain(name))
-    credentials = options.get("gmsaCredentialSpec")
-    field_path = f"{path}.gmsaCredentialSpec"
-    if credentials == "":
-        detail = "gmsaCredentialSpec cannot be an empty string"
-        errors.append(invalid(field_path, credentials, detail))
-    elif credentials and len(credentials) > _LONGEST_CREDENTIALS:
-        detail = "gmsaCredentialSpec size must be under 64 KiB"
-        errors.append(invalid(field_path, credentials, detail))
-    if (name := options.get("runAsUserName")) is not None:
-        errors += [invalid(f"{path}.runAsUserName", name, f"runAsUserName{fault}")
-                   for fault in _user_faults(name)]  # fmt: skip
-    return errors
 
 
 def _user_faults(name: str) -> list[str]:
@@ -326,3 +156,120 @@ def _host_process(holder: Object) -> bool | None:
     options = (holder.get("securityContext") or {}).get("windowsOptions") or {}
     host_process: bool | None = options.get("hostProcess")
     return host_process
+
+
+def _host_sysctl(name: str, path: str, spec: Object) -> list[FieldError]:
+    return [invalid(path, name, fault)] if (fault := host_sysctl_fault(name, spec)) else []
+
+
+def _unmasked(mount: str, path: str, spec: Object) -> list[FieldError]:
+    if mount != "Unmasked" or spec.get("hostUsers") is False:
+        return []
+    return [invalid(path, mount, "`hostUsers` must be false to use `Unmasked`")]
+
+
+def _no_escalation(context: Object, path: str) -> list[FieldError]:
+    added = (context.get("capabilities") or {}).get("add") or []
+    conflicts = ["`privileged` to true"] if context.get("privileged") else []
+    conflicts += ["`capabilities.Add` CAP_SYS_ADMIN"] * added.count("CAP_SYS_ADMIN")
+    detail = "cannot set `allowPrivilegeEscalation` to false and "
+    return [
+        invalid(path, as_internal("core.SecurityContext", context), detail + conflict)
+        for conflict in conflicts
+    ]
+
+
+def _shared_processes(_: Object, path: str, spec: Object) -> list[FieldError]:
+    """Check fields of the spec that upstream's internal form has in the security context."""
+    if not (spec.get("shareProcessNamespace") and spec.get("hostPID")):
+        return []
+    detail = "ShareProcessNamespace and HostPID cannot both be enabled"
+    return [invalid(f"{path}.shareProcessNamespace", True, detail)]
+
+
+def _selinux_change_policy(policy: str, path: str, any_policy: bool) -> list[FieldError]:
+    valid = ("MountOption", "Recursive") if any_policy else ("Recursive",)
+    return k8s.enum(*valid)(policy, path)
+
+
+def _no_seccomp_file(profile: Object, path: str) -> list[FieldError]:
+    shown = as_internal("core.SeccompProfile", profile)
+    detail = "can only be set when seccomp type is Localhost"
+    return [invalid(f"{path}.localhostProfile", shown, detail)]
+
+
+USER_OR_GROUP_ID: Final = k8s.between(0, 2**31 - 1)
+_PROFILE_TYPE: Final = k8s.enum("Localhost", "RuntimeDefault", "Unconfined")
+_SECCOMP_FILE: Final = k8s.required_pointer(
+    "localhostProfile", RELATIVE_PATH, detail="must be set when seccomp type is Localhost"
+)
+_SECCOMP: Final = k8s.table(
+    k8s.required("type", _PROFILE_TYPE, detail="type is required when seccompProfile is set"),
+    k8s.when(
+        "type",
+        "Localhost",
+        _SECCOMP_FILE,
+        otherwise=k8s.having("localhostProfile", _no_seccomp_file),
+    ),
+)
+_APP_ARMOR_NAME: Final = k8s.first(
+    k8s.satisfies(lambda name: name == name.strip(), "must not be padded with whitespace"),
+    k8s.max_length(4095),
+)
+_APP_ARMOR: Final = k8s.first(
+    k8s.required("type", _PROFILE_TYPE, detail="type is required when appArmorProfile is set"),
+    k8s.when(
+        "type",
+        "Localhost",
+        k8s.required(
+            "localhostProfile",
+            _APP_ARMOR_NAME,
+            detail="must be set when AppArmor type is Localhost",
+        ),
+        otherwise=k8s.pointer(
+            "localhostProfile", k8s.rejected("can only be set when AppArmor type is Localhost")
+        ),
+    ),
+)
+_WINDOWS_OPTIONS: Final = k8s.table(
+    k8s.pointer("gmsaCredentialSpecName", k8s.DNS_SUBDOMAIN),
+    k8s.pointer(
+        "gmsaCredentialSpec",
+        k8s.satisfies(bool, "gmsaCredentialSpec cannot be an empty string"),
+        k8s.max_length(64 * 1024, "gmsaCredentialSpec size must be under 64 KiB"),
+    ),
+    k8s.pointer(
+        "runAsUserName",
+        k8s.formatted(lambda name: [f"runAsUserName{fault}" for fault in _user_faults(name)]),
+    ),
+)
+_SYSCTL_NAME: Final = k8s.first(
+    k8s.max_length(253, _NOT_A_SYSCTL), k8s.pattern(_SYSCTL, _NOT_A_SYSCTL), k8s.unique()
+)
+_SYSCTLS: Final = k8s.items(
+    k8s.required("name", _SYSCTL_NAME),
+    k8s.unless("any_sysctl", k8s.text("name", k8s.using(_host_sysctl, "spec"))),
+)
+CONTAINER_SECURITY: Final = k8s.table(
+    k8s.pointer("runAsUser", USER_OR_GROUP_ID),
+    k8s.pointer("runAsGroup", USER_OR_GROUP_ID),
+    k8s.pointer("procMount", k8s.enum("Default", "Unmasked"), k8s.using(_unmasked, "spec")),
+    k8s.pointer("seccompProfile", _SECCOMP),
+    k8s.when("allowPrivilegeEscalation", False, _no_escalation),
+    k8s.pointer("windowsOptions", _WINDOWS_OPTIONS),
+    k8s.pointer("appArmorProfile", _APP_ARMOR),
+)
+POD_SECURITY: Final = k8s.table(
+    k8s.pointer("fsGroup", USER_OR_GROUP_ID),
+    k8s.pointer("runAsUser", USER_OR_GROUP_ID),
+    k8s.pointer("runAsGroup", USER_OR_GROUP_ID),
+    k8s.optional("supplementalGroups", k8s.items(USER_OR_GROUP_ID)),
+    k8s.using(_shared_processes, "spec"),
+    k8s.optional("sysctls", _SYSCTLS),
+    k8s.pointer("fsGroupChangePolicy", k8s.enum("Always", "OnRootMismatch")),
+    k8s.pointer("seccompProfile", _SECCOMP),
+    k8s.pointer("windowsOptions", _WINDOWS_OPTIONS),
+    k8s.pointer("appArmorProfile", _APP_ARMOR),
+    k8s.pointer("supplementalGroupsPolicy", k8s.enum("Merge", "Strict")),
+    k8s.pointer("seLinuxChangePolicy", k8s.using(_selinux_change_policy, "any_selinux_policy")),
+)

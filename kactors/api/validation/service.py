@@ -1,46 +1,39 @@
 """Validation of Services, with their addresses and IP families."""
 
 from collections.abc import Collection, Sequence
-from typing import Any, Final
+from typing import Final
 
 from kactors.api.field_errors import (
     FieldError,
     duplicate,
     forbidden,
     invalid,
-    not_supported,
     required,
 )
-from kactors.api.names import is_dns1123_label, is_dns1123_subdomain, is_qualified_name
 from kactors.api.objects import Object, field
 from kactors.api.schema.types import as_internal
 from kactors.api.service_addresses import IPV4, IPV6, family_of, needs_health_check
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.addresses import (
+    NOT_AN_IP,
     address_warnings,
     network_warnings,
-    parse_address,
     validate_address,
     validate_network,
     validate_reachable_address,
 )
 from kactors.api.validation.common import (
-    enumerated,
-    faulty,
-    one_of,
+    PROTOCOL,
     port_name_or_number,
-    port_number,
-    protocol,
 )
 from kactors.api.validation.metadata import validate_labels
 
-_TYPES: Final = ("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")
+_ADDRESSES: Final = "spec.clusterIPs"
 _WITH_NODE_PORTS: Final = ("NodePort", "LoadBalancer")
 ONLY_OF_LOAD_BALANCERS: Final = (
     "loadBalancerSourceRanges", "loadBalancerClass", "allocateLoadBalancerNodePorts",
 )  # fmt: skip
 _OF_LOAD_BALANCERS: Final = "may only be used when `type` is 'LoadBalancer'"
-_MAX_AFFINITY_S: Final = 86_400
-_DISTRIBUTIONS: Final = ("PreferClose", "PreferSameZone", "PreferSameNode")
 _HINTS, _MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
 _SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"
 
@@ -50,110 +43,48 @@ def validate_service(service: Object, old: Object | None = None) -> list[FieldEr
     spec: Object = service.get("spec") or {}
     before: Object = (old or {}).get("spec") or {}
     annotations: Object = (service.get("metadata") or {}).get("annotations") or {}
-    kind = spec.get("type") or ""
     errors: list[FieldError] = []
     if annotations and annotations.get(_HINTS, mode := annotations.get(_MODE)) != mode and mode:
         detail = f"must match annotations[{_HINTS}] when both are specified"
         errors.append(invalid(f"metadata.annotations[{_MODE}]", mode, detail))
-    headless = spec.get("clusterIP") == "None"
-    ports: Sequence[Object] = spec.get("ports") or ()
-    if not ports and not headless and kind != "ExternalName":
-        errors.append(required("spec.ports"))
-    errors += _of_type(spec, kind, headless=headless)
-    errors += _each_port(ports)
-    if selector := spec.get("selector"):
-        errors += validate_labels(selector, "spec.selector")
-    errors += _affinity(spec)
-    if kind != "ExternalName":
-        errors += validate_families(spec, before.get("clusterIPs") or ())
-    for index, address in enumerate(spec.get("externalIPs") or ()):
-        field_path = f"spec.externalIPs[{index}]"
-        errors += validate_address(
-            field_path, address, before.get("externalIPs") or ()
-        ) or validate_reachable_address(field_path, address)
-    if kind not in _TYPES:
-        errors += enumerated(kind, "spec.type", _TYPES)
-    errors += _all_ports(ports, kind)
-    errors += _source_ranges(spec, kind, annotations, old or {})
-    errors += _load_balancer(spec, kind)
-    return errors + _traffic(service, spec, kind)
+    return errors + _SPEC(
+        spec,
+        "spec",
+        annotations=annotations,
+        old=old or {},
+        old_spec=before,
+        single_port=len(spec.get("ports") or ()) == 1,
+        needs_health_check=needs_health_check(service),
+    )
 
 
-def _of_type(spec: Object, kind: str, *, headless: bool) -> list[FieldError]:
-    if kind in _WITH_NODE_PORTS and headless:
-        detail = f"may not be set to 'None' for {kind} services"
-        return [invalid("spec.clusterIPs[0]", "None", detail)]
-    if kind != "ExternalName":
-        return []
-    detail = "may not be set for ExternalName services"
-    names = ("clusterIPs", "ipFamilies", "ipFamilyPolicy")
-    errors = [forbidden(f"spec.{name}", detail) for name in names if spec.get(name)]
-    name = (spec.get("externalName") or "").removesuffix(".")
-    if name:
-        return errors + faulty("spec.externalName", name, is_dns1123_subdomain(name))
-    return [*errors, required("spec.externalName")]
+def _not_headless(spec: Object, path: str) -> list[FieldError]:
+    detail = f"may not be set to 'None' for {spec['type']} services"
+    return [invalid(f"{path}.clusterIPs[0]", "None", detail)]
 
 
-def _each_port(ports: Sequence[Object]) -> list[FieldError]:
-    errors = []
-    names: list[str] = []
-    for index, port in enumerate(ports):
-        field_path = f"spec.ports[{index}]"
-        if name := port.get("name"):
-            errors += faulty(f"{field_path}.name", name, is_dns1123_label(name))
-            if name in names:
-                errors.append(duplicate(f"{field_path}.name", name))
-            names.append(name)
-        elif len(ports) > 1:
-            errors.append(required(f"{field_path}.name"))
-        errors += port_number(port.get("port"), f"{field_path}.port")
-        errors += protocol(port, field_path)
-        errors += port_name_or_number(port.get("targetPort"), f"{field_path}.targetPort")
-        if (application := port.get("appProtocol")) is not None:
-            errors += faulty(
-                f"{field_path}.appProtocol", application, is_qualified_name(application)
-            )
-    return errors
+def _external_name(name: str, path: str) -> list[FieldError]:
+    name = name.removesuffix(".")
+    return k8s.DNS_SUBDOMAIN(name, path) if name else [required(path)]
 
 
-def _all_ports(ports: Sequence[Object], kind: str) -> list[FieldError]:
-    """Return errors for duplicate ports, and for node ports that the type does not allow."""
-    errors = []
-    if kind == "ClusterIP":
-        detail = "may not be used when `type` is 'ClusterIP'"
-        errors += [forbidden(f"spec.ports[{index}].nodePort", detail)
-                   for index, port in enumerate(ports) if port.get("nodePort")]  # fmt: skip
-    outside: list[tuple[Any, int]] = []
-    for index, port in enumerate(ports):
-        if node_port := port.get("nodePort"):
-            if (pair := (port.get("protocol"), node_port)) in outside:
-                errors.append(duplicate(f"spec.ports[{index}].nodePort", node_port))
-            outside.append(pair)
-    pairs: list[tuple[Any, Any]] = []
-    for index, port in enumerate(ports):
-        if (pair := (port.get("protocol"), port.get("port"))) in pairs:
-            shown = as_internal("core.ServicePort", {"protocol": pair[0], "port": pair[1]})
-            errors.append(duplicate(f"spec.ports[{index}]", shown))
-        pairs.append(pair)
-    return errors
+def _external_address(address: str, path: str, old_spec: Object) -> list[FieldError]:
+    known = old_spec.get("externalIPs") or ()
+    return validate_address(address, path, known) or validate_reachable_address(address, path)
 
 
-def _affinity(spec: Object) -> list[FieldError]:
-    kind, config = spec.get("sessionAffinity"), spec.get("sessionAffinityConfig")
-    errors = enumerated(kind, "spec.sessionAffinity", ("ClientIP", "None"))
-    path = "spec.sessionAffinityConfig"
-    if kind == "None" and config is not None:
-        detail = "must not be set when session affinity is None"
-        errors.append(forbidden(path, detail))
-    if kind == "ClientIP":
-        seconds = ((config or {}).get("clientIP") or {}).get("timeoutSeconds") or 0
-        if not 0 < seconds <= _MAX_AFFINITY_S:
-            detail = f"must be greater than 0 and less than {_MAX_AFFINITY_S}"
-            errors.append(invalid(f"{path}.clientIP.timeoutSeconds", seconds, detail))
-    return errors
+def _unique_ports(ports: Sequence[Object], path: str) -> list[FieldError]:
+    """Return errors for duplicate node ports, and then for duplicate ports."""
+    outside = [(port.get("protocol"), port.get("nodePort")) for port in ports]
+    errors = [duplicate(f"{path}[{index}].nodePort", pair[1])
+              for index, pair in enumerate(outside)
+              if pair[1] and pair in outside[:index]]  # fmt: skip
+    inside = [{"protocol": port.get("protocol"), "port": port.get("port")} for port in ports]
+    return errors + [duplicate(f"{path}[{index}]", as_internal("core.ServicePort", pair))
+                     for index, pair in enumerate(inside) if pair in inside[:index]]  # fmt: skip
 
 
-def _source_ranges(spec: Object, kind: str, annotations: Object, old: Object) -> list[FieldError]:
+def _source_ranges(spec: Object, _: str, annotations: Object, old: Object) -> list[FieldError]:
     ranges, path = spec.get("loadBalancerSourceRanges"), "spec.LoadBalancerSourceRanges"
     before: Sequence[str] = field(old, "spec", "loadBalancerSourceRanges", default=())
     known = [text.strip() for text in before]
@@ -165,50 +96,129 @@ def _source_ranges(spec: Object, kind: str, annotations: Object, old: Object) ->
         annotated = annotations[_SOURCE_RANGES]
         stays = field(old, "metadata", "annotations", _SOURCE_RANGES) == annotated
         texts = [(path, text) for text in annotated.split(",") if annotated.strip() and not stays]
-    errors = [] if kind == "LoadBalancer" else [forbidden(path, _OF_LOAD_BALANCERS)]
+    errors = [] if spec.get("type") == "LoadBalancer" else [forbidden(path, _OF_LOAD_BALANCERS)]
     for field_path, text in texts:
-        errors += validate_network(field_path, text.strip(), known)
+        errors += validate_network(text.strip(), field_path, known)
     return errors
 
 
-def _load_balancer(spec: Object, kind: str) -> list[FieldError]:
-    name, errors = "allocateLoadBalancerNodePorts", []
-    if kind != "LoadBalancer" and spec.get(name) is not None:
-        errors.append(forbidden(f"spec.{name}", _OF_LOAD_BALANCERS))
-    return errors + _load_balancer_class(spec, kind)
+def _external_traffic(spec: Object, path: str) -> list[FieldError]:
+    kind = spec.get("type")
+    outside = kind in _WITH_NODE_PORTS or (kind == "ClusterIP" and spec.get("externalIPs"))
+    return (_EXTERNAL_POLICY if outside else _NO_EXTERNAL_POLICY)(spec, path)
 
 
-def _load_balancer_class(spec: Object, kind: str) -> list[FieldError]:
-    name, path = spec.get("loadBalancerClass"), "spec.loadBalancerClass"
-    if name is None:
-        return []
-    if kind != "LoadBalancer":
-        return [forbidden(path, _OF_LOAD_BALANCERS)]
-    return faulty(path, name, is_qualified_name(name))
+def _families(spec: Object, _: str, old_spec: Object) -> list[FieldError]:
+    """Return what is wrong with the addresses and families in a Service's spec.
 
+    Whether the policy agrees with them is the matter of `kactors.api.service_addresses`.
 
-def _traffic(service: Object, spec: Object, kind: str) -> list[FieldError]:
-    """Return what is wrong with the traffic policies and the fields that depend on them."""
-    outside = kind in _WITH_NODE_PORTS or (kind == "ClusterIP" and bool(spec.get("externalIPs")))
-    policy, path = spec.get("externalTrafficPolicy"), "spec.externalTrafficPolicy"
-    errors = []
-    if outside:
-        errors += enumerated(policy, path, ("Cluster", "Local"))
-    elif policy:
-        detail = "may only be set for externally-accessible services"
-        errors.append(invalid(path, policy, detail))
-    if (port := spec.get("healthCheckNodePort")) and not needs_health_check(service):
-        detail = (
-            "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
-        )
-        errors.append(invalid("spec.healthCheckNodePort", port, detail))
-    elif port:
-        errors += port_number(port, "spec.healthCheckNodePort")
-    if (policy := spec.get("internalTrafficPolicy")) is not None:
-        errors += one_of(policy, "spec.internalTrafficPolicy", ("Cluster", "Local"))
-    if (distribution := spec.get("trafficDistribution")) is not None:
-        errors += one_of(distribution, "spec.trafficDistribution", _DISTRIBUTIONS)
+    Source: kubernetes pkg/apis/core/validation/validation.go,
+    ``ValidateServiceClusterIPsRelatedFields``, ``validateUpgradeDowngradeClusterIPs``,
+    ``validateUpgradeDowngradeIPFamilies``.
+    """
+    addresses, families = spec.get("clusterIPs") or [], spec.get("ipFamilies") or ()
+    errors = _main(spec.get("clusterIP") or "", addresses) + _FAMILIES(spec, "spec")
+    malformed = _malformed(addresses, old_spec.get("clusterIPs") or ())
+    if len(addresses) > 2:
+        malformed.append(invalid(_ADDRESSES, addresses, "may only hold up to 2 values"))
+    if malformed or addresses[:1] == ["None"]:
+        return errors + malformed
+    if len({family_of(address) for address in addresses}) < len(addresses):
+        detail = "may specify no more than one IP for each IP family"
+        errors.append(invalid(_ADDRESSES, addresses, detail))
+    for index, (address, family) in enumerate(zip(addresses, families, strict=False)):
+        if family in {IPV4, IPV6} and family_of(address) != family:
+            detail = f"expected an {family} value as indicated by `ipFamilies[{index}]`"
+            errors.append(invalid(f"{_ADDRESSES}[{index}]", address, detail))
     return errors
+
+
+_FAMILIES: Final = k8s.table(
+    k8s.optional("ipFamilies", k8s.items(k8s.enum(IPV4, IPV6), k8s.unique())),
+    k8s.pointer("ipFamilyPolicy", k8s.enum("PreferDualStack", "RequireDualStack", "SingleStack")),
+)
+_NOT_FOR_EXTERNAL_NAME: Final = k8s.forbidden("may not be set for ExternalName services")
+_EXTERNAL_NAME: Final = k8s.table(
+    k8s.optional("clusterIPs", _NOT_FOR_EXTERNAL_NAME),
+    k8s.optional("ipFamilies", _NOT_FOR_EXTERNAL_NAME),
+    k8s.optional("ipFamilyPolicy", _NOT_FOR_EXTERNAL_NAME),
+    k8s.text("externalName", _external_name),
+)
+_HAS_PORTS: Final = k8s.when("clusterIP", "None", otherwise=k8s.required("ports"))
+_PORT: Final = k8s.table(
+    k8s.unless("single_port", k8s.required("name")),
+    k8s.optional("name", k8s.DNS_LABEL, k8s.unique()),
+    k8s.number("port", k8s.PORT_NUMBER),
+    k8s.required("protocol", PROTOCOL),
+    k8s.number("targetPort", port_name_or_number),
+    k8s.pointer("appProtocol", k8s.LABEL_KEY),
+)
+_NO_NODE_PORT: Final = k8s.optional(
+    "nodePort", k8s.forbidden("may not be used when `type` is 'ClusterIP'")
+)
+_TIMEOUT: Final = k8s.number(
+    "timeoutSeconds", k8s.between(1, 86_400, "must be greater than 0 and less than 86400")
+)
+_NO_AFFINITY: Final = k8s.forbidden("must not be set when session affinity is None")
+_AFFINITY: Final = k8s.table(
+    k8s.required("sessionAffinity", k8s.enum("ClientIP", "None")),
+    k8s.when("sessionAffinity", "None", k8s.pointer("sessionAffinityConfig", _NO_AFFINITY)),
+    k8s.when(
+        "sessionAffinity",
+        "ClientIP",
+        k8s.struct("sessionAffinityConfig", k8s.struct("clientIP", _TIMEOUT)),
+    ),
+)
+_NO_ALLOCATION: Final = k8s.pointer(
+    "allocateLoadBalancerNodePorts", k8s.forbidden(_OF_LOAD_BALANCERS)
+)
+_LOAD_BALANCER_CLASS: Final = k8s.when(
+    "type",
+    "LoadBalancer",
+    k8s.pointer("loadBalancerClass", k8s.LABEL_KEY),
+    otherwise=k8s.pointer("loadBalancerClass", k8s.forbidden(_OF_LOAD_BALANCERS)),
+)
+_EXTERNAL_POLICY: Final = k8s.required("externalTrafficPolicy", k8s.enum("Cluster", "Local"))
+_NO_EXTERNAL_POLICY: Final = k8s.optional(
+    "externalTrafficPolicy", k8s.rejected("may only be set for externally-accessible services")
+)
+_NO_HEALTH_CHECK: Final = k8s.rejected(
+    "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
+)
+_HEALTH_CHECK_PORT: Final = k8s.first(
+    k8s.unless("needs_health_check", _NO_HEALTH_CHECK), k8s.PORT_NUMBER
+)
+_SPEC: Final = k8s.table(
+    k8s.when("type", "ExternalName", _EXTERNAL_NAME, otherwise=_HAS_PORTS),
+    k8s.when("type", _WITH_NODE_PORTS, k8s.when("clusterIP", "None", _not_headless)),
+    k8s.optional("ports", k8s.items(_PORT)),
+    k8s.optional("selector", validate_labels),
+    _AFFINITY,
+    k8s.when("type", "ExternalName", otherwise=k8s.using(_families, "old_spec")),
+    k8s.optional("externalIPs", k8s.items(k8s.using(_external_address, "old_spec"))),
+    k8s.required("type", k8s.enum("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")),
+    k8s.when("type", "ClusterIP", k8s.optional("ports", k8s.items(_NO_NODE_PORT))),
+    k8s.optional("ports", _unique_ports),
+    k8s.using(_source_ranges, "annotations", "old"),
+    k8s.when("type", "LoadBalancer", otherwise=_NO_ALLOCATION),
+    _LOAD_BALANCER_CLASS,
+    _external_traffic,
+    k8s.optional("healthCheckNodePort", _HEALTH_CHECK_PORT),
+    k8s.pointer("internalTrafficPolicy", k8s.enum("Cluster", "Local")),
+    k8s.pointer("trafficDistribution", k8s.enum("PreferClose", "PreferSameZone", "PreferSameNode")),
+)
+_IP_MODE: Final = k8s.required_pointer(
+    "ipMode", k8s.enum("Proxy", "VIP"), detail="must be specified when `ip` is set"
+)
+_NO_IP_MODE: Final = k8s.pointer(
+    "ipMode", k8s.forbidden("may not be specified when `ip` is not set")
+)
+_STATUS_POINTS: Final = k8s.items(
+    k8s.optional("ip", k8s.using(validate_address, "known_addresses")),
+    k8s.when("ip", "", _NO_IP_MODE, otherwise=_IP_MODE),
+    k8s.optional("hostname", k8s.DNS_SUBDOMAIN, NOT_AN_IP),
+)
 
 
 def validate_service_update(new: Object, old: Object) -> list[FieldError]:
@@ -222,7 +232,7 @@ def validate_service_update(new: Object, old: Object) -> list[FieldError]:
     both = after.get("type") == before.get("type") == "LoadBalancer"
     if both and after.get(name) != before.get(name):
         errors.append(invalid(f"spec.{name}", after.get(name), "may not change once set"))
-    errors += _load_balancer_class(after, after.get("type") or "")
+    errors += _LOAD_BALANCER_CLASS(after, "spec")
     name = "healthCheckNodePort"
     if needs_health_check(new) and needs_health_check(old) and after.get(name) != before.get(name):
         errors.append(forbidden(f"spec.{name}", "field is immutable"))
@@ -236,27 +246,7 @@ def validate_service_status(new: Object, old: Object) -> list[FieldError]:
     former = ((old.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
     if points and (new.get("spec") or {}).get("type") != "LoadBalancer":
         return [forbidden(path, "may only be used when `spec.type` is 'LoadBalancer'")]
-    known = [point.get("ip") for point in former]
-    errors = []
-    for index, point in enumerate(points):
-        field_path, address, mode = f"{path}[{index}]", point.get("ip"), point.get("ipMode")
-        if address:
-            errors += validate_address(f"{field_path}.ip", address, known)
-        if mode is None:
-            if address:
-                detail = "must be specified when `ip` is set"
-                errors.append(required(f"{field_path}.ipMode", detail))
-        elif not address:
-            detail = "may not be specified when `ip` is not set"
-            errors.append(forbidden(f"{field_path}.ipMode", detail))
-        elif mode not in {"VIP", "Proxy"}:
-            errors.append(not_supported(f"{field_path}.ipMode", mode, ("Proxy", "VIP")))
-        if name := point.get("hostname"):
-            errors += faulty(f"{field_path}.hostname", name, is_dns1123_subdomain(name))
-            if parse_address(name) is not None:
-                detail = "must be a DNS name, not an IP address"
-                errors.append(invalid(f"{field_path}.hostname", name, detail))
-    return errors
+    return _STATUS_POINTS(points, path, known_addresses=[point.get("ip") for point in former])
 
 
 def service_warnings(service: Object, old: Object | None) -> list[str]:
@@ -281,8 +271,8 @@ def service_warnings(service: Object, old: Object | None) -> list[str]:
         )
         warnings += [f"spec.{name} is ignored for headless services"
                      for name, is_set in ignored if is_set]  # fmt: skip
-    for index, each in enumerate(external):
-        warnings += address_warnings(f"spec.externalIPs[{index}]", each)
+    for index, ip in enumerate(external):
+        warnings += address_warnings(f"spec.externalIPs[{index}]", ip)
     if external and not headless and kind != "ExternalName":
         warnings.append(
             "spec.externalIPs is deprecated and may no longer be implemented in some clusters"
@@ -300,46 +290,6 @@ def service_warnings(service: Object, old: Object | None) -> list[str]:
             'spec.trafficDistribution: "PreferClose" is deprecated; use "PreferSameZone"'
         )
     return warnings
-
-
-_POLICIES: Final = ("PreferDualStack", "RequireDualStack", "SingleStack")
-_ADDRESSES: Final = "spec.clusterIPs"
-
-
-def validate_families(spec: Object, known: Collection[str] = ()) -> list[FieldError]:
-    """Return what is wrong with the addresses and families in a Service's spec.
-
-    Whether the policy agrees with them is the matter of `kactors.api.service_addresses`.
-
-    Source: kubernetes pkg/apis/core/validation/validation.go,
-    ``ValidateServiceClusterIPsRelatedFields``, ``validateUpgradeDowngradeClusterIPs``,
-    ``validateUpgradeDowngradeIPFamilies``.
-
-    Args:
-        known: the old addresses, which may remain if invalid.
-    """
-    addresses, families = spec.get("clusterIPs") or [], spec.get("ipFamilies") or ()
-    errors = _main(spec.get("clusterIP") or "", addresses)
-    for index, family in enumerate(families):
-        errors += one_of(family, f"spec.ipFamilies[{index}]", (IPV4, IPV6))
-        if family in families[:index]:
-            errors.append(duplicate(f"spec.ipFamilies[{index}]", family))
-    policy = spec.get("ipFamilyPolicy")
-    if policy is not None:
-        errors += one_of(policy, "spec.ipFamilyPolicy", _POLICIES)
-    malformed = _malformed(addresses, known)
-    if len(addresses) > 2:
-        malformed.append(invalid(_ADDRESSES, addresses, "may only hold up to 2 values"))
-    if malformed or addresses[:1] == ["None"]:
-        return errors + malformed
-    if len({family_of(address) for address in addresses}) < len(addresses):
-        detail = "may specify no more than one IP for each IP family"
-        errors.append(invalid(_ADDRESSES, addresses, detail))
-    for index, (address, family) in enumerate(zip(addresses, families, strict=False)):
-        if family in {IPV4, IPV6} and family_of(address) != family:
-            detail = f"expected an {family} value as indicated by `ipFamilies[{index}]`"
-            errors.append(invalid(f"{_ADDRESSES}[{index}]", address, detail))
-    return errors
 
 
 def _main(address: str, addresses: Sequence[str]) -> list[FieldError]:
@@ -367,7 +317,7 @@ def _malformed(addresses: Sequence[str], known: Collection[str]) -> list[FieldEr
                 detail = "'None' must be the first and only value"
                 errors.append(invalid(_ADDRESSES, addresses, detail))
             continue
-        errors += validate_address(f"{_ADDRESSES}[{index}]", address, known)
+        errors += validate_address(address, f"{_ADDRESSES}[{index}]", known)
     return errors
 
 

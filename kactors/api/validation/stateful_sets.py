@@ -3,25 +3,22 @@
 Source: kubernetes pkg/apis/apps/validation/validation.go.
 """
 
+from functools import partial
 from typing import Final
 
 from kactors.api.field_errors import FieldError, forbidden, invalid, required
-from kactors.api.names import is_dns1123_label
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import (
     at_most_hundred_percent,
-    faulty,
     int_or_percent,
     is_zero,
-    non_negative,
-    one_of,
 )
-from kactors.api.validation.metadata import immutable
-from kactors.api.validation.persistent_volume_claims import validate_claim_spec
+from kactors.api.validation.persistent_volume_claims import CLAIM_SPEC
 from kactors.api.validation.workloads import (
     check_selector,
-    no_deadline,
+    restarting_pods,
     validate_template,
     validate_template_labels,
     validate_template_metadata,
@@ -36,16 +33,17 @@ _MUTABLE: Final = (
 
 def validate_stateful_set(stateful: Object) -> list[FieldError]:
     """Return what is wrong with a new StatefulSet."""
-    return _Rules(stateful.get("spec") or {}, None).validate()
+    return _SPEC(stateful.get("spec") or {}, "spec")
 
 
 def validate_stateful_set_update(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with an updated StatefulSet: identities and claims are immutable."""
     after: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
-    errors = _Rules(after, before).validate()
-    if errors and _Rules(before, before).validate():
-        errors = _Rules(after, before, any_template=True).validate()
+    validate = partial(_SPEC, is_update=True, old_template=before.get("template"))
+    errors = validate(after, "spec")
+    if errors and validate(before, "spec"):
+        errors = validate(after, "spec", any_template=True)
     names = [name for name in {**before, **after} if name not in _MUTABLE]
     if any((after.get(name) or None) != (before.get(name) or None) for name in names):
         detail = (
@@ -57,98 +55,83 @@ def validate_stateful_set_update(new: Object, old: Object) -> list[FieldError]:
     return errors
 
 
-class _Rules:
-    """The validation of a spec; errors in immutable fields of the old spec are tolerated."""
-
-    def __init__(self, spec: Object, old: Object | None, *, any_template: bool = False) -> None:
-        self._spec = spec
-        self._old = old
-        self._any_template = any_template
-
-    def validate(self) -> list[FieldError]:
-        spec = self._spec
-        errors = []
-        if (policy := spec.get("podManagementPolicy")) not in {"OrderedReady", "Parallel"}:
-            detail = "must be 'OrderedReady' or 'Parallel'"
-            errors.append(invalid("spec.podManagementPolicy", policy, detail))
-        errors += _strategy(spec.get("updateStrategy") or {}, "spec.updateStrategy")
-        if retention := spec.get("persistentVolumeClaimRetentionPolicy"):
-            field_path = "spec.persistentVolumeClaimRetentionPolicy"
-            for key in ("whenDeleted", "whenScaled"):
-                errors += one_of(retention.get(key), f"{field_path}.{key}", ("Retain", "Delete"))
-        if self._old is None:
-            for index, claim in enumerate(spec.get("volumeClaimTemplates") or ()):
-                field_path = f"spec.volumeClaimTemplates[{index}].spec"
-                errors += validate_claim_spec(claim.get("spec") or {}, field_path)
-        errors += non_negative(spec, "spec", "replicas", "minReadySeconds")
-        errors += non_negative(spec.get("ordinals") or {}, "spec.ordinals", "start")
-        if self._old is None and (name := spec.get("serviceName")):
-            errors += faulty("spec.serviceName", name, is_dns1123_label(name))
-        selector_errors, usable = check_selector(spec, "statefulset", "")
-        errors += selector_errors
-        if usable:
-            errors += self._template()
-        pod: Object = (spec.get("template") or {}).get("spec") or {}
-        errors += one_of(pod.get("restartPolicy"), f"{_TEMPLATE}.spec.restartPolicy", ("Always",))
-        return errors + no_deadline(pod, f"{_TEMPLATE}.spec", "StatefulSet")
-
-    def _template(self) -> list[FieldError]:
-        """Check the template with the names and volume claims that its pods will have."""
-        spec, old = self._spec, self._old
-        template = dict(spec.get("template") or {})
-        pod = {name: value for name, value in (template.get("spec") or {}).items()
-               if name not in {"hostname", "subdomain"}}  # fmt: skip
-        claims = [(template.get("metadata") or {}).get("name") or ""
-                  for template in spec.get("volumeClaimTemplates") or ()]  # fmt: skip
-        if claims:
-            volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}}
-                       for name in dict.fromkeys(claims)]  # fmt: skip
-            others = pod.get("volumes") or ()
-            pod["volumes"] = [
-                *volumes,
-                *(other for other in others if other.get("name") not in claims),
-            ]
-        template["spec"] = pod
-        errors = validate_template_labels(spec.get("selector"), template, _TEMPLATE)
-        former = None if old is None else old.get("template") or {}
-        if not self._any_template:
-            errors += validate_template(template, _TEMPLATE, former)
-        return errors + validate_template_metadata(template, _TEMPLATE, former)
+def _selected_template(
+    spec: Object, _: str, old_template: Object | None, any_template: bool
+) -> list[FieldError]:
+    errors, usable = check_selector(spec, "statefulset", "")
+    if not usable:
+        return errors
+    template = _completed_template(spec)
+    errors += validate_template_labels(spec.get("selector"), template, _TEMPLATE)
+    if not any_template:
+        errors += validate_template(template, _TEMPLATE, old_template)
+    return errors + validate_template_metadata(template, _TEMPLATE, old_template)
 
 
-def _strategy(strategy: Object, path: str) -> list[FieldError]:
+def _completed_template(spec: Object) -> Object:
+    """Return the template with the volumes of its pods, and without the names that they get."""
+    template: Object = spec.get("template") or {}
+    pod = {name: value for name, value in (template.get("spec") or {}).items()
+           if name not in {"hostname", "subdomain"}}  # fmt: skip
+    claims = [(claim.get("metadata") or {}).get("name") or ""
+              for claim in spec.get("volumeClaimTemplates") or ()]  # fmt: skip
+    if claims:
+        volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}}
+                   for name in dict.fromkeys(claims)]  # fmt: skip
+        others = [other for other in pod.get("volumes") or () if other.get("name") not in claims]
+        pod["volumes"] = volumes + others
+    return {**template, "spec": pod}
+
+
+def _strategy_type(strategy: Object, path: str) -> list[FieldError]:
     kind, rolling = strategy.get("type"), strategy.get("rollingUpdate")
     if kind not in {"OnDelete", "RollingUpdate"}:
         shown = as_internal("apps.StatefulSetUpdateStrategy", strategy)
         return [invalid(path, shown, "must be 'RollingUpdate' or 'OnDelete'")]
-    if rolling is None:
-        return []
-    path = f"{path}.rollingUpdate"
-    if kind == "OnDelete":
+    if kind == "OnDelete" and rolling is not None:
         shown = as_internal("apps.RollingUpdateStatefulSetStrategy", rolling)
-        return [invalid(path, shown, "only allowed for updateStrategy 'RollingUpdate'")]
-    errors = non_negative(rolling, path, "partition")
-    if (unavailable := rolling.get("maxUnavailable")) is not None:
-        field_path = f"{path}.maxUnavailable"
-        errors += int_or_percent(unavailable, field_path)
-        if is_zero(unavailable):
-            errors.append(invalid(field_path, unavailable, "cannot be 0"))
-        errors += at_most_hundred_percent(unavailable, field_path)
-    return errors
+        detail = "only allowed for updateStrategy 'RollingUpdate'"
+        return [invalid(f"{path}.rollingUpdate", shown, detail)]
+    return []
 
 
-def validate_controller_revision(revision: Object) -> list[FieldError]:
-    """Return what is wrong with a new ControllerRevision."""
-    data = revision.get("data")
-    errors = non_negative(revision, "", "revision")
-    if data is None:
-        errors.append(required("data", "data is mandatory"))
-    elif not isinstance(data, dict):
-        errors.append(required("data", "data must be a valid JSON object"))
-    return errors
+_NOT_ZERO: Final = k8s.satisfies(lambda amount: not is_zero(amount), "cannot be 0")
+_ROLLING_UPDATE: Final = k8s.optional(
+    "rollingUpdate",
+    k8s.non_negative("partition"),
+    k8s.pointer("maxUnavailable", int_or_percent, _NOT_ZERO, at_most_hundred_percent),
+)
+_MANAGEMENT: Final = k8s.enum(
+    "OrderedReady", "Parallel", detail="must be 'OrderedReady' or 'Parallel'"
+)
+_SPEC: Final = k8s.table(
+    k8s.text("podManagementPolicy", _MANAGEMENT),
+    k8s.struct("updateStrategy", k8s.first(_strategy_type, _ROLLING_UPDATE)),
+    k8s.optional(
+        "persistentVolumeClaimRetentionPolicy",
+        k8s.text("whenDeleted", k8s.enum("Retain", "Delete")),
+        k8s.text("whenScaled", k8s.enum("Retain", "Delete")),
+    ),
+    # Immutable fields are not checked again: older StatefulSets may have errors in them.
+    k8s.unless(
+        "is_update", k8s.optional("volumeClaimTemplates", k8s.items(k8s.struct("spec", CLAIM_SPEC)))
+    ),
+    k8s.non_negative("replicas", "minReadySeconds"),
+    k8s.optional("ordinals", k8s.non_negative("start")),
+    k8s.unless("is_update", k8s.optional("serviceName", k8s.DNS_LABEL)),
+    k8s.using(_selected_template, "old_template", "any_template"),
+    k8s.struct("template", restarting_pods("StatefulSet")),
+)
 
 
-def validate_controller_revision_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a ControllerRevision, whose data is immutable."""
-    errors = non_negative(new, "", "revision")
-    return errors + immutable(new.get("data"), old.get("data"), "data")
+def _revision_data(data: object, path: str) -> list[FieldError]:
+    return [] if isinstance(data, dict) else [required(path, "data must be a valid JSON object")]
+
+
+validate_controller_revision: Final = k8s.table(
+    k8s.non_negative("revision"),
+    k8s.required_pointer("data", _revision_data, detail="data is mandatory"),
+)
+validate_controller_revision_update: Final = k8s.update(
+    k8s.non_negative("revision"), k8s.immutable("data")
+)

@@ -6,21 +6,18 @@ in upstream, values that violate the rules below may stay if they are unchanged.
 Source: kubernetes pkg/api/pod/util.go, ``GetValidationOptionsFromPodSpecAndMeta``.
 """
 
-from typing import Final
-
-import attrs
+from typing import TypedDict
 
 from kactors.api.objects import Object, field
-from kactors.api.validation.common import validate_label_selector, without_backsteps
+from kactors.api.validation.common import RELATIVE_PATH, validate_label_selector
 from kactors.api.validation.containers import containers_with_paths
 from kactors.api.validation.resources import validate_resources
 from kactors.api.validation.scheduling import PREFERRED, REQUIRED, has_bad_value
 from kactors.api.validation.security import host_sysctl_fault
 
 
-@attrs.frozen
-class Tolerances:
-    """Invalid values that are accepted because an object had them before; none by default.
+class Tolerances(TypedDict, total=False):
+    """Options of a pod's tables: invalid values that are accepted because the old spec had them.
 
     Attributes:
         any_token_path: paths of tokens that lead out of their volume.
@@ -28,26 +25,23 @@ class Tolerances:
         any_resize_policy: init containers that have to be restarted to be resized.
         any_sysctl: kernel parameters of namespaces that the pod shares with its host.
         any_selinux_policy: all policies for SELinux labels of volumes.
-        any_pod_value: values that no label can have, in selectors of pods.
+        any_label_value: values that no label can have, in the selectors of pod affinity.
         any_node_value: invalid values in node selectors.
         any_spread_selector: malformed selectors in topology spread constraints.
         any_device: raw devices in a pod with users of its own.
         comparing_tolerations: tolerations that compare numbers.
     """
 
-    any_token_path: bool = False
-    any_huge_pages: bool = False
-    any_resize_policy: bool = False
-    any_sysctl: bool = False
-    any_selinux_policy: bool = False
-    any_pod_value: bool = False
-    any_node_value: bool = False
-    any_spread_selector: bool = False
-    any_device: bool = False
-    comparing_tolerations: bool = False
-
-
-STRICT: Final = Tolerances()
+    any_token_path: bool
+    any_huge_pages: bool
+    any_resize_policy: bool
+    any_sysctl: bool
+    any_selinux_policy: bool
+    any_label_value: bool
+    any_node_value: bool
+    any_spread_selector: bool
+    any_device: bool
+    comparing_tolerations: bool
 
 
 def tolerances_of(spec: Object) -> Tolerances:
@@ -70,7 +64,7 @@ def tolerances_of(spec: Object) -> Tolerances:
             for sysctl in context.get("sysctls") or ()
         ),
         any_selinux_policy="seLinuxChangePolicy" in context,
-        any_pod_value=_has_bad_selector(spec),
+        any_label_value=_has_bad_selector(spec),
         any_node_value=_has_bad_node_value(spec),
         any_spread_selector=any(
             validate_label_selector(constraint.get("labelSelector"), "")
@@ -87,7 +81,7 @@ def tolerances_of(spec: Object) -> Tolerances:
 def _leads_out(volume: Object) -> bool:
     for source in (volume.get("projected") or {}).get("sources") or ():
         path = (source.get("serviceAccountToken") or {}).get("path") or ""
-        if path.startswith("..") or without_backsteps(path, "", relative=True):
+        if path.startswith("..") or RELATIVE_PATH(path):
             return True
     return False
 

@@ -5,7 +5,7 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``validateVolumeSourc
 """
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Final
 
 from kactors.api.field_errors import (
@@ -14,18 +14,13 @@ from kactors.api.field_errors import (
     invalid,
     not_supported,
     required,
-    too_long,
 )
 from kactors.api.names import (
-    is_dns1123_label,
     is_dns1123_subdomain,
-    is_in_range,
 )
 from kactors.api.objects import Object
-from kactors.api.validation.common import faulty, without_backsteps
-
-Check = Callable[[Object, str], list[FieldError]]
-"""Finds what is wrong with a source at a path."""
+from kactors.api.validation import rules as k8s
+from kactors.api.validation.common import without_backsteps
 
 _HOST_PATH_TYPES: Final = ("", "BlockDevice", "CharDevice", "Directory", "DirectoryOrCreate",
                            "File", "FileOrCreate", "Socket")  # fmt: skip
@@ -41,125 +36,75 @@ _MANAGED: Final = (
 )
 
 
-def requires(*names: str) -> Check:
-    """Return a check for required fields; ``a.b`` is required only if ``a`` is present."""
-
-    def check(source: Object, path: str) -> list[FieldError]:
-        errors = []
-        for name in names:
-            parent, dot, inner = name.partition(".")
-            holder = source.get(parent) if dot else source
-            if holder is not None and not holder.get(inner if dot else name):
-                errors.append(required(f"{path}.{name}"))
-        return errors
-
-    return check
-
-
 def single_source(
-    volume: Object,
-    path: str,
-    checks: Mapping[str, Check],
-    names: Mapping[str, str],
-    always: str = "",
+    volume: Object, path: str, sources: Mapping[str, k8s.Check], always: str = ""
 ) -> list[FieldError]:
     """Return what is wrong with the source of a volume, which must have exactly one.
 
     Args:
-        volume: the volume, whose fields include the sources.
-        checks: the check of each source, in upstream's order.
-        names: the field names in errors that differ; ``+`` and a source's name is the key for an
-            extra source.
+        sources: the rules of each source, in upstream's order.
         always: the source that is allowed in addition to another one.
     """
     errors: list[FieldError] = []
-    count = 0
-    for name, check in checks.items():
-        source = volume.get(name)
-        if source is None:
-            continue
-        count += 1
-        if count == 1 or name == always:
-            errors += check(source, f"{path}.{names.get(name, name)}")
+    present = [name for name in sources if name in volume]
+    for name in present:
+        if name in {present[0], always}:
+            shown = "persistentDisk" if name == "gcePersistentDisk" else name
+            errors += sources[name](volume[name], f"{path}.{shown}")
         else:
-            field_path = f"{path}.{names.get(f'+{name}', name)}"
-            errors.append(forbidden(field_path, "may not specify more than 1 volume type"))
-    if not count:
-        errors.append(required(path, "must specify a volume type"))
-    return errors
+            shown = {"cephfs": "cephFS", "downwardAPI": "downwarAPI"}.get(name, name)  # upstream's
+            errors.append(forbidden(f"{path}.{shown}", "may not specify more than 1 volume type"))
+    return errors if present else [required(path, "must specify a volume type")]
 
 
-def _host_path(source: Object, path: str) -> list[FieldError]:
-    if not (text := source.get("path")):
-        return [required(f"{path}.path")]
-    errors = without_backsteps(text, f"{path}.path")
-    if (kind := source.get("type") or "") not in _HOST_PATH_TYPES:
-        errors.append(not_supported(f"{path}.type", kind, _HOST_PATH_TYPES))
-    return errors
-
-
-def _disk(name: str) -> Check:
-    """Return the check of a cloud disk source with an optional partition."""
-
-    def check(source: Object, path: str) -> list[FieldError]:
-        errors = requires(name)(source, path)
-        partition = source.get("partition") or 0
-        if not 0 <= partition <= 255:
-            detail = "must be between 1 and 255, inclusive"
-            errors.append(invalid(f"{path}.partition", partition, detail))
-        return errors
-
-    return check
-
-
-def _nfs(source: Object, path: str) -> list[FieldError]:
-    errors = requires("server", "path")(source, path)
-    if not (text := source.get("path") or "").startswith("/"):
-        errors.append(invalid(f"{path}.path", text, "must be an absolute path"))
-    return errors
-
-
-def _iscsi_name_fault(name: str) -> str:
-    """Return what is wrong with the name of an iSCSI node."""
+def _iscsi_name_faults(name: str) -> list[str]:
     pattern = _ISCSI_NAMES.get(name[:3])
     if pattern is None:
-        return "must be valid format starting with iqn, eui, or naa"
-    return "" if pattern.search(name) else "must be valid format"
+        return ["must be valid format starting with iqn, eui, or naa"]
+    return [] if pattern.search(name) else ["must be valid format"]
 
 
-def validate_iscsi(source: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with an iSCSI source, except for lengths that depend on the volume."""
-    errors = requires("targetPortal", "iqn")(source, path)
-    if (name := source.get("iqn")) and (fault := _iscsi_name_fault(name)):
-        errors.append(invalid(f"{path}.iqn", name, fault))
-    errors += _unit(source.get("lun") or 0, path)
-    secret = source.get("secretRef")
-    if (source.get("chapAuthDiscovery") or source.get("chapAuthSession")) and secret is None:
-        errors.append(required(f"{path}.secretRef"))
-    initiator = source.get("initiatorName")
-    if initiator is not None and (fault := _iscsi_name_fault(initiator)):
-        errors.append(invalid(f"{path}.initiatorname", initiator, fault))
-    return errors
+def _chap_secret(source: Object, path: str) -> list[FieldError]:
+    uses_chap = source.get("chapAuthDiscovery") or source.get("chapAuthSession")
+    return [required(f"{path}.secretRef")] if uses_chap and "secretRef" not in source else []
 
 
-def _unit(number: int, path: str) -> list[FieldError]:
-    return faulty(f"{path}.lun", number, is_in_range(number, 0, 255))
+def _iscsi(name_format: k8s.Rule) -> k8s.Rule:
+    """Return the rules of an iSCSI source, except for lengths that depend on the volume."""
+    return k8s.table(
+        k8s.required("targetPortal"),
+        k8s.required("iqn", name_format),
+        k8s.optional("lun", k8s.between(0, 255)),
+        _chap_secret,
+        k8s.pointer("initiatorName", name_format, at="initiatorname"),
+    )
 
 
-def _fibre_channel(source: Object, path: str) -> list[FieldError]:
-    names, identifiers = source.get("targetWWNs"), source.get("wwids")
-    if not names:
-        detail = "must specify either targetWWNs or wwids, but not both"
-        return [] if identifiers else [required(f"{path}.targetWWNs", detail)]
-    errors = []
-    if identifiers:
-        detail = "targetWWNs and wwids can not be specified simultaneously"
-        errors.append(invalid(f"{path}.targetWWNs", names, detail))
-    if (unit := source.get("lun")) is None:
-        errors.append(required(f"{path}.lun", "lun is required if targetWWNs is specified"))
-    else:
-        errors += _unit(unit, path)
-    return errors
+def iscsi_length_fault(disk: Object, volume_name: str) -> str:
+    """Return why the name of an iSCSI interface would be too long; empty if it is not."""
+    if "initiatorName" not in disk or len(f"{volume_name}:{disk.get('targetPortal') or ''}") <= 64:
+        return ""
+    return (
+        "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if "
+        "iscsi.initiatorName is specified."
+    )
+
+
+_BOTH_WWNS: Final = k8s.rejected("targetWWNs and wwids can not be specified simultaneously")
+_FIBRE_CHANNEL: Final = k8s.table(
+    k8s.when(
+        "wwids",
+        "",
+        k8s.required("targetWWNs", detail="must specify either targetWWNs or wwids, but not both"),
+        otherwise=k8s.optional("targetWWNs", _BOTH_WWNS),
+    ),
+    k8s.having(
+        "targetWWNs",
+        k8s.required_pointer(
+            "lun", k8s.between(0, 255), detail="lun is required if targetWWNs is specified"
+        ),
+    ),
+)
 
 
 def _flocker(source: Object, path: str) -> list[FieldError]:
@@ -175,28 +120,24 @@ def _flocker(source: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _flex(source: Object, path: str) -> list[FieldError]:
-    errors = requires("driver")(source, path)
-    for key in source.get("options") or {}:
-        if f".{key.partition('/')[0].lower()}".endswith((".kubernetes.io", ".k8s.io")):
-            detail = "kubernetes.io and k8s.io namespaces are reserved"
-            errors.append(invalid(f"{path}.options[{key}]", key, detail))
-    return errors
+def _flex_options(options: Object, path: str) -> list[FieldError]:
+    return [
+        invalid(f"{path}[{key}]", key, "kubernetes.io and k8s.io namespaces are reserved")
+        for key in options
+        if f".{key.partition('/')[0].lower()}".endswith((".kubernetes.io", ".k8s.io"))
+    ]
 
 
-def _quobyte(source: Object, path: str) -> list[FieldError]:
+def _quobyte_registry(source: Object, path: str) -> list[FieldError]:
     registry = source.get("registry") or ""
     detail = "must be a host:port pair or multiple pairs separated by commas"
-    errors = []
     if not registry:
-        errors.append(required(f"{path}.registry", detail))
-    elif len(source.get("tenant") or "") >= 65:
-        text = "must be a UUID and may not exceed a length of 64 characters"
-        errors.append(required(f"{path}.tenant", text))
-    else:
-        errors += [invalid(f"{path}.registry", registry, detail)
-                   for pair in registry.split(",") if not _is_host_and_port(pair)]  # fmt: skip
-    return errors + requires("volume")(source, path)
+        return [required(f"{path}.registry", detail)]
+    if len(source.get("tenant") or "") >= 65:
+        detail = "must be a UUID and may not exceed a length of 64 characters"
+        return [required(f"{path}.tenant", detail)]
+    return [invalid(f"{path}.registry", registry, detail)
+            for pair in registry.split(",") if not _is_host_and_port(pair)]  # fmt: skip
 
 
 def _is_host_and_port(text: str) -> bool:
@@ -204,124 +145,89 @@ def _is_host_and_port(text: str) -> bool:
     return bool(re.fullmatch(r"\[[^\[\]]*\]:[^:\[\]]*|[^:\[\]]*:[^:\[\]]*", text))
 
 
-def _azure_disk(source: Object, path: str) -> list[FieldError]:
-    errors = requires("diskName", "diskURI")(source, path)
-    caching, kind, uri = source.get("cachingMode"), source.get("kind"), source.get("diskURI") or ""
-    for name, value, valid in (
-        ("cachingMode", caching, ("None", "ReadOnly", "ReadWrite")),
-        ("kind", kind, ("Dedicated", "Managed", "Shared")),
-    ):
-        if value is not None and value not in valid:
-            errors.append(not_supported(f"{path}.{name}", value, valid))
-    if kind == "Managed" and not uri.startswith("/subscriptions/"):
-        errors.append(not_supported(f"{path}.diskURI", uri, (_MANAGED,)))
-    if kind is not None and kind != "Managed" and not uri.startswith("https://"):
-        errors.append(not_supported(f"{path}.diskURI", uri, (_BLOB,)))
-    return errors
+def _azure_disk_uri(source: Object, path: str) -> list[FieldError]:
+    uri = source.get("diskURI") or ""
+    start, form = (
+        ("/subscriptions/", _MANAGED) if source["kind"] == "Managed" else ("https://", _BLOB)
+    )
+    return [] if uri.startswith(start) else [not_supported(f"{path}.diskURI", uri, (form,))]
 
 
-def validate_driver_name(name: str, path: str) -> list[FieldError]:
-    """Return what is wrong with the name of a CSI driver."""
-    if not name:
-        return [required(path)]
-    errors = [too_long(path, 63)] if len(name) > 63 else []
-    return errors + faulty(path, name, is_dns1123_subdomain(name.lower()))
-
-
-OF_BOTH: Final[Mapping[str, Check]] = {
-    "hostPath": _host_path,
-    "gcePersistentDisk": _disk("pdName"),
-    "awsElasticBlockStore": _disk("volumeID"),
-    "nfs": _nfs,
+DRIVER_NAME: Final = k8s.table(
+    k8s.max_length(63), k8s.formatted(lambda name: is_dns1123_subdomain(name.lower()))
+)
+"""The name of a CSI or device driver."""
+ISCSI: Final = _iscsi(k8s.formatted(_iscsi_name_faults))
+STORAGE_OS_NAMES: Final = k8s.table(
+    k8s.required("volumeName", k8s.DNS_LABEL), k8s.optional("volumeNamespace", k8s.DNS_LABEL)
+)
+_PARTITION: Final = k8s.optional("partition", k8s.between(1, 255))
+OF_BOTH: Final[Mapping[str, k8s.Check]] = {
+    "hostPath": k8s.first(
+        k8s.required("path"),
+        k8s.table(
+            k8s.text("path", without_backsteps), k8s.optional("type", k8s.enum(*_HOST_PATH_TYPES))
+        ),
+    ),
+    "gcePersistentDisk": k8s.table(k8s.required("pdName"), _PARTITION),
+    "awsElasticBlockStore": k8s.table(k8s.required("volumeID"), _PARTITION),
+    "nfs": k8s.table(
+        k8s.requires("server", "path"),
+        k8s.text("path", k8s.satisfies(lambda text: text[:1] == "/", "must be an absolute path")),
+    ),
     "flocker": _flocker,
-    "rbd": requires("monitors", "image"),
-    "quobyte": _quobyte,
-    "cephfs": requires("monitors"),
-    "fc": _fibre_channel,
-    "flexVolume": _flex,
-    "vsphereVolume": requires("volumePath"),
-    "photonPersistentDisk": requires("pdID"),
-    "portworxVolume": requires("volumeID"),
-    "azureDisk": _azure_disk,
-    "scaleIO": requires("gateway", "system", "volumeName"),
+    "rbd": k8s.requires("monitors", "image"),
+    "quobyte": k8s.table(_quobyte_registry, k8s.required("volume")),
+    "cephfs": k8s.required("monitors"),
+    "fc": _FIBRE_CHANNEL,
+    "flexVolume": k8s.table(k8s.required("driver"), k8s.optional("options", _flex_options)),
+    "vsphereVolume": k8s.required("volumePath"),
+    "photonPersistentDisk": k8s.required("pdID"),
+    "portworxVolume": k8s.required("volumeID"),
+    "azureDisk": k8s.table(
+        k8s.requires("diskName", "diskURI"),
+        k8s.pointer("cachingMode", k8s.enum("None", "ReadOnly", "ReadWrite")),
+        k8s.pointer("kind", k8s.enum("Dedicated", "Managed", "Shared")),
+        k8s.having("kind", _azure_disk_uri),
+    ),
+    "scaleIO": k8s.requires("gateway", "system", "volumeName"),
 }
 """The sources with the same rules in pods and in PersistentVolumes."""
 
-
-def _glusterfs(source: Object, path: str) -> list[FieldError]:
-    errors = requires("endpoints", "path")(source, path)
-    if (namespace := source.get("endpointsNamespace")) is not None:
-        field_path = f"{path}.endpointsNamespace"
-        detail = "if the endpointnamespace is set, it must be a valid namespace name"
-        errors += faulty(
-            field_path, namespace, is_dns1123_label(namespace) if namespace else (detail,)
-        )
-    return errors
-
-
-def _azure_file(source: Object, path: str) -> list[FieldError]:
-    errors = requires("secretName", "shareName")(source, path)
-    if source.get("secretNamespace") == "":
-        errors.append(required(f"{path}.secretNamespace"))
-    return errors
-
-
-def validate_storage_os(source: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the names of a StorageOS volume."""
-    errors = requires("volumeName")(source, path)
-    for name in ("volumeName", "volumeNamespace"):
-        if value := source.get(name):
-            errors += faulty(f"{path}.{name}", value, is_dns1123_label(value))
-    return errors + requires("secretRef.name")(source, path)
-
-
-def _storage_os(source: Object, path: str) -> list[FieldError]:
-    return validate_storage_os(source, path) + requires("secretRef.namespace")(source, path)
-
-
-def _local(source: Object, path: str) -> list[FieldError]:
-    if not (text := source.get("path")):
-        return [required(f"{path}.path")]
-    return without_backsteps(text, f"{path}.path")
-
-
-def _csi(source: Object, path: str) -> list[FieldError]:
-    errors = validate_driver_name(source.get("driver") or "", f"{path}.driver")
-    errors += requires("volumeHandle")(source, path)
-    for name in ("controllerPublish", "controllerExpand", "nodePublish", "nodeExpand"):
-        secret = source.get(f"{name}SecretRef")
-        if secret is not None:
-            field_path = f"{path}.{name}SecretRef"
-            for part, check in (("name", is_dns1123_subdomain), ("namespace", is_dns1123_label)):
-                value = secret.get(part)
-                errors += (
-                    faulty(f"{field_path}.{part}", value, check(value))
-                    if value
-                    else [required(f"{field_path}.{part}")]
-                )
-    return errors
-
-
-def _persistent_iscsi(source: Object, path: str) -> list[FieldError]:
-    errors = validate_iscsi(source, path)
-    for index, error in enumerate(errors):
-        if error.detail.startswith("must be valid format"):
-            errors[index] = invalid(error.field, error.value, "must be valid format")
-    return errors + requires("secretRef.name")(source, path)
-
-
-OF_PERSISTENT: Final[Mapping[str, Check]] = {
+_SECRET: Final = k8s.pointer("secretRef", k8s.requires("name", "namespace"))
+_CSI_SECRET: Final = k8s.table(
+    k8s.required("name", k8s.DNS_SUBDOMAIN), k8s.required("namespace", k8s.DNS_LABEL)
+)
+_ENDPOINTS_NAMESPACE: Final = k8s.first(
+    k8s.satisfies(bool, "if the endpointnamespace is set, it must be a valid namespace name"),
+    k8s.DNS_LABEL,
+)
+OF_PERSISTENT: Final[Mapping[str, k8s.Check]] = {
     **{name: OF_BOTH[name] for name in ("hostPath", "gcePersistentDisk", "awsElasticBlockStore")},
-    "glusterfs": _glusterfs,
+    "glusterfs": k8s.table(
+        k8s.requires("endpoints", "path"), k8s.pointer("endpointsNamespace", _ENDPOINTS_NAMESPACE)
+    ),
     **{name: OF_BOTH[name] for name in ("flocker", "nfs", "rbd", "quobyte", "cephfs")},
-    "iscsi": _persistent_iscsi,
-    "cinder": requires("volumeID", "secretRef.name", "secretRef.namespace"),
+    "iscsi": k8s.table(
+        _iscsi(k8s.satisfies(lambda name: not _iscsi_name_faults(name), "must be valid format")),
+        k8s.pointer("secretRef", k8s.required("name")),
+    ),
+    "cinder": k8s.table(k8s.required("volumeID"), _SECRET),
     **{name: OF_BOTH[name] for name in ("fc", "flexVolume")},
-    "azureFile": _azure_file,
-    **{name: OF_BOTH[name] for name in ("vsphereVolume", "photonPersistentDisk", "portworxVolume",
-                                        "azureDisk", "scaleIO")},
-    "local": _local,
-    "storageos": _storage_os,
-    "csi": _csi,
-}  # fmt: skip
+    "azureFile": k8s.table(
+        k8s.requires("secretName", "shareName"), k8s.pointer("secretNamespace", k8s.not_empty())
+    ),
+    **{name: OF_BOTH[name] for name in ("vsphereVolume", "photonPersistentDisk")},
+    **{name: OF_BOTH[name] for name in ("portworxVolume", "azureDisk", "scaleIO")},
+    "local": k8s.required("path", without_backsteps),
+    "storageos": k8s.table(STORAGE_OS_NAMES, _SECRET),
+    "csi": k8s.table(
+        k8s.required("driver", DRIVER_NAME),
+        k8s.required("volumeHandle"),
+        k8s.pointer("controllerPublishSecretRef", _CSI_SECRET),
+        k8s.pointer("controllerExpandSecretRef", _CSI_SECRET),
+        k8s.pointer("nodePublishSecretRef", _CSI_SECRET),
+        k8s.pointer("nodeExpandSecretRef", _CSI_SECRET),
+    ),
+}
 """The sources of PersistentVolumes, in upstream's order."""

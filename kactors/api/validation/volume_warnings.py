@@ -33,8 +33,8 @@ _ANNOTATIONS: Final = {
         'deprecated since v1.31; use "mountOptions" attribute instead'
     ),
 }
-_Place: TypeAlias = tuple[str, str]
-"""The path of a file in a volume, and what it comes from."""
+_File: TypeAlias = tuple[str, str]
+"""The path of a file in a volume, and the name of its source."""
 
 
 def volume_warnings(volumes: Sequence[Object], path: str) -> list[str]:
@@ -63,7 +63,7 @@ _SIMPLE_SOURCES: Final = (
 )
 
 
-def _files(source: Object, origin: str) -> list[_Place]:
+def _files(source: Object, origin: str) -> list[_File]:
     return [(item.get("path") or "", origin) for item in source.get("items") or ()]
 
 
@@ -81,17 +81,17 @@ def _overlaps(volume: Object) -> list[str]:
                 for collision in collisions
             ]
     warnings = []
-    places: list[_Place] = []
+    files: list[_File] = []
     for source in (volume.get("projected") or {}).get("sources") or ():
         if not any(value is not None for value in source.values()):
             warnings.append(f"volume {name} (Projected) has no sources provided")
             continue
         warnings += [f"volume {name} (Projected): overlapping paths: {collision}"
-                     for collision in _collisions(_projected(source), places)]  # fmt: skip
+                     for collision in _collisions(_projected(source), files)]  # fmt: skip
     return warnings
 
 
-def _projected(source: Object) -> list[_Place]:
+def _projected(source: Object) -> list[_File]:
     """Return the files of one source of a projected volume."""
     for kind, shown in (("configMap", "ConfigMap"), ("secret", "Secret")):
         if content := source.get(kind):
@@ -103,7 +103,7 @@ def _projected(source: Object) -> list[_Place]:
     return []
 
 
-def _collisions(files: Sequence[_Place], known: list[_Place]) -> list[str]:
+def _collisions(files: Sequence[_File], known: list[_File]) -> list[str]:
     """Return the files whose paths overlap with known ones, and add them to these."""
     collisions = []
     for path, source in files:
@@ -118,7 +118,7 @@ def _overlap(first: str, other: str) -> bool:
     return f"{first}/".startswith(f"{other}/") or f"{other}/".startswith(f"{first}/")
 
 
-def _shown(entry: _Place) -> str:
+def _shown(entry: _File) -> str:
     path, source = entry
     return f"{quoted(path)} ({source})" if source else quoted(path)
 

@@ -9,31 +9,34 @@ from functools import partial
 from typing import Final
 
 from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid, not_found, required
-from kactors.api.names import is_dns1123_label, is_dns1123_subdomain
+from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity
-from kactors.api.validation.common import enumerated, faulty, one_of, without_backsteps
-from kactors.api.validation.persistent_volume_claims import validate_claim_template
+from kactors.api.validation import rules as k8s
+from kactors.api.validation.common import (
+    RELATIVE_PATH,
+)
+from kactors.api.validation.metadata import TEMPLATE_METADATA
+from kactors.api.validation.persistent_volume_claims import CLAIM_SPEC
 from kactors.api.validation.references import (
-    file_mode,
-    validate_downward_file,
-    validate_items,
+    DOWNWARD_FILE,
+    FILE_MODE,
+    KEY_TO_PATH,
     validate_projected,
 )
 from kactors.api.validation.volume_sources import (
+    DRIVER_NAME,
+    ISCSI,
     OF_BOTH,
-    Check,
-    requires,
+    STORAGE_OS_NAMES,
+    iscsi_length_fault,
     single_source,
-    validate_driver_name,
-    validate_iscsi,
-    validate_storage_os,
 )
 
-PULL_POLICIES: Final = ("Always", "IfNotPresent", "Never")
-_LONGEST_ISCSI: Final = 64
+PULL_POLICY: Final = k8s.enum("Always", "IfNotPresent", "Never")
+_VOLUME_NAME: Final = k8s.required("name", k8s.DNS_LABEL)
 _WITH_ONE_SOURCE: Final = 2
-"""Fields of a volume: its name, and where it is."""
+"""The number of fields of a valid volume: its name and its source."""
 
 
 def validate_volumes(
@@ -51,46 +54,37 @@ def validate_volumes(
         of_pod: whether the volumes belong to a pod, not to a template.
         any_token_path: accept token paths that leave the volume.
     """
-    right: dict[str, Object] = {}
+    valid: dict[str, Object] = {}
     errors: list[FieldError] = []
     claims = [f"{pod_name}-{volume.get('name') or ''}" for volume in volumes
               if pod_name and "ephemeral" in volume]  # fmt: skip
     for index, volume in enumerate(volumes):
         field_path, name = f"{path}[{index}]", volume.get("name") or ""
-        source_errors = _source(volume, field_path, pod_name, any_token_path)
+        own_errors = _source(volume, field_path, pod_name, any_token_path)
         image = volume.get("image") if of_pod and len(volume) == _WITH_ONE_SOURCE else None
         if image is not None and not image.get("reference"):
-            source_errors.append(required(f"{field_path}.image.reference"))
-        if not name:
-            source_errors.append(required(f"{field_path}.name"))
-        elif faults := is_dns1123_label(name):
-            source_errors += faulty(f"{field_path}.name", name, faults)
-        if name in right:
-            source_errors.append(duplicate(f"{field_path}.name", name))
-        if source_errors:
-            errors += source_errors
+            own_errors.append(required(f"{field_path}.image.reference"))
+        own_errors += _VOLUME_NAME(volume, field_path)
+        if name in valid:
+            own_errors.append(duplicate(f"{field_path}.name", name))
+        if own_errors:
+            errors += own_errors
         else:
-            right[name] = volume
+            valid[name] = volume
         claim = (volume.get("persistentVolumeClaim") or {}).get("claimName")
         if claim in claims:
             detail = "must not reference a PVC that gets created for an ephemeral volume"
             errors.append(invalid(f"{field_path}.persistentVolumeClaim.claimName", claim, detail))
-    return right, errors
+    return valid, errors
 
 
 def _source(volume: Object, path: str, pod_name: str, any_token_path: bool) -> list[FieldError]:
-    if len(volume) == 2 and "emptyDir" in volume and not volume["emptyDir"]:
-        return []  # as many are
-    errors = single_source(volume, path, _LENIENT if any_token_path else _SOURCES, _NAMES)
+    if len(volume) == _WITH_ONE_SOURCE and volume.get("emptyDir") == {}:
+        return []  # the most common volume needs no search for its source
+    errors = single_source(volume, path, _LENIENT if any_token_path else _SOURCES)
     name = volume.get("name") or ""
-    if (disk := volume.get("iscsi")) is not None and disk.get("initiatorName") is not None:
-        portal = disk.get("targetPortal") or ""
-        if len(f"{name}:{portal}") > _LONGEST_ISCSI:
-            detail = (
-                "Total length of <volume name>:<iscsi.targetPortal> must be under 64 characters if "
-                "iscsi.initiatorName is specified."
-            )
-            errors.append(invalid(f"{path}.name", name, detail))
+    if "iscsi" in volume and (fault := iscsi_length_fault(volume["iscsi"], name)):
+        errors.append(invalid(f"{path}.name", name, fault))
     if "ephemeral" in volume and pod_name and name:
         claim = f"{pod_name}-{name}"
         errors += [invalid(f"{path}.name", name, f'PVC name "{claim}": {fault}')
@@ -98,116 +92,91 @@ def _source(volume: Object, path: str, pod_name: str, any_token_path: bool) -> l
     return errors
 
 
-def _empty_dir(source: Object, path: str) -> list[FieldError]:
-    if parse_quantity(source.get("sizeLimit") or "0").nanos >= 0:
-        return []
+def _size_limit(amount: str, path: str) -> list[FieldError]:
     detail = "SizeLimit field must be a valid resource quantity"
-    return [forbidden(f"{path}.sizeLimit", detail)]
+    return [] if parse_quantity(amount).nanos >= 0 else [forbidden(path, detail)]
 
 
-def _git_repo(source: Object, path: str) -> list[FieldError]:
-    errors = requires("repository")(source, path)
-    directory = source.get("directory") or ""
-    return errors + without_backsteps(directory, f"{path}.directory", relative=True)
-
-
-def _keys(name: str) -> Check:
-    """Return the check of a ConfigMap or Secret source."""
-
-    def check(source: Object, path: str) -> list[FieldError]:
-        errors = requires(name)(source, path) + file_mode(source, "defaultMode", path)
-        return errors + validate_items(source, path)
-
-    return check
-
-
-def _downward(source: Object, path: str) -> list[FieldError]:
-    errors = file_mode(source, "defaultMode", path)
-    for item in source.get("items") or ():
-        errors += validate_downward_file(item, path)
-    return errors
-
-
-def _csi(source: Object, path: str) -> list[FieldError]:
-    errors = validate_driver_name(source.get("driver") or "", f"{path}.driver")
-    secret = source.get("nodePublishSecretRef")
-    if secret is not None:
-        if name := secret.get("name"):
-            errors += faulty(f"{path}.name", name, is_dns1123_subdomain(name))
-        else:
-            errors.append(required(f"{path}.nodePublishSecretRef.name"))
-    return errors
-
-
-def _ephemeral(source: Object, path: str) -> list[FieldError]:
-    template = source.get("volumeClaimTemplate")
-    if template is None:
-        return [required(f"{path}.volumeClaimTemplate")]
-    return validate_claim_template(template, f"{path}.volumeClaimTemplate")
-
-
-def _image(source: Object, path: str) -> list[FieldError]:
-    return enumerated(source.get("pullPolicy"), f"{path}.pullPolicy", PULL_POLICIES)
-
-
-_SOURCES: Final[Mapping[str, Check]] = {
-    "emptyDir": _empty_dir,
+_DEFAULT_MODE: Final = k8s.pointer("defaultMode", FILE_MODE)
+_KEYS: Final = k8s.optional("items", k8s.items(KEY_TO_PATH))
+_SECRET: Final = k8s.pointer("secretRef", k8s.required("name"))
+_SOURCES: Final[Mapping[str, k8s.Check]] = {
+    "emptyDir": k8s.optional("sizeLimit", _size_limit),
     "hostPath": OF_BOTH["hostPath"],
-    "gitRepo": _git_repo,
+    "gitRepo": k8s.table(k8s.required("repository"), k8s.optional("directory", RELATIVE_PATH)),
     "gcePersistentDisk": OF_BOTH["gcePersistentDisk"],
     "awsElasticBlockStore": OF_BOTH["awsElasticBlockStore"],
-    "secret": _keys("secretName"),
+    "secret": k8s.table(k8s.required("secretName"), _DEFAULT_MODE, _KEYS),
     "nfs": OF_BOTH["nfs"],
-    "iscsi": validate_iscsi,
-    "glusterfs": requires("endpoints", "path"),
+    "iscsi": ISCSI,
+    "glusterfs": k8s.requires("endpoints", "path"),
     "flocker": OF_BOTH["flocker"],
-    "persistentVolumeClaim": requires("claimName"),
+    "persistentVolumeClaim": k8s.required("claimName"),
     "rbd": OF_BOTH["rbd"],
-    "cinder": requires("volumeID", "secretRef.name"),
+    "cinder": k8s.table(k8s.required("volumeID"), _SECRET),
     "cephfs": OF_BOTH["cephfs"],
     "quobyte": OF_BOTH["quobyte"],
-    "downwardAPI": _downward,
+    "downwardAPI": k8s.table(
+        _DEFAULT_MODE, k8s.optional("items", k8s.items(DOWNWARD_FILE, indexed=False), at="")
+    ),
     "fc": OF_BOTH["fc"],
     "flexVolume": OF_BOTH["flexVolume"],
-    "configMap": _keys("name"),
-    "azureFile": requires("secretName", "shareName"),
+    "configMap": k8s.table(k8s.required("name"), _DEFAULT_MODE, _KEYS),
+    "azureFile": k8s.requires("secretName", "shareName"),
     "vsphereVolume": OF_BOTH["vsphereVolume"],
     "photonPersistentDisk": OF_BOTH["photonPersistentDisk"],
     "portworxVolume": OF_BOTH["portworxVolume"],
     "azureDisk": OF_BOTH["azureDisk"],
-    "storageos": validate_storage_os,
+    "storageos": k8s.table(STORAGE_OS_NAMES, _SECRET),
     "projected": validate_projected,
     "scaleIO": OF_BOTH["scaleIO"],
-    "csi": _csi,
-    "ephemeral": _ephemeral,
-    "image": _image,
+    "csi": k8s.table(
+        k8s.required("driver", DRIVER_NAME),
+        k8s.pointer("nodePublishSecretRef", k8s.required("name")),
+        k8s.pointer("nodePublishSecretRef", k8s.optional("name", k8s.DNS_SUBDOMAIN), at=""),
+    ),
+    "ephemeral": k8s.required_pointer(
+        "volumeClaimTemplate",
+        k8s.struct("metadata", TEMPLATE_METADATA),
+        k8s.struct("spec", CLAIM_SPEC),
+    ),
+    "image": k8s.required("pullPolicy", PULL_POLICY),
 }
-"""In upstream's order."""
-_LENIENT: Final[Mapping[str, Check]] = {
-    **_SOURCES,
-    "projected": partial(validate_projected, any_token_path=True),
-}
-_NAMES: Final = {
-    "gcePersistentDisk": "persistentDisk",
-    "+gcePersistentDisk": "gcePersistentDisk",
-    "+cephfs": "cephFS",
-    "+downwardAPI": "downwarAPI",
-}
+"""The sources of a pod's volumes, in upstream's order."""
+_LENIENT: Final = {**_SOURCES, "projected": partial(validate_projected, any_token_path=True)}
 
 
-_PROPAGATIONS: Final = ("Bidirectional", "HostToContainer", "None")
-_RECURSIVE: Final = ("Disabled", "Enabled", "IfPossible")
+def _without_recursive_conflicts(mount: Object, path: str) -> list[FieldError]:
+    details = [] if mount.get("readOnly") else ["may only be specified when readOnly is true"]
+    if mount.get("mountPropagation") not in {None, "None"}:
+        details.append("may only be specified when mountPropagation is None or not specified")
+    return [forbidden(f"{path}.recursiveReadOnly", detail) for detail in details]
+
+
+_ONLY_PRIVILEGED: Final = k8s.text(
+    "mountPropagation",
+    k8s.forbidden("Bidirectional mount propagation is available only to privileged containers"),
+)
+_SUB_PATH: Final = k8s.optional("subPath", RELATIVE_PATH)
+_MOUNT_OPTIONS: Final = k8s.table(
+    k8s.optional("subPathExpr", RELATIVE_PATH),
+    k8s.pointer("mountPropagation", k8s.enum("Bidirectional", "HostToContainer", "None")),
+    k8s.when("mountPropagation", "Bidirectional", k8s.unless("privileged", _ONLY_PRIVILEGED)),
+    k8s.pointer("recursiveReadOnly", k8s.enum("Disabled", "Enabled", "IfPossible")),
+    k8s.when("recursiveReadOnly", ("Enabled", "IfPossible"), _without_recursive_conflicts),
+)
 
 
 def validate_mounts(
-    container: Object, volumes: Mapping[str, Object], path: str
+    container: Object, path: str, volumes: Mapping[str, Object]
 ) -> list[FieldError]:
     """Return what is wrong with the mounts of a container, given the volumes of its pod."""
     errors: list[FieldError] = []
-    points: list[str] = []
+    path, points = f"{path}.volumeMounts", set()
     devices = {device.get("name"): device.get("devicePath") or ""
                for device in container.get("volumeDevices") or ()}  # fmt: skip
-    for index, mount in enumerate(container.get("volumeMounts") or ()):
+    privileged = (container.get("securityContext") or {}).get("privileged")
+    for index, mount in enumerate(container["volumeMounts"]):
         field_path = f"{path}[{index}]"
         name, point = mount.get("name") or "", mount.get("mountPath") or ""
         if not name:
@@ -218,95 +187,63 @@ def validate_mounts(
             errors.append(required(f"{field_path}.mountPath"))
         if point in points:
             errors.append(invalid(f"{field_path}.mountPath", point, "must be unique"))
-        points.append(point)
+        points.add(point)
         if name in devices:
             detail = "must not already exist in volumeDevices"
             errors.append(invalid(f"{field_path}.name", name, detail))
         if point in devices.values():
             detail = "must not already exist as a path in volumeDevices"
             errors.append(invalid(f"{field_path}.mountPath", point, detail))
-        if len(mount) > 2:
-            errors += _options(mount, container, field_path, path)
+        if len(mount) <= 2:
+            continue  # most mounts have only a name and a path
+        # Upstream omits the index in all of the following errors but one.
+        if mount.get("subPath"):
+            errors += _SUB_PATH(mount, path)
+            if expression := mount.get("subPathExpr"):
+                detail = "subPathExpr and subPath are mutually exclusive"
+                errors.append(invalid(f"{field_path}.subPathExpr", expression, detail))
+        errors += _MOUNT_OPTIONS(mount, path, privileged=privileged)
     return errors
 
 
-def _options(mount: Object, container: Object, field_path: str, path: str) -> list[FieldError]:
-    """Return what is wrong with rare options of a mount; upstream omits the index in most cases."""
-    errors = []
-    inner, expression = mount.get("subPath"), mount.get("subPathExpr")
-    if inner:
-        errors += without_backsteps(inner, f"{path}.subPath", relative=True)
-    if expression:
-        if inner:
-            detail = "subPathExpr and subPath are mutually exclusive"
-            errors.append(invalid(f"{field_path}.subPathExpr", expression, detail))
-        errors += without_backsteps(expression, f"{path}.subPathExpr", relative=True)
-    if (propagation := mount.get("mountPropagation")) is not None:
-        errors += one_of(propagation, f"{path}.mountPropagation", _PROPAGATIONS)
-        privileged = (container.get("securityContext") or {}).get("privileged")
-        if propagation == "Bidirectional" and not privileged:
-            detail = "Bidirectional mount propagation is available only to privileged containers"
-            errors.append(forbidden(f"{path}.mountPropagation", detail))
-    return errors + _recursive(mount, f"{path}.recursiveReadOnly")
-
-
-def _recursive(mount: Object, path: str) -> list[FieldError]:
-    mode = mount.get("recursiveReadOnly")
-    if mode is None or mode == "Disabled":
+def _block_volume(name: str, path: str, volumes: Mapping[str, Object]) -> list[FieldError]:
+    if name not in volumes:
+        return [not_found(path, name)]
+    if "persistentVolumeClaim" in volumes[name] or "ephemeral" in volumes[name]:
         return []
-    errors = one_of(mode, path, _RECURSIVE)
-    if errors:
-        return errors
-    if not mount.get("readOnly"):
-        errors.append(forbidden(path, "may only be specified when readOnly is true"))
-    if mount.get("mountPropagation") not in {None, "None"}:
-        detail = "may only be specified when mountPropagation is None or not specified"
-        errors.append(forbidden(path, detail))
+    detail = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
+    return [invalid(path, name, detail)]
+
+
+def _not_mounted(device: Object, path: str, mounts: Mapping[str, str]) -> list[FieldError]:
+    name, device_path = device.get("name") or "", device.get("devicePath") or ""
+    errors = []
+    if name in mounts:
+        errors.append(invalid(f"{path}.name", name, "must not already exist in volumeMounts"))
+    if device_path in mounts.values():
+        detail = "must not already exist as a path in volumeMounts"
+        errors.append(invalid(f"{path}.devicePath", device_path, detail))
     return errors
+
+
+_DEVICE_PATH: Final = k8s.first(
+    k8s.satisfies(lambda text: ".." not in text.split("/"), "can not contain backsteps ('..')"),
+    k8s.unique("must be unique"),
+)
+_DEVICES: Final = k8s.items(
+    k8s.required("name", k8s.unique("must be unique")),
+    k8s.text("name", k8s.using(_block_volume, "volumes")),
+    k8s.required("devicePath"),
+    k8s.text("devicePath", _DEVICE_PATH),
+    k8s.using(_not_mounted, "mounts"),
+)
 
 
 def validate_devices(
-    container: Object, volumes: Mapping[str, Object], path: str
+    container: Object, path: str, volumes: Mapping[str, Object]
 ) -> list[FieldError]:
     """Return what is wrong with the block devices of a container."""
-    errors: list[FieldError] = []
-    names: list[str] = []
-    paths: list[str] = []
     mounts = {mount.get("name"): mount.get("mountPath") or ""
               for mount in container.get("volumeMounts") or ()}  # fmt: skip
-    for index, device in enumerate(container.get("volumeDevices") or ()):
-        field_path = f"{path}[{index}]"
-        name, device_path = device.get("name") or "", device.get("devicePath") or ""
-        volume = volumes.get(name)
-        claimed = volume is not None and (
-            "persistentVolumeClaim" in volume or "ephemeral" in volume
-        )
-        of_claims = (
-            "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
-        )
-        if not name:
-            errors.append(required(f"{field_path}.name"))
-        if name in names:
-            errors.append(invalid(f"{field_path}.name", name, "must be unique"))
-        if volume is None:
-            errors.append(not_found(f"{field_path}.name", name))
-        elif not claimed:
-            errors.append(invalid(f"{field_path}.name", name, of_claims))
-        if not device_path:
-            errors.append(required(f"{field_path}.devicePath"))
-        if device_path in paths:
-            errors.append(invalid(f"{field_path}.devicePath", device_path, "must be unique"))
-        if ".." in device_path.split("/"):
-            detail = "can not contain backsteps ('..')"
-            errors.append(invalid(f"{field_path}.devicePath", device_path, detail))
-        else:
-            paths.append(device_path)
-        if name in mounts:
-            detail = "must not already exist in volumeMounts"
-            errors.append(invalid(f"{field_path}.name", name, detail))
-        if device_path in mounts.values():
-            detail = "must not already exist as a path in volumeMounts"
-            errors.append(invalid(f"{field_path}.devicePath", device_path, detail))
-        if name:
-            names.append(name)
-    return errors
+    devices = container["volumeDevices"]
+    return _DEVICES(devices, f"{path}.volumeDevices", volumes=volumes, mounts=mounts)

@@ -17,130 +17,77 @@ from kactors.api.field_errors import (
     FieldError,
     duplicate,
     invalid,
-    not_supported,
     required,
-    too_many,
 )
 from kactors.api.go_urls import MalformedUrl, parse_url
 from kactors.api.meta import name_of
 from kactors.api.names import (
     is_dns1035_label,
-    is_dns1123_label,
     is_dns1123_subdomain,
-    is_path_segment_name,
-    is_qualified_name,
 )
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import (
-    faulty,
-    fully_qualified_name,
-    one_of,
+    LABEL_SELECTOR,
     validate_label_selector,
+    wildcard_alone,
 )
-from kactors.api.validation.metadata import immutable, validate_labels
+from kactors.api.validation.metadata import validate_labels
 from kactors.api.validation.resources import validate_resources
-from kactors.api.validation.scheduling import validate_tolerations
+from kactors.api.validation.scheduling import TOLERATIONS
 
 _REVIEWS: Final = ("v1", "v1beta1")
 _NO_EFFECTS: Final = ("None", "NoneOnDryRun")
 _EFFECTS: Final = ("None", "NoneOnDryRun", "Some", "Unknown")
 _SELECTORS: Final = ("namespaceSelector", "objectSelector")
-
-
-def validate_webhooks(configuration: Object) -> list[FieldError]:
-    """Return what is wrong with a configuration of webhooks."""
-    return _Rules().validate(configuration)
-
-
-def validate_webhooks_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with updated webhooks; tolerated old errors may remain."""
-    return _Rules(old.get("webhooks") or (), new.get("webhooks") or ()).validate(new)
-
-
-class _Rules:
-    """Rules for webhooks; invalid values that the old webhooks had are accepted."""
-
-    def __init__(self, known: Sequence[Object] = (), new: Sequence[Object] = ()) -> None:
-        names = [webhook.get("name") for webhook in known]
-        self._any_name = len(set(names)) < len(names)
-        self._any_effect = any(webhook.get("sideEffects") not in _NO_EFFECTS for webhook in known)
-        self._any_version = any(
-            versions and not any(version in _REVIEWS for version in versions)
-            for webhook in known
-            for versions in (webhook.get("admissionReviewVersions"),)
-        )
-        self._any_value = any(
-            validate_label_selector(webhook.get(name), "")
-            for webhook in known
-            for name in _SELECTORS
-        )
-        self._known_conditions = bool(known) and [
-            webhook.get("matchConditions") for webhook in known
-        ] == [webhook.get("matchConditions") for webhook in new]
-
-    def validate(self, configuration: Object) -> list[FieldError]:
-        """Return the errors of the rules."""
-        errors = []
-        names: list[str] = []
-        for index, webhook in enumerate(configuration.get("webhooks") or ()):
-            path, name = f"webhooks[{index}]", webhook.get("name") or ""
-            errors += self._webhook(webhook, path)
-            versions = webhook.get("admissionReviewVersions") or ()
-            errors += self._versions(versions, f"{path}.admissionReviewVersions")
-            if name and name in names and not self._any_name:
-                errors.append(duplicate(f"{path}.name", name))
-            names.append(name)
-        return errors
-
-    def _webhook(self, webhook: Object, path: str) -> list[FieldError]:
-        errors = fully_qualified_name(f"{path}.name", webhook.get("name") or "")
-        errors += validate_rules(webhook.get("rules") or (), f"{path}.rules")
-        for name, valid in (("failurePolicy", FAILURE_POLICIES), ("matchPolicy", MATCH_POLICIES)):
-            if (policy := webhook.get(name)) is not None:
-                errors += one_of(policy, f"{path}.{name}", valid)
-        allowed = _EFFECTS if self._any_effect else _NO_EFFECTS
-        if (effects := webhook.get("sideEffects")) is None:
-            detail = f"must specify one of {', '.join(allowed)}"
-            errors.append(required(f"{path}.sideEffects", detail))
-        elif effects not in allowed:
-            errors.append(not_supported(f"{path}.sideEffects", effects, allowed))
-        seconds = webhook.get("timeoutSeconds")
-        if seconds is not None and not 1 <= seconds <= 30:
-            detail = "the timeout value must be between 1 and 30 seconds"
-            errors.append(invalid(f"{path}.timeoutSeconds", seconds, detail))
-        for name in _SELECTORS:
-            errors += validate_label_selector(
-                webhook.get(name), f"{path}.{name}", any_value=self._any_value
-            )
-        if (policy := webhook.get("reinvocationPolicy")) is not None:
-            errors += one_of(policy, f"{path}.reinvocationPolicy", REINVOCATION_POLICIES)
-        errors += validate_client_config(webhook.get("clientConfig") or {}, f"{path}.clientConfig")
-        if self._known_conditions:
-            return errors
-        conditions = webhook.get("matchConditions") or ()
-        return errors + validate_match_conditions(conditions, f"{path}.matchConditions")
-
-    def _versions(self, versions: Sequence[str], path: str) -> list[FieldError]:
-        if not versions:
-            return [required(path, f"must specify one of {', '.join(_REVIEWS)}")]
-        errors = []
-        for index, version in enumerate(versions):
-            field_path = f"{path}[{index}]"
-            if version in versions[:index]:
-                errors.append(invalid(field_path, version, "duplicate version"))
-            else:
-                errors += faulty(field_path, version, is_dns1035_label(version))
-        if not self._any_version and not any(version in _REVIEWS for version in versions):
-            detail = f"must include at least one of {', '.join(_REVIEWS)}"
-            errors.append(invalid(path, versions, detail))
-        return errors
-
-
 _FORM: Final = "; desired format: https://host[/path]"
 _PEM: Final = re.compile(
     rb"-----BEGIN CERTIFICATE-----\s+([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----"
 )
+_STATIC: Final = ".static.k8s.io"
+
+
+def validate_webhooks(configuration: Object) -> list[FieldError]:
+    """Return what is wrong with a configuration of webhooks."""
+    return _WEBHOOKS(configuration)
+
+
+def validate_webhooks_update(new: Object, old: Object) -> list[FieldError]:
+    """Return what is wrong with updated webhooks; tolerated old errors may remain."""
+    after, before = new.get("webhooks") or (), old.get("webhooks") or ()
+    versions = [webhook.get("admissionReviewVersions") for webhook in before]
+    return _WEBHOOKS(
+        new,
+        any_name=len({webhook.get("name") for webhook in before}) < len(before),
+        any_effect=any(webhook.get("sideEffects") not in _NO_EFFECTS for webhook in before),
+        any_version=any(listed and not _has_known_version(listed) for listed in versions),
+        any_label_value=any(
+            validate_label_selector(webhook.get(name)) for webhook in before for name in _SELECTORS
+        ),
+        same_conditions=_conditions_of(before) == _conditions_of(after),
+    )
+
+
+def _conditions_of(webhooks: Sequence[Object]) -> list[object]:
+    return [webhook.get("matchConditions") for webhook in webhooks]
+
+
+def _has_known_version(versions: Sequence[str]) -> bool:
+    return any(version in _REVIEWS for version in versions)
+
+
+def _webhook_name(name: str, path: str) -> list[FieldError]:
+    if faults := is_dns1123_subdomain(name):
+        return [invalid(path, name, ",".join(faults))]
+    detail = "should be a domain with at least three segments separated by dots"
+    return [invalid(path, name, detail)] if name.count(".") < 2 else []
+
+
+def _side_effects(webhook: Object, path: str, any_effect: bool) -> list[FieldError]:
+    allowed = _EFFECTS if any_effect else _NO_EFFECTS
+    detail = f"must specify one of {', '.join(allowed)}"
+    return k8s.required_pointer("sideEffects", k8s.enum(*allowed), detail=detail)(webhook, path)
 
 
 def validate_client_config(client: Object, path: str) -> Iterator[FieldError]:
@@ -209,14 +156,6 @@ def find_bundle_fault(bundle: str) -> str:
     return "" if blocks else f"{start}unable to parse bytes as PEM block"
 
 
-FAILURE_POLICIES: Final = ("Fail", "Ignore")
-MATCH_POLICIES: Final = ("Equivalent", "Exact")
-REINVOCATION_POLICIES: Final = ("IfNeeded", "Never")
-_OPERATIONS: Final = ("*", "CONNECT", "CREATE", "DELETE", "UPDATE")
-_LISTS: Final = (("apiGroups", "API groups"), ("apiVersions", "API versions"))
-_STATIC: Final = ".static.k8s.io"
-
-
 def static_name_warnings(obj: Object, old: Object | None) -> list[str]:
     """Return a warning about a name with the suffix for static configurations."""
     del old
@@ -228,43 +167,8 @@ def static_name_warnings(obj: Object, old: Object | None) -> list[str]:
     return [f'metadata.name: names ending with "{_STATIC}" {detail}']
 
 
-def validate_rules(rules: Sequence[Object], path: str) -> list[FieldError]:
-    """Return what is wrong with the rules of a webhook or policy."""
-    return [error for index, rule in enumerate(rules) for error in _rule(rule, f"{path}[{index}]")]
-
-
-def _rule(rule: Object, path: str) -> list[FieldError]:
-    errors: list[FieldError] = []
-    names = rule.get("resourceNames") or ()
-    for index, name in enumerate(names):
-        field_path = f"{path}.resourceNames[{index}]"
-        errors += faulty(field_path, name, is_path_segment_name(name))
-        if name in names[:index]:
-            errors.append(duplicate(field_path, name))
-    operations = rule.get("operations") or ()
-    errors += _list(operations, f"{path}.operations", "operations")
-    for index, operation in enumerate(operations):
-        errors += one_of(operation, f"{path}.operations[{index}]", _OPERATIONS)
-    for name, shown in _LISTS:
-        errors += _list(rule.get(name) or (), f"{path}.{name}", shown)
-    errors += [required(f"{path}.apiVersions[{index}]")
-               for index, version in enumerate(rule.get("apiVersions") or ())
-               if not version]  # fmt: skip
-    errors += _resources(rule.get("resources") or (), f"{path}.resources")
-    if (scope := rule.get("scope")) is not None:
-        errors += one_of(scope, f"{path}.scope", ("*", "Cluster", "Namespaced"))
-    return errors
-
-
-def _list(values: Sequence[str], path: str, shown: str) -> list[FieldError]:
-    if not values:
-        return [required(path)]
-    detail = f"if '*' is present, must not specify other {shown}"
-    return [invalid(path, values, detail)] if "*" in values and len(values) > 1 else []
-
-
 def _resources(resources: Sequence[str], path: str) -> list[FieldError]:
-    errors = [] if resources else [required(path)]
+    errors = []
     whole: list[str] = []  # resources with all their subresources
     parts: list[str] = []  # subresources of all resources
     plain = False
@@ -295,117 +199,124 @@ def _resources(resources: Sequence[str], path: str) -> list[FieldError]:
     return errors
 
 
-def validate_match(match: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the match constraints of a policy."""
-    policy = match.get("matchPolicy")
-    errors = (
-        [required(f"{path}.matchPolicy")]
-        if policy is None
-        else one_of(policy, f"{path}.matchPolicy", MATCH_POLICIES)
-    )
-    for name in ("namespaceSelector", "objectSelector"):
-        errors += (
-            [required(f"{path}.{name}")]
-            if match.get(name) is None
-            else validate_label_selector(match[name], f"{path}.{name}")
-        )
-    for name in ("resourceRules", "excludeResourceRules"):
-        errors += validate_rules(match.get(name) or (), f"{path}.{name}")
-    return errors
+def _condition_expression(expression: str, path: str, has_params: bool) -> list[FieldError]:
+    if not (expression := expression.strip()):
+        return [required(path)]
+    fault = Environment.of(params=bool(has_params)).find_fault(expression, ("bool",))
+    return [invalid(path, expression, fault)] if fault else []
 
 
-def validate_match_conditions(
-    conditions: Sequence[Object], path: str, *, params: bool = False
-) -> list[FieldError]:
-    """Return what is wrong with the match conditions of a webhook or policy.
+FAILURE_POLICY: Final = k8s.enum("Fail", "Ignore")
+MATCH_POLICY: Final = k8s.enum("Equivalent", "Exact")
+REINVOCATION_POLICY: Final = k8s.enum("IfNeeded", "Never")
+_OPERATION: Final = k8s.enum("*", "CONNECT", "CREATE", "DELETE", "UPDATE")
+RULES: Final = k8s.items(
+    k8s.optional("resourceNames", k8s.items(k8s.PATH_SEGMENT, k8s.unique())),
+    k8s.required("operations", wildcard_alone("operations"), k8s.items(_OPERATION)),
+    k8s.required("apiGroups", wildcard_alone("API groups")),
+    k8s.required("apiVersions", wildcard_alone("API versions"), k8s.items(k8s.not_empty())),
+    k8s.required("resources", _resources),
+    k8s.pointer("scope", k8s.enum("*", "Cluster", "Namespaced")),
+)
+"""The rules of a webhook or policy, which select requests."""
+_CONDITION: Final = k8s.table(
+    k8s.text("expression", k8s.using(_condition_expression, "has_params")),
+    k8s.required("name", k8s.LABEL_KEY, k8s.unique()),
+)
+MATCH_CONDITIONS: Final = k8s.unless(
+    "same_conditions", k8s.optional("matchConditions", k8s.max_items(64), k8s.items(_CONDITION))
+)
+_REVIEW_VERSIONS: Final = k8s.table(
+    k8s.items(k8s.first(k8s.unique("duplicate version"), k8s.formatted(is_dns1035_label))),
+    k8s.unless(
+        "any_version",
+        k8s.satisfies(_has_known_version, f"must include at least one of {', '.join(_REVIEWS)}"),
+    ),
+)
+_WEBHOOK: Final = k8s.table(
+    k8s.required("name", _webhook_name),
+    k8s.optional("rules", RULES),
+    k8s.pointer("failurePolicy", FAILURE_POLICY),
+    k8s.pointer("matchPolicy", MATCH_POLICY),
+    k8s.using(_side_effects, "any_effect"),
+    k8s.pointer(
+        "timeoutSeconds", k8s.between(1, 30, "the timeout value must be between 1 and 30 seconds")
+    ),
+    k8s.optional("namespaceSelector", LABEL_SELECTOR),
+    k8s.optional("objectSelector", LABEL_SELECTOR),
+    k8s.pointer("reinvocationPolicy", REINVOCATION_POLICY),
+    k8s.struct("clientConfig", validate_client_config),
+    MATCH_CONDITIONS,
+    k8s.required(
+        "admissionReviewVersions",
+        _REVIEW_VERSIONS,
+        detail=f"must specify one of {', '.join(_REVIEWS)}",
+    ),
+    k8s.unless("any_name", k8s.optional("name", k8s.unique())),
+)
+_WEBHOOKS: Final = k8s.optional("webhooks", k8s.items(_WEBHOOK))
 
-    Args:
-        conditions: the conditions of a webhook or a policy.
-        params: whether the policy has parameters.
-    """
-    environment = Environment.of(params=params)
-    errors = [too_many(path, len(conditions), 64)] if len(conditions) > 64 else []
-    names: list[str] = []
-    for index, condition in enumerate(conditions):
-        field_path, name = f"{path}[{index}]", condition.get("name") or ""
-        expression = (condition.get("expression") or "").strip()
-        if not expression:
-            errors.append(required(f"{field_path}.expression"))
-        elif fault := environment.find_fault(expression, ("bool",)):
-            errors.append(invalid(f"{field_path}.expression", expression, fault))
-        if name:
-            errors += faulty(f"{field_path}.name", name, is_qualified_name(name))
-            if name in names:
-                errors.append(duplicate(f"{field_path}.name", name))
-        else:
-            errors.append(required(f"{field_path}.name"))
-        names.append(name)
-    return errors
 
-
-_LARGEST_PRIORITY: Final = {"groupPriorityMinimum": 20_000, "versionPriority": 1000}
-
-
-def validate_api_service(service: Object) -> list[FieldError]:
-    """Return what is wrong with an APIService, whose name consists of version and group."""
+def _api_service_name(service: Object, _: str) -> list[FieldError]:
     spec: Object = service.get("spec") or {}
-    group, version, name = spec.get("group") or "", spec.get("version") or "", name_of(service)
-    errors = []
-    if name != (wanted := f"{version}.{group}"):
-        detail = f'must be `spec.version+"."+spec.group`: "{wanted}"'
-        errors.append(invalid("metadata.name", name, detail))
-    if group:
-        errors += faulty("spec.group", group, is_dns1123_subdomain(group))
-    errors += faulty("spec.version", version, is_dns1035_label(version))
-    for part, largest in _LARGEST_PRIORITY.items():
-        priority = spec.get(part) or 0
-        if not 0 < priority <= largest:
-            detail = f"must be positive and less than {largest}"
-            errors.append(invalid(f"spec.{part}", priority, detail))
-    target = spec.get("service")
-    if target is None:
-        if spec.get("caBundle"):
-            detail = "local APIServices may not have a caBundle"
-            errors.append(invalid("spec.caBundle", f"{len(spec['caBundle'])} bytes", detail))
-        if spec.get("insecureSkipTLSVerify"):
-            detail = "local APIServices may not have insecureSkipTLSVerify"
-            errors.append(invalid("spec.insecureSkipTLSVerify", True, detail))
-        return errors
-    errors += [required(f"spec.service.{part}")
-               for part in ("namespace", "name") if not target.get(part)]  # fmt: skip
-    if spec.get("insecureSkipTLSVerify") and spec.get("caBundle"):
-        detail = "may not be true if caBundle is present"
-        errors.append(invalid("spec.insecureSkipTLSVerify", True, detail))
-    return errors
+    wanted = f"{spec.get('version') or ''}.{spec.get('group') or ''}"
+    detail = f'must be `spec.version+"."+spec.group`: "{wanted}"'
+    return k8s.enum(wanted, detail=detail)(name_of(service), "metadata.name")
 
 
-def validate_runtime_class(obj: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a RuntimeClass, or with its change from ``old``."""
-    if old is not None:
-        return validate_runtime_class_update(obj, old)
-    handler = obj.get("handler") or ""
-    errors = (
-        faulty("handler", handler, is_dns1123_label(handler)) if handler else [required("handler")]
-    )
-    if overhead := (obj.get("overhead") or {}).get("podFixed"):
-        errors += validate_resources({"limits": overhead}, "overhead")
-    scheduling: Object = obj.get("scheduling") or {}
-    if selector := scheduling.get("nodeSelector"):
-        errors += validate_labels(selector, "scheduling.nodeSelector")
-    tolerations, path = scheduling.get("tolerations") or (), "scheduling.tolerations"
-    errors += validate_tolerations(tolerations, path)
-    seen: list[Object] = []
-    for index, toleration in enumerate(tolerations):
-        known = {name: toleration.get(name) or ""
-                 for name in ("key", "operator", "value", "effect")}  # fmt: skip
-        if known in seen:
-            shown = as_internal("core.Toleration", toleration)
-            errors.append(duplicate(f"{path}[{index}]", shown))
-        seen.append(known)
-    return errors
+def _no_bundle(bundle: str, path: str) -> list[FieldError]:
+    return [invalid(path, f"{len(bundle)} bytes", "local APIServices may not have a caBundle")]
 
 
-def validate_runtime_class_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a RuntimeClass, whose handler is immutable."""
-    errors = validate_runtime_class(new)
-    return errors + immutable(new.get("handler") or "", old.get("handler") or "", "handler")
+_LOCAL_API: Final = k8s.table(
+    k8s.optional("caBundle", _no_bundle),
+    k8s.optional(
+        "insecureSkipTLSVerify",
+        k8s.rejected("local APIServices may not have insecureSkipTLSVerify"),
+    ),
+)
+_VERIFIED: Final = k8s.optional(
+    "insecureSkipTLSVerify", k8s.rejected("may not be true if caBundle is present")
+)
+_REMOTE_API: Final = k8s.table(
+    k8s.struct("service", k8s.requires("namespace", "name")),
+    k8s.when("caBundle", "", otherwise=_VERIFIED),
+)
+validate_api_service: Final = k8s.table(
+    _api_service_name,
+    k8s.struct(
+        "spec",
+        k8s.optional("group", k8s.DNS_SUBDOMAIN),
+        k8s.text("version", k8s.formatted(is_dns1035_label)),
+        k8s.number(
+            "groupPriorityMinimum", k8s.between(1, 20_000, "must be positive and less than 20000")
+        ),
+        k8s.number("versionPriority", k8s.between(1, 1000, "must be positive and less than 1000")),
+        k8s.when("service", "", _LOCAL_API, otherwise=_REMOTE_API),
+    ),
+)
+
+
+def _overhead(amounts: Object, path: str) -> list[FieldError]:
+    return validate_resources({"limits": amounts}, path)
+
+
+def _unique_tolerations(tolerations: Sequence[Object], path: str) -> list[FieldError]:
+    names = ("key", "operator", "value", "effect")
+    keys = [[toleration.get(name) or "" for name in names] for toleration in tolerations]
+    return [duplicate(f"{path}[{index}]", as_internal("core.Toleration", tolerations[index]))
+            for index, key in enumerate(keys) if key in keys[:index]]  # fmt: skip
+
+
+validate_runtime_class: Final = k8s.table(
+    k8s.required("handler", k8s.DNS_LABEL),
+    k8s.optional("overhead", k8s.optional("podFixed", _overhead, at="")),
+    k8s.optional(
+        "scheduling",
+        k8s.optional("nodeSelector", validate_labels),
+        k8s.optional("tolerations", TOLERATIONS, _unique_tolerations),
+    ),
+)
+validate_runtime_class_update: Final = k8s.update(
+    validate_runtime_class, k8s.immutable("handler", lambda handler: handler or "")
+)

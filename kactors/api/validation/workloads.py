@@ -12,15 +12,14 @@ from typing import Final
 from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.quantity import whole_number
 from kactors.api.schema.types import as_internal
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import (
     at_most_hundred_percent,
     int_or_percent,
     is_zero,
-    non_negative,
-    one_of,
     shown_map,
     shown_selector,
     validate_label_selector,
@@ -87,24 +86,18 @@ def validate_template_labels(
     return [invalid(f"{path}.metadata.labels", shown_map(labels), _MISMATCH)]
 
 
-def validate_replicated_template(
-    template: Object, path: str, shown: str, old: Object | None
-) -> list[FieldError]:
-    """Return what is wrong with the template of a workload of kind ``shown`` that restarts pods."""
-    spec: Object = template.get("spec") or {}
-    return [
-        *validate_template(template, path, old),
-        *one_of(spec.get("restartPolicy"), f"{path}.spec.restartPolicy", ("Always",)),
-        *no_deadline(spec, f"{path}.spec", shown),
-    ]
+def restarting_pods(kind: str) -> k8s.Rule:
+    """Return the rules of the template of a workload whose pods run forever."""
+    no_deadline = k8s.forbidden(f"activeDeadlineSeconds in {kind} is not Supported")
+    return k8s.struct(
+        "spec",
+        k8s.text("restartPolicy", k8s.enum("Always")),
+        k8s.pointer("activeDeadlineSeconds", no_deadline),
+    )
 
 
-def no_deadline(spec: Object, path: str, shown: str) -> list[FieldError]:
-    """Return an error if a workload that restarts its pods sets ``activeDeadlineSeconds``."""
-    if spec.get("activeDeadlineSeconds") is None:
-        return []
-    detail = f"activeDeadlineSeconds in {shown} is not Supported"
-    return [forbidden(f"{path}.activeDeadlineSeconds", detail)]
+def _template(template: Object, path: str, old: Object | None) -> list[FieldError]:
+    return validate_template(template, path, field(old or {}, "spec", "template"))
 
 
 def check_selector(spec: Object, kind: str, detail: str) -> tuple[list[FieldError], bool]:
@@ -127,139 +120,151 @@ def check_selector(spec: Object, kind: str, detail: str) -> tuple[list[FieldErro
     return errors, not malformed
 
 
-def _selected(spec: Object, old: Object | None) -> list[FieldError]:
+_TEMPLATE: Final = k8s.using(_template, "old")
+_REPLICA_SET_TEMPLATE: Final = k8s.struct("template", _TEMPLATE, restarting_pods("ReplicaSet"))
+
+
+def _selected_template(spec: Object, path: str, old: Object | None) -> list[FieldError]:
     """Return what is wrong with the selector and template of a ReplicaSet or Deployment."""
     errors, usable = check_selector(spec, "deployment", "invalid label selector")
     if not usable:
         return errors
     template: Object = spec.get("template") or {}
     errors += validate_template_labels(spec.get("selector"), template, "spec.template")
-    former = None if old is None else old.get("template") or {}
-    return errors + validate_replicated_template(template, "spec.template", "ReplicaSet", former)
+    return errors + _REPLICA_SET_TEMPLATE(spec, path, old=old)
 
 
-def validate_replica_set(replicas: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a ReplicaSet."""
-    spec: Object = replicas.get("spec") or {}
-    errors = non_negative(spec, "spec", "replicas", "minReadySeconds")
-    return errors + _selected(spec, None if old is None else old.get("spec") or {})
+validate_replica_set: Final = k8s.struct(
+    "spec", k8s.non_negative("replicas", "minReadySeconds"), k8s.using(_selected_template, "old")
+)
+validate_replica_set_update: Final = k8s.update(
+    validate_replica_set, k8s.compared(selector_unchanged)
+)
 
 
-def validate_replica_set_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a ReplicaSet, whose selector is immutable."""
-    return [*validate_replica_set(new, old), *selector_unchanged(new, old)]
+def _strategy_type(struct: str, *kinds: str) -> k8s.Check:
+    """Return the rule of a strategy's type, whose error shows the whole struct."""
+    return lambda strategy, path: (
+        []
+        if strategy.get("type") in kinds
+        else [not_supported(path, as_internal(struct, strategy), kinds)]
+    )
 
 
-def validate_deployment(deployment: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a Deployment."""
-    spec: Object = deployment.get("spec") or {}
-    errors = non_negative(spec, "spec", "replicas")
-    errors += _selected(spec, None if old is None else old.get("spec") or {})
-    errors += _deployment_strategy(spec.get("strategy") or {}, "spec.strategy")
-    errors += non_negative(spec, "spec", "minReadySeconds", "revisionHistoryLimit")
+def _deployment_progresses(rolling: Object, path: str) -> list[FieldError]:
+    unavailable = rolling.get("maxUnavailable")
+    if not is_zero(unavailable) or not is_zero(rolling.get("maxSurge")):
+        return []
+    return [invalid(f"{path}.maxUnavailable", unavailable, "may not be 0 when `maxSurge` is 0")]
+
+
+def _rollback(deployment: Object, _: str) -> list[FieldError]:
+    """Check the annotation that upstream's internal form has as a field of the spec."""
     revision = annotations_of(deployment).get(_ROLLBACK) or ""
-    if re.fullmatch("-0*[1-9][0-9]*", revision):
-        errors += non_negative({"version": whole_number(revision)}, "spec.rollback", "version")
-    errors += non_negative(spec, "spec", "progressDeadlineSeconds")
-    deadline = spec.get("progressDeadlineSeconds")
-    if deadline is not None and deadline <= (spec.get("minReadySeconds") or 0):
-        detail = "must be greater than minReadySeconds"
-        errors.append(invalid("spec.progressDeadlineSeconds", deadline, detail))
-    return errors
+    if not re.fullmatch("-[0-9]+", revision):
+        return []
+    return k8s.NON_NEGATIVE(whole_number(revision), "spec.rollback.version")
 
 
-def validate_deployment_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a Deployment, whose selector is immutable."""
-    return [*validate_deployment(new, old), *selector_unchanged(new, old)]
+def _progress_deadline(spec: Object, path: str) -> list[FieldError]:
+    if (deadline := spec["progressDeadlineSeconds"]) > (spec.get("minReadySeconds") or 0):
+        return []
+    detail = "must be greater than minReadySeconds"
+    return [invalid(f"{path}.progressDeadlineSeconds", deadline, detail)]
 
 
-def _deployment_strategy(strategy: Object, path: str) -> list[FieldError]:
-    kind, rolling = strategy.get("type"), strategy.get("rollingUpdate")
-    field_path = f"{path}.rollingUpdate"
-    if kind == "Recreate":
-        detail = "may not be specified when strategy `type` is 'Recreate'"
-        return [] if rolling is None else [forbidden(field_path, detail)]
-    if kind != "RollingUpdate":
-        shown = as_internal("apps.DeploymentStrategy", strategy)
-        return [not_supported(path, shown, ("Recreate", "RollingUpdate"))]
-    surge, unavailable = ((rolling or {}).get(name) for name in ("maxSurge", "maxUnavailable"))
-    errors = int_or_percent(unavailable, f"{field_path}.maxUnavailable")
-    errors += int_or_percent(surge, f"{field_path}.maxSurge")
-    if is_zero(unavailable) and is_zero(surge):
-        detail = "may not be 0 when `maxSurge` is 0"
-        errors.append(invalid(f"{field_path}.maxUnavailable", unavailable, detail))
-    return errors + at_most_hundred_percent(unavailable, f"{field_path}.maxUnavailable")
+_ROLLING_DEPLOYMENT: Final = k8s.table(
+    k8s.pointer("maxUnavailable", int_or_percent),
+    k8s.pointer("maxSurge", int_or_percent),
+    _deployment_progresses,
+    k8s.pointer("maxUnavailable", at_most_hundred_percent),
+)
+_NOT_ROLLING: Final = k8s.forbidden("may not be specified when strategy `type` is 'Recreate'")
+_DEPLOYMENT_STRATEGY: Final = k8s.table(
+    _strategy_type("apps.DeploymentStrategy", "Recreate", "RollingUpdate"),
+    k8s.when("type", "Recreate", k8s.pointer("rollingUpdate", _NOT_ROLLING)),
+    k8s.when("type", "RollingUpdate", k8s.struct("rollingUpdate", _ROLLING_DEPLOYMENT)),
+)
+validate_deployment: Final = k8s.table(
+    k8s.struct(
+        "spec",
+        k8s.non_negative("replicas"),
+        k8s.using(_selected_template, "old"),
+        k8s.struct("strategy", _DEPLOYMENT_STRATEGY),
+        k8s.non_negative("minReadySeconds", "revisionHistoryLimit"),
+    ),
+    _rollback,
+    k8s.struct(
+        "spec",
+        k8s.non_negative("progressDeadlineSeconds"),
+        k8s.having("progressDeadlineSeconds", _progress_deadline),
+    ),
+)
+validate_deployment_update: Final = k8s.update(
+    validate_deployment, k8s.compared(selector_unchanged)
+)
 
 
-def validate_daemon_set(daemons: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a DaemonSet."""
-    spec: Object = daemons.get("spec") or {}
+def _daemon_selector(spec: Object, path: str) -> list[FieldError]:
     selector, template = spec.get("selector"), spec.get("template") or {}
-    errors = validate_label_selector(selector, "spec.selector")
+    errors = validate_label_selector(selector, f"{path}.selector")
     if not errors:
-        errors += validate_template_labels(selector, template, "spec.template")
+        errors += validate_template_labels(selector, template, f"{path}.template")
     if selector is not None and not any(selector.values()):
         detail = "empty selector is invalid for daemonset"
-        errors.append(invalid("spec.selector", shown_selector(selector), detail))
-    former = None if old is None else (old.get("spec") or {}).get("template") or {}
-    errors += validate_replicated_template(template, "spec.template", "DaemonSet", former)
-    errors += non_negative(spec, "spec", "minReadySeconds")
-    errors += _daemon_strategy(spec.get("updateStrategy") or {}, "spec.updateStrategy")
-    return errors + non_negative(spec, "spec", "revisionHistoryLimit")
-
-
-def validate_daemon_set_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a DaemonSet, whose selector is immutable."""
-    return [*selector_unchanged(new, old), *validate_daemon_set(new, old)]
-
-
-def _daemon_strategy(strategy: Object, path: str) -> list[FieldError]:
-    kind, rolling = strategy.get("type"), strategy.get("rollingUpdate")
-    if kind == "OnDelete":
-        return []
-    if kind != "RollingUpdate":
-        shown = as_internal("apps.DaemonSetUpdateStrategy", strategy)
-        return [not_supported(path, shown, ("RollingUpdate", "OnDelete"))]
-    path = f"{path}.rollingUpdate"
-    if rolling is None:
-        return [required(path)]
-    surge, unavailable = rolling.get("maxSurge"), rolling.get("maxUnavailable")
-    errors: list[FieldError] = []
-    for check in (int_or_percent, at_most_hundred_percent):
-        errors += check(unavailable, f"{path}.maxUnavailable")
-        errors += check(surge, f"{path}.maxSurge")
-    if is_zero(unavailable) and is_zero(surge):
-        detail = "cannot be 0 when maxSurge is 0"
-        errors.append(required(f"{path}.maxUnavailable", detail))
-    elif not is_zero(unavailable) and not is_zero(surge):
-        detail = "may not be set when maxUnavailable is non-zero"
-        errors.append(invalid(f"{path}.maxSurge", surge, detail))
+        errors.append(invalid(f"{path}.selector", shown_selector(selector), detail))
     return errors
 
 
-def validate_replication_controller_create(
-    controller: Object, old: Object | None = None
-) -> list[FieldError]:
-    """Return what is wrong with a ReplicationController."""
-    spec: Object = controller.get("spec") or {}
-    errors = non_negative(spec, "spec", "minReadySeconds")
-    selector: Mapping[str, str] = spec.get("selector") or {}
-    if not selector:
-        errors.append(required("spec.selector"))
-    errors += non_negative(spec, "spec", "replicas")
-    template, path = spec.get("template"), "spec.template"
-    if template is None:
-        return [*errors, required(path)]
-    labels = labels_of_template(template)
-    if any(labels.get(key) != value for key, value in selector.items()):
-        errors.append(invalid(f"{path}.metadata.labels", shown_map(labels), _MISMATCH))
-    former = None if old is None else (old.get("spec") or {}).get("template") or {}
-    return errors + validate_replicated_template(template, path, "ReplicationController", former)
+def _surge_or_unavailable(rolling: Object, path: str) -> list[FieldError]:
+    surge, unavailable = rolling.get("maxSurge"), rolling.get("maxUnavailable")
+    if is_zero(unavailable) != is_zero(surge):
+        return []
+    if is_zero(surge):
+        return [required(f"{path}.maxUnavailable", "cannot be 0 when maxSurge is 0")]
+    return [invalid(f"{path}.maxSurge", surge, "may not be set when maxUnavailable is non-zero")]
 
 
-def validate_replication_controller_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a ReplicationController."""
-    return validate_replication_controller_create(new, old)
+_ROLLING_DAEMON_SET: Final = k8s.table(
+    k8s.pointer("maxUnavailable", int_or_percent),
+    k8s.pointer("maxSurge", int_or_percent),
+    k8s.pointer("maxUnavailable", at_most_hundred_percent),
+    k8s.pointer("maxSurge", at_most_hundred_percent),
+    _surge_or_unavailable,
+)
+_DAEMON_SET_STRATEGY: Final = k8s.table(
+    _strategy_type("apps.DaemonSetUpdateStrategy", "RollingUpdate", "OnDelete"),
+    k8s.when("type", "RollingUpdate", k8s.required_pointer("rollingUpdate", _ROLLING_DAEMON_SET)),
+)
+validate_daemon_set: Final = k8s.struct(
+    "spec",
+    _daemon_selector,
+    k8s.struct("template", _TEMPLATE, restarting_pods("DaemonSet")),
+    k8s.non_negative("minReadySeconds"),
+    k8s.struct("updateStrategy", _DAEMON_SET_STRATEGY),
+    k8s.non_negative("revisionHistoryLimit"),
+)
+validate_daemon_set_update: Final = k8s.update(
+    k8s.compared(selector_unchanged), validate_daemon_set
+)
+
+
+def _controller_labels(spec: Object, path: str) -> list[FieldError]:
+    labels = labels_of_template(spec["template"])
+    if all(labels.get(key) == value for key, value in (spec.get("selector") or {}).items()):
+        return []
+    return [invalid(f"{path}.template.metadata.labels", shown_map(labels), _MISMATCH)]
+
+
+validate_replication_controller_create: Final = k8s.struct(
+    "spec",
+    k8s.non_negative("minReadySeconds"),
+    k8s.required("selector"),
+    k8s.non_negative("replicas"),
+    k8s.having("template", _controller_labels),
+    k8s.required_pointer("template", _TEMPLATE, restarting_pods("ReplicationController")),
+)
+validate_replication_controller_update: Final = k8s.update(validate_replication_controller_create)
 
 
 def validate_pod_template(template: Object) -> list[FieldError]:
@@ -272,69 +277,57 @@ def validate_pod_template_update(new: Object, old: Object) -> list[FieldError]:
     return validate_template(new.get("template") or {}, "template", old.get("template") or {})
 
 
-_REPLICAS: Final = ("replicas", "fullyLabeledReplicas", "readyReplicas", "availableReplicas",
-                    "observedGeneration", "terminatingReplicas")  # fmt: skip
-_OF_DEPLOYMENTS: Final = (
-    "observedGeneration", "replicas", "updatedReplicas", "readyReplicas", "availableReplicas",
-    "unavailableReplicas", "terminatingReplicas", "collisionCount",
-)  # fmt: skip
-_OF_STATEFUL_SETS: Final = (
-    "replicas", "readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas",
-    "observedGeneration", "collisionCount",
-)  # fmt: skip
-_OF_DAEMON_SETS: Final = (
-    "currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady",
-    "observedGeneration", "updatedNumberScheduled", "numberAvailable", "numberUnavailable",
-    "collisionCount",
-)  # fmt: skip
+def _within_replicas(*names: str, ready: str = "readyReplicas") -> k8s.Check:
+    """Return the rule that counts do not exceed the total; errors call the ready ones ``ready``."""
+
+    def check(status: Object, path: str) -> list[FieldError]:
+        errors = [
+            invalid(f"{path}.{name}", count, "cannot be greater than status.replicas")
+            for name in names
+            if (count := status.get(name) or 0) > (status.get("replicas") or 0)
+        ]
+        available = status.get("availableReplicas") or 0
+        if available > (status.get("readyReplicas") or 0):
+            detail = f"cannot be greater than {ready}"
+            errors.append(invalid(f"{path}.availableReplicas", available, detail))
+        return errors
+
+    return check
 
 
-def _parts(status: Object, names: tuple[str, ...], ready: str) -> list[FieldError]:
-    """Return errors for counts in a status that exceed the total count."""
-    errors = [
-        invalid(f"status.{name}", count, "cannot be greater than status.replicas")
-        for name in names
-        if (count := status.get(name) or 0) > (status.get("replicas") or 0)
-    ]
-    available = status.get("availableReplicas") or 0
-    if available > (status.get("readyReplicas") or 0):
-        detail = f"cannot be greater than {ready}"
-        errors.append(invalid("status.availableReplicas", available, detail))
-    return errors
-
-
-def _collisions(status: Object, old: Object) -> list[FieldError]:
-    count = status.get("collisionCount") or 0
-    known = (old.get("status") or {}).get("collisionCount")
+def _collisions(status: Object, path: str, old: Object) -> list[FieldError]:
+    count, known = status.get("collisionCount") or 0, field(old, "status", "collisionCount")
     if known is None or count >= known:
         return []
-    return [invalid("status.collisionCount", count, "cannot be decremented")]
+    return [invalid(f"{path}.collisionCount", count, "cannot be decremented")]
 
 
-def validate_replica_set_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the counts of a ReplicaSet or ReplicationController."""
-    del old
-    status: Object = new.get("status") or {}
-    errors = non_negative(status, "status", *_REPLICAS)
-    return errors + _parts(status, _REPLICAS[1:4], "readyReplicas")
-
-
-def validate_deployment_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the counts of a Deployment."""
-    status: Object = new.get("status") or {}
-    errors = non_negative(status, "status", *_OF_DEPLOYMENTS)
-    return errors + _parts(status, _OF_DEPLOYMENTS[2:5], "readyReplicas") + _collisions(status, old)
-
-
-def validate_stateful_set_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the counts of a StatefulSet."""
-    status: Object = new.get("status") or {}
-    errors = non_negative(status, "status", *_OF_STATEFUL_SETS)
-    errors += _parts(status, _OF_STATEFUL_SETS[1:5], "status.readyReplicas")
-    return errors + _collisions(status, old)
-
-
-def validate_daemon_set_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the counts of a DaemonSet."""
-    status: Object = new.get("status") or {}
-    return [*non_negative(status, "status", *_OF_DAEMON_SETS), *_collisions(status, old)]
+validate_replica_set_status: Final = k8s.status(
+    k8s.non_negative("replicas", "fullyLabeledReplicas", "readyReplicas", "availableReplicas"),
+    k8s.non_negative("observedGeneration", "terminatingReplicas"),
+    _within_replicas("fullyLabeledReplicas", "readyReplicas", "availableReplicas"),
+)
+validate_deployment_status: Final = k8s.status(
+    k8s.non_negative("observedGeneration", "replicas", "updatedReplicas", "readyReplicas"),
+    k8s.non_negative("availableReplicas", "unavailableReplicas", "terminatingReplicas"),
+    k8s.non_negative("collisionCount"),
+    _within_replicas("updatedReplicas", "readyReplicas", "availableReplicas"),
+    k8s.using(_collisions, "old"),
+)
+_OF_STATEFUL_SETS: Final = (
+    "readyReplicas",
+    "currentReplicas",
+    "updatedReplicas",
+    "availableReplicas",
+)
+validate_stateful_set_status: Final = k8s.status(
+    k8s.non_negative("replicas", *_OF_STATEFUL_SETS, "observedGeneration", "collisionCount"),
+    _within_replicas(*_OF_STATEFUL_SETS, ready="status.readyReplicas"),
+    k8s.using(_collisions, "old"),
+)
+validate_daemon_set_status: Final = k8s.status(
+    k8s.non_negative("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled"),
+    k8s.non_negative("numberReady", "observedGeneration", "updatedNumberScheduled"),
+    k8s.non_negative("numberAvailable", "numberUnavailable", "collisionCount"),
+    k8s.using(_collisions, "old"),
+)

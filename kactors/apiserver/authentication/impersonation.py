@@ -193,7 +193,7 @@ def _fault_of(key: str, value: str) -> str:
     """Return why an extra field cannot be impersonated; empty if it can."""
     if not key:
         return "impersonating the empty string key in extra is not allowed"
-    if faults := domain_prefixed_path("extra.key", key):
+    if faults := domain_prefixed_path(key, "extra.key"):
         return f"impersonating an invalid key in extra is not allowed: {aggregate(faults)}"
     if key != key.lower():
         return f"impersonating a non-lowercase key in extra is not allowed: {json.dumps(key)}"

@@ -6,7 +6,7 @@ Source: ``pkg/registry/core/namespace/strategy.go`` of Kubernetes, `namespaceFin
 from kactors.api.codec import decode
 from kactors.api.errors import Invalid
 from kactors.api.objects import Object, field
-from kactors.api.validation.metadata import validate_finalizers
+from kactors.api.validation.metadata import FINALIZERS
 from kactors.apiserver.admission.plugin import Operation
 from kactors.apiserver.registry.guaranteed_update import WriteDecision, Written
 from kactors.apiserver.registry.object_store import ObjectStore
@@ -32,7 +32,7 @@ async def finalize(store: ObjectStore, write: Write, namespace: Object) -> Writt
         check_version(write, namespace, old)
         new = {**old, "metadata": dict(old["metadata"]), "spec": dict(old.get("spec") or {})}
         finalizers = field(namespace, "spec", "finalizers", default=[])
-        if faults := validate_finalizers(finalizers, "spec.finalizers"):
+        if faults := FINALIZERS(finalizers, "spec.finalizers"):
             raise Invalid("Namespace", write.name, faults)
         if finalizers:
             new["spec"]["finalizers"] = finalizers
