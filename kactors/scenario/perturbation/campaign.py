@@ -191,7 +191,9 @@ class _Campaign:
         try:
             trial, ends = self._without_faults(workload, replicas=replicas)
         except InvalidScenario as problem:
-            if not (self.prepared or self.waiting or self.skipped):
+            if not (
+                self.stage.environment.is_up and (self.prepared or self.waiting or self.skipped)
+            ):
                 raise
             self.skipped.append(str(problem))
             self.on_note(str(problem))

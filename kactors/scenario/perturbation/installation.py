@@ -12,6 +12,7 @@ from kactors.api.registry import REGISTRY
 from kactors.cluster.cert_manager import GROUP, CertManager, cert_manager_definitions
 from kactors.cluster.custom_components import CustomProgram
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class
+from kactors.images.names import invalid_reference
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import files_in, objects_in
 
@@ -353,7 +354,7 @@ def _pod_spec(workload: Object) -> Object | None:
 
 def _runs(workload: Object, executable: str) -> bool:
     """Return whether a Deployment's command or image is named after an executable."""
-    container = _pod_of(workload)["spec"]["containers"][0]
+    container = workload["spec"]["template"]["spec"]["containers"][0]
     image = str(container.get("image", "")).rpartition("/")[2].partition(":")[0]
     return any(name.endswith(executable) for name in (*(container.get("command") or ())[:1], image))
 
@@ -362,8 +363,15 @@ def _pod_of(workload: Object) -> Object:
     """Return the pod of a Deployment, with the operator's container first, for any node."""
     template = workload["spec"]["template"]
     spec = {key: value for key, value in template["spec"].items() if key not in _PLACEMENT}
+    # Manifests in a source tree have placeholders, such as ko://PACKAGE or NAME:${VERSION}.
+    containers = (
+        {**container, "image": "operator"}
+        if invalid_reference(container.get("image") or "")
+        else container
+        for container in spec["containers"]
+    )
     spec["containers"] = sorted(
-        spec["containers"], key=lambda container: "proxy" in container.get("name", "")
+        containers, key=lambda container: "proxy" in container.get("name", "")
     )
     metadata = {**(template.get("metadata") or {}), "labels": dict(labels_of(template))}
     metadata |= {"name": f"{name_of(workload)}-pod", "namespace": namespace_of(workload)}

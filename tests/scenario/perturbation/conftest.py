@@ -45,7 +45,7 @@ spec:
       serviceAccountName: operator
       containers:
       - name: operator
-        image: operator:1
+        image: operator:${VERSION}
         command: [/manager]
         args: [$(MODE)]
         ports: [{name: hooks, containerPort: 9443}]
