@@ -137,6 +137,7 @@ class BalancerHealthChecks(Actor):
             self._failures = {key: n for key, n in self._failures.items() if key[0] in there}
 
     async def _check(self, balancer: LoadBalancer) -> None:
+        """Check all nodes of a load balancer, and record the unhealthy ones."""
         async with open_nursery() as nursery:
             for node in balancer.nodes:
                 nursery.start_soon(self._ask, balancer, node)

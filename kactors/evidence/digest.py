@@ -149,6 +149,7 @@ class Digest:
         return self._hash.hexdigest()
 
     def _number(self, name: Name) -> int:
+        """Return the number of an address, which is added to the digest on first use."""
         number = self._names.get(name)
         if number is None:
             number = self._names[name] = len(self._names)

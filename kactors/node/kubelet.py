@@ -280,6 +280,7 @@ class Kubelet(Actor):
         self.workers[uid_of(pod)].fail(failure, grace)
 
     def _node(self) -> Object | None:
+        """Return this kubelet's Node from the cache, or None."""
         return None if self._nodes is None else self._nodes.lister.get(self.config.node)
 
     def _node_changed(self, node: Object) -> None:
@@ -307,6 +308,7 @@ class Kubelet(Actor):
         return self._static.mirrors.get(uid) or self._pod_of_uid(uid)
 
     def _take(self, pod: Object) -> None:
+        """Pass a new or changed pod to its worker; start one if needed."""
         if self._static.take(pod):
             self._statuses.refresh(pod, annotations_of(pod)[MIRROR])
             return
@@ -373,6 +375,7 @@ class Kubelet(Actor):
         return [other.allocated for other in self._running_workers() if other.uid != uid_of(pod)]
 
     async def _admit(self, pod: Object) -> Rejection | None:
+        """Return the reason to reject a pod; None if it is admitted."""
         rejection = self._shutdown.rejection or admit_under(self._eviction.conditions, pod)
         if rejection is not None:
             return rejection

@@ -82,12 +82,12 @@ class NodeAgent:
         pause = _RETRY_FIRST
         while not self.registered.is_set():
             try:
-                await self._register()
+                await self._register_node()
             except (ApiError, ClientError):
                 await sleep(pause)
                 pause = min(2 * pause, _RETRY_LONGEST)
 
-    async def _register(self) -> None:
+    async def _register_node(self) -> None:
         wanted = new_node(self._config)
         try:
             self._registered = await self._nodes.create(wanted)
@@ -172,7 +172,7 @@ class NodeAgent:
         """
         await self.registered.wait()
         period = self._config.lease_seconds / _RENEWALS
-        jitter = self._nodes_jitter()
+        jitter = self._jitter_source()
         while True:
             if self._lease is None or not await self._renew():
                 created = await self._ensure_lease()
@@ -180,7 +180,7 @@ class NodeAgent:
                     await self._renew()
             await sleep(period * (1.0 + 0.04 * jitter()))
 
-    def _nodes_jitter(self) -> Callable[[], float]:
+    def _jitter_source(self) -> Callable[[], float]:
         random = self._host.random("lease", self._config.node)
         return random.random
 

@@ -111,7 +111,7 @@ def node_status(
         },
         "daemonEndpoints": {"kubeletEndpoint": {"Port": KUBELET_PORT}},
         "images": [{"names": [name], "sizeBytes": size} for name, size in largest],
-        "conditions": _conditions(before, problem, pressure, now),
+        "conditions": _node_conditions(before, problem, pressure, now),
         "declaredFeatures": list(_FEATURES),
         "features": {"supplementalGroupsPolicy": features.strict_groups},
         "runtimeHandlers": [
@@ -132,7 +132,9 @@ def node_status(
     return status
 
 
-def _conditions(before: Object, problem: str, pressure: Collection[str], now: str) -> list[Object]:
+def _node_conditions(
+    before: Object, problem: str, pressure: Collection[str], now: str
+) -> list[Object]:
     table = (
         ("MemoryPressure", "True", "KubeletHasInsufficientMemory",
          "kubelet has insufficient memory available") if "MemoryPressure" in pressure else
@@ -170,12 +172,12 @@ def is_news(before: Object, after: Object) -> bool:
         if name == "conditions":
             for condition in value:
                 old = get_condition({"status": before}, condition["type"])
-                if old is None or _still(old) != _still(condition):
+                if old is None or _without_timestamps(old) != _without_timestamps(condition):
                     return True
         elif before.get(name) != value and not (value == [] and name not in before):
             return True
     return False
 
 
-def _still(condition: Mapping[str, Any]) -> dict[str, Any]:
+def _without_timestamps(condition: Mapping[str, Any]) -> dict[str, Any]:
     return {key: condition.get(key) for key in ("status", "reason", "message")}

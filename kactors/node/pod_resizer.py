@@ -72,7 +72,7 @@ class PodResizer:
             self._tell_pending(pod, previous, self.pending)
             return
         before, self._allocation = self._allocation, wanted
-        self._tell(pod, "Started")
+        self._record_resize_event(pod, "Started")
         as_a_whole = wanted.get(POD) != before.get(POD)
         for container in all_containers(pod):
             name, status = container["name"], view.latest.get(container["name"])
@@ -85,7 +85,7 @@ class PodResizer:
             elif wanted[name] != had or as_a_whole:
                 self._node.runtime.resize_container(status.id, container, pod)
         if not self._restarting:
-            self._tell(pod, "Completed")
+            self._record_resize_event(pod, "Completed")
 
     def _follow(self, pod: Object, view: PodRuntime) -> None:
         """Check whether containers that restart for a resize are running again."""
@@ -95,7 +95,7 @@ class PodResizer:
             if status is not None and status.running and status.id != old_id:
                 del self._restarting[name]
         if before and not self._restarting:
-            self._tell(pod, "Completed")
+            self._record_resize_event(pod, "Completed")
 
     def add_to(self, status: Object, old: Object, now: str) -> None:
         """Add the allocated resources and the state of the resize to the pod's new status.
@@ -108,7 +108,7 @@ class PodResizer:
         restarting = {name: had for name, (_, had) in self._restarting.items()}
         add_allocation(status, self._allocation, self.pending, restarting, old, now)
 
-    def _tell(self, pod: Object, step: str) -> None:
+    def _record_resize_event(self, pod: Object, step: str) -> None:
         message = resize_message(f"Pod resize {step.lower()}", pod)
         self._node.tell(pod, NORMAL, f"Resize{step}", message)
 

@@ -92,7 +92,12 @@ class PodWorker:
         self._resizer = PodResizer(node, self._stop)
         self._starter = ContainerStarter(node, self._stopper, self._stop_container)
         self._prober = Prober(
-            node.runtime, node.host, node.start_soon, self.wake, self._tell_unhealthy, node.began
+            node.runtime,
+            node.host,
+            node.start_soon,
+            self.wake,
+            self._record_unhealthy_event,
+            node.began,
         )
         self._mounts = PodMounts(node)
         self._news = False
@@ -125,7 +130,7 @@ class PodWorker:
         """
         if self._over_since is None:
             self._failure, self._grace_at_most = failure, grace
-            self._end()
+            self._mark_ended()
             self._drop_work()
             self.wake()
 
@@ -181,40 +186,40 @@ class PodWorker:
             await self._consider_the_end()
         if self._over_since is not None:
             return self._terminate()
-        view = self._view()
+        view = self._runtime_state()
         self._prober.follow(self.pod, view)
         self._resizer.advance(self.pod, view)
-        status = self._say(view)
+        status = self._report_status(view)
         ended = _ended(status, view)
         pod = self.pod if self._resizer.pending is None else self.allocated
         actions = compute_pod_actions(pod, view, self._prober.results, self._redefined, ended)
         if actions.kill_pod or is_terminal(status):
-            self._end()
+            self._mark_ended()
             return 0.0
         # Cancelled when the pod has to end, so that a hanging pull or mount does not delay that.
         with cancel_scope() as self._busy:
-            pause = await self._act(pod, view, actions)
+            pause = await self._perform_actions(pod, view, actions)
         dropped, self._busy = self._busy.cancelled_caught, None
         if dropped or is_being_deleted(self.pod) or self._gone:
             return 0.0
-        before, view = view, self._view()
+        before, view = view, self._runtime_state()
         self._prober.follow(self.pod, view)
         if actions != _NO_ACTIONS or view != before or self._news or self.pod is not pod:
-            self._say(view)
+            self._report_status(view)
         pause = min(pause, self._stopper.advance(view.running))
-        return max(0.0, min(pause, self._deadline() - self._wall()))
+        return max(0.0, min(pause, self._deadline() - self._wall_seconds()))
 
-    def _view(self) -> PodRuntime:
+    def _runtime_state(self) -> PodRuntime:
         runtime = self._node.runtime
         state = runtime.sandboxes(self.uid), runtime.containers(self.uid)
         return PodRuntime.of(*state, runtime.features)
 
-    def _wall(self) -> float:
+    def _wall_seconds(self) -> float:
         return self._node.host.clock.wall_ns() / NANOSECONDS
 
     # -- running on ----------------------------------------------------------------------
 
-    async def _act(self, pod: Object, view: PodRuntime, actions: PodActions) -> float:
+    async def _perform_actions(self, pod: Object, view: PodRuntime, actions: PodActions) -> float:
         if actions.create_sandbox is not None:
             return await self._prepare(actions.create_sandbox)
         if actions.start_over is not None:
@@ -230,7 +235,7 @@ class PodWorker:
             pause = await self._mounts.mount(self.pod)
             if not self._mounts.ready:
                 return pause
-        old, names = self._old_containers(), [status.name for status in killed]
+        old, names = self._previous_statuses(), [status.name for status in killed]
         for container in actions.start:
             left = await self._starter.start(
                 pod, container, view, old, self._mounts.volumes, killed=container["name"] in names
@@ -274,10 +279,10 @@ class PodWorker:
         self, container: ContainerStatus, message: str, probe: ProbeKind | None = None
     ) -> None:
         self._node.tell(self.pod, NORMAL, "Killing", message)
-        spec = self._spec_of(container.name)
+        spec = self._container_spec(container.name)
         self._stopper.stop(container, spec, grace_period(self.pod, spec, probe))
 
-    def _spec_of(self, name: str) -> Object:
+    def _container_spec(self, name: str) -> Object:
         return next((spec for spec in every_container(self.pod) if spec["name"] == name), {})
 
     def _begin_hook(
@@ -298,7 +303,7 @@ class PodWorker:
     async def _consider_the_end(self) -> None:
         """Check whether the pod has to be terminated, for example because of its deadline."""
         if self._gone or is_being_deleted(self.pod) or is_terminal(self.pod.get("status") or {}):
-            self._end()
+            self._mark_ended()
             return
         if not self.admitted:
             rejection = None
@@ -308,13 +313,13 @@ class PodWorker:
             if rejection is not None:
                 self._node.tell(self.pod, WARNING, rejection.reason, rejection.message)
                 self._rejection = rejection
-                self._end()
+                self._mark_ended()
                 return
             self.admitted = True
-        if self._wall() >= self._deadline():
+        if self._wall_seconds() >= self._deadline():
             message = "Pod was active on the node longer than the specified deadline"
             self._failure = Failure("DeadlineExceeded", message)
-            self._end()
+            self._mark_ended()
 
     def _deadline(self) -> float:
         """Return the pod's active deadline on the wall clock."""
@@ -324,7 +329,7 @@ class PodWorker:
             return inf
         return float(parse_time(start) / NANOSECONDS + seconds)
 
-    def _end(self) -> None:
+    def _mark_ended(self) -> None:
         self._over_since = current_time()
         self._redefined.clear()
         self._prober.end()
@@ -340,11 +345,11 @@ class PodWorker:
     def _terminate(self) -> float:
         """Continue the termination; return the seconds until the next action."""
         assert self._over_since is not None, "nothing is terminated before its end has begun"
-        view = self._view()
+        view = self._runtime_state()
         running = view.running
         if not running:
             if not self._node.volumes.unmount(self.uid):
-                self._say(view)
+                self._report_status(view)
                 return _RETRY_SECONDS
             self._finish(view)
             return 0.0
@@ -354,11 +359,13 @@ class PodWorker:
                 self._node.tell(self.pod, NORMAL, "Killing", f"Stopping container {container.name}")
             if not self._stopper.stops(container):
                 after = self._ends_before(container.name)
-                self._stopper.stop(container, self._spec_of(container.name), self._grace(), after)
+                self._stopper.stop(
+                    container, self._container_spec(container.name), self._grace(), after
+                )
         self._stopper.shorten(self._grace())
         left = self._stopper.advance(running)
         self._prober.follow(self.pod, view)
-        self._say(view)
+        self._report_status(view)
         return left
 
     def _ends_before(self, name: str) -> list[str]:
@@ -373,7 +380,7 @@ class PodWorker:
     def _finish(self, view: PodRuntime) -> None:
         """Report the final status, and remove the remaining containers and volumes."""
         if not self._gone:
-            self._say(view, over=True)
+            self._report_status(view, over=True)
             self.past = past_containers(self.pod, view, self._node.statuses.get(self.pod))
         self._prober.stop()
         for sandbox in self._node.runtime.sandboxes(self.uid):
@@ -399,11 +406,11 @@ class PodWorker:
         others = [condition for condition in known if condition["type"] not in own]
         return {**reported, "conditions": [*mine, *others]}
 
-    def _old_containers(self) -> dict[str, Object]:
+    def _previous_statuses(self) -> dict[str, Object]:
         old = self._node.statuses.get(self.pod)
         return {status["name"]: status for name in STATUSES for status in old.get(name) or ()}
 
-    def _say(self, view: PodRuntime, *, over: bool = False) -> Object:
+    def _report_status(self, view: PodRuntime, *, over: bool = False) -> Object:
         if self._gone:
             return {}
         old = self._old()
@@ -430,9 +437,9 @@ class PodWorker:
         self._node.statuses.set(self.pod, status, over=over)
         return status
 
-    def _tell_unhealthy(self, container: str, kind: ProbeKind) -> None:
-        status, probe = self._view().latest.get(container), PROBE_FIELDS[kind]
-        spec: Object = self._spec_of(container).get(probe) or {}
+    def _record_unhealthy_event(self, container: str, kind: ProbeKind) -> None:
+        status, probe = self._runtime_state().latest.get(container), PROBE_FIELDS[kind]
+        spec: Object = self._container_spec(container).get(probe) or {}
         why = "" if status is None else self._node.runtime.why_unhealthy(status.id, spec)
         message = f"{kind.value.capitalize()} probe failed: {why}"
         self._node.tell(self.pod, WARNING, "Unhealthy", message)

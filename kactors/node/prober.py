@@ -144,7 +144,7 @@ class Prober:
                     if ready is None
                     else ready(status.name)
                 )
-                self._begin(key, container, spec, status, known=known)
+                self._start_probe(key, container, spec, status, known=known)
 
     def end(self) -> None:
         """Run only readiness probes from now on: the pod is being terminated."""
@@ -156,7 +156,7 @@ class Prober:
         """Stop all probes."""
         self._trackers.clear()
 
-    def _begin(
+    def _start_probe(
         self, key: Key, container: Object, spec: Object, status: ContainerStatus, *, known: bool
     ) -> None:
         tracker = self._trackers[key] = ProbeTracker(key[1], spec)
@@ -211,6 +211,7 @@ class Prober:
         status: ContainerStatus,
         wait: float,
     ) -> None:
+        """Run one probe of a container periodically until its result is final."""
         container_id, kind = key
         await sleep(wait)
         while self._trackers.get(key) is tracker:
@@ -236,7 +237,7 @@ class Prober:
         """Probe the readiness of a started container immediately."""
         key = (status.id, ProbeKind.READINESS)
         if (waiting := self._trackers.get(key)) is not None:
-            self._begin(key, container, waiting.spec, status, known=False)
+            self._start_probe(key, container, waiting.spec, status, known=False)
 
 
 def _has_succeeded(pod: Object, name: str, kind: ProbeKind) -> bool:

@@ -39,6 +39,7 @@ class _Packet(NamedTuple):
     service: str = ""
 
     def dropped(self, problem: str) -> Route:
+        """Return the route of a packet that is dropped."""
         return Route(None, service=self.service, problem=problem)
 
 
@@ -84,15 +85,15 @@ class NodeRouter:
         self._name_servers = name_servers
 
     @cached_property
-    def _random(self) -> Random:
+    def _routing_random(self) -> Random:
         return self._host.random("routes", self._host.incarnation)
 
     @cached_property
-    def _names(self) -> "NameServers":
+    def _build_name_servers(self) -> "NameServers":
         from kactors.node.dns.for_programs import NameServers  # few clusters have programs
 
         runtime, network = self._life.runtime, self._stack.network
-        return NameServers(runtime, network, self._random, self._name_servers)
+        return NameServers(runtime, network, self._routing_random, self._name_servers)
 
     def route(self, source: TcpStack, address: str, port: int, protocol: str) -> Route:
         """See `Router.route`."""
@@ -109,7 +110,8 @@ class NodeRouter:
         """Return the route by this node's Service table; ``local`` is as in `DataPlane.connect`."""
         life = self._life
         destination = route(
-            life.services, life.affinity, self._random, source_ip=packet.source_ip, ip=packet.ip,
+            life.services, life.affinity, self._routing_random, source_ip=packet.source_ip,
+            ip=packet.ip,
             port=packet.port, protocol=packet.protocol, node_ips=self._plane.node_ips,
             local_source=local, now=self._host.clock.monotonic_ns() / NANOSECONDS,
         )  # fmt: skip
@@ -119,7 +121,7 @@ class NodeRouter:
         if destination.verdict is Verdict.DROP:
             return Route(None, 0, service, f"the Service drops it at {self._stack.name}")
         packet = packet._replace(ip=destination.ip, port=destination.port, service=service)
-        if life.runtime.sandbox_at(packet.source_ip) and not self._permits(EGRESS, packet):
+        if life.runtime.sandbox_at(packet.source_ip) and not self._policy_permits(EGRESS, packet):
             return packet.dropped(f"a NetworkPolicy forbids {packet.source.name} to connect")
         if packet.ip in self._plane.node_ips or life.runtime.sandbox_at(packet.ip):
             return self.accept(packet)
@@ -131,7 +133,7 @@ class NodeRouter:
         own = packet.ip in self._plane.node_ips
         address = ANY_ADDRESS[family_of(packet.ip)] if own else packet.ip
         if not packet.service and life.services.find((address, packet.port, packet.protocol)):
-            if not _reaches(packet.source, node):
+            if not _is_reachable(packet.source, node):
                 return packet.dropped(f"{node.name} cannot be reached")
             return self._translate(packet, local=False)
         networks = life.runtime.networks
@@ -144,13 +146,15 @@ class NodeRouter:
             packet = packet._replace(ip=sandbox.ip, port=port)
         if sandbox is None:
             return packet.dropped(f"no pod on {node.name} has the address {packet.ip}")
-        if packet.source_ip not in self._plane.node_ips and not self._permits(INGRESS, packet):
+        if packet.source_ip not in self._plane.node_ips and not self._policy_permits(
+            INGRESS, packet
+        ):
             return packet.dropped(f"a NetworkPolicy forbids connections to pod {sandbox.name}")
         if packet.port == _DNS_PORT:
-            self._names.listen(sandbox)
+            self._build_name_servers.listen(sandbox)
         return Route(networks.target(sandbox), packet.port, packet.service)
 
-    def _permits(self, direction: str, packet: _Packet) -> bool:
+    def _policy_permits(self, direction: str, packet: _Packet) -> bool:
         agent = self._life.policies
         if agent is None or packet.source_ip == packet.ip:
             return True
@@ -176,7 +180,7 @@ class NodeRouter:
     def ask(self, server_ip: str, name: str) -> list[str]:
         """Return the addresses of a name according to the DNS server in a pod of this node."""
         sandbox = self._life.runtime.sandbox_at(server_ip)
-        server = None if sandbox is None else self._names.in_pod(sandbox)
+        server = None if sandbox is None else self._build_name_servers.in_pod(sandbox)
         return [] if server is None else server.lookup(name)
 
     def program_listens(self, pod_uid: str, port: int) -> bool:
@@ -184,7 +188,7 @@ class NodeRouter:
         return self._life.runtime.networks.program_listens(pod_uid, port)
 
 
-def _reaches(source: TcpStack, target: TcpStack) -> bool:
+def _is_reachable(source: TcpStack, target: TcpStack) -> bool:
     rules = source.network.rules
     ends = source.place, target.place
     return not (target.paused or rules.link(*ends).silent or rules.link(*reversed(ends)).silent)
@@ -192,7 +196,9 @@ def _reaches(source: TcpStack, target: TcpStack) -> bool:
 
 def _outcome(source: TcpStack, chosen: Route) -> str:
     """Return the outcome of a connection, as the counts of the data plane name it."""
-    if chosen.target is None or not (chosen.target.answers and _reaches(source, chosen.target)):
+    if chosen.target is None or not (
+        chosen.target.answers and _is_reachable(source, chosen.target)
+    ):
         return "timed out"
     return "connected" if chosen.target.listener(chosen.port, source) else "refused"
 
@@ -228,7 +234,7 @@ class Gateway:
         direct = _deliver(packet, self._underlay)
         if direct.target is None and self._underlay.host_of(ip) is None:
             for node in self._nodes():
-                if node.router is not None and _reaches(source, node):
+                if node.router is not None and _is_reachable(source, node):
                     return node.router.route(source, ip, port, protocol)
         return direct
 

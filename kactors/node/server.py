@@ -84,10 +84,12 @@ class KubeletServer:
                 return Page(200, b"ok", _TEXT)
             case ["pods"] | ["runningpods"]:
                 running = parts == ["runningpods"]
-                pods = [pod for pod in self._pods() if not running or self._running(pod)]
-                return _json({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": pods})
+                pods = [pod for pod in self._pods() if not running or self._running_containers(pod)]
+                return _json_page(
+                    {"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": pods}
+                )
             case ["stats", "summary"]:
-                return _json(self._summary())
+                return _json_page(self._stats_summary())
             case ["metrics"]:
                 return _metrics(self._own_metrics())
             case ["metrics", "resource"]:
@@ -97,14 +99,14 @@ class KubeletServer:
             case ["metrics", "probes"]:
                 return _metrics(self._probe_metrics())
             case ["configz"]:
-                return _json({"kubeletconfig": self._settings()})
+                return _json_page({"kubeletconfig": self._kubelet_configuration()})
             case ["logs", *rest]:
                 return self._logs(rest)
         return _NOT_FOUND
 
     # -- usage ---------------------------------------------------------------------------
 
-    def _running(self, pod: Object) -> list[ContainerStatus]:
+    def _running_containers(self, pod: Object) -> list[ContainerStatus]:
         return [
             container
             for container in self._life.runtime.containers(uid_of(pod))
@@ -119,7 +121,7 @@ class KubeletServer:
             for container in runtime.containers()
         )
 
-    def _usage(self, containers: Iterable[ContainerStatus], cpu_nanos: int) -> Object:
+    def _usage_stats(self, containers: Iterable[ContainerStatus], cpu_nanos: int) -> Object:
         now = format_time(self._clock.wall_ns())
         used = [self._life.runtime.usage(container.id) for container in containers]
         memory = sum(usage[1] for usage in used)
@@ -160,11 +162,11 @@ class KubeletServer:
             "usedBytes": used,
         }
 
-    def _summary(self) -> Object:
+    def _stats_summary(self) -> Object:
         self._count_cpu()
         runtime, times = self._life.runtime, self._life.cpu_time
         running = [container for container in runtime.containers() if container.running]
-        node = self._usage(running, times.node)
+        node = self._usage_stats(running, times.node)
         memory = value(self._config.capacity.get(MEMORY, "0"))
         node["memory"]["availableBytes"] = max(0, memory - node["memory"]["workingSetBytes"])
         images = self._disk(sum(runtime.images().values()))
@@ -177,12 +179,14 @@ class KubeletServer:
                 "fs": self._disk(used_disk(runtime)),
                 "runtime": {"imageFs": images, "containerFs": images},
             },
-            "pods": [self._pod_summary(pod) for pod in self._pods() if self._running(pod)],
+            "pods": [
+                self._pod_summary(pod) for pod in self._pods() if self._running_containers(pod)
+            ],
         }
 
     def _pod_summary(self, pod: Object) -> Object:
         runtime, times = self._life.runtime, self._life.cpu_time
-        uid, running = uid_of(pod), self._running(pod)
+        uid, running = uid_of(pod), self._running_containers(pod)
         volumes = runtime.volume_sizes(uid, self._life.volumes.get(uid, {}))
         claims = {
             volume["name"]: volume["persistentVolumeClaim"]["claimName"]
@@ -197,12 +201,12 @@ class KubeletServer:
                 {
                     "name": container.name,
                     "startTime": format_time(container.started_ns),
-                    **self._usage([container], times.containers.get(container.id, 0)),
+                    **self._usage_stats([container], times.containers.get(container.id, 0)),
                     "rootfs": self._disk(written[container.id]),
                 }
                 for container in running
             ],
-            **self._usage(running, times.pods.get(uid, 0)),
+            **self._usage_stats(running, times.pods.get(uid, 0)),
             **self._network(uid),
             "volume": [
                 {
@@ -225,7 +229,7 @@ class KubeletServer:
         cpu, memory = "cpu_usage_seconds_total", "memory_working_set_bytes"
         of_node = 0
         for pod in self._pods():
-            running = self._running(pod)
+            running = self._running_containers(pod)
             pod_labels = {"namespace": namespace_of(pod), "pod": name_of(pod)}
             for container in running:
                 labels = {"container": container.name, **pod_labels}
@@ -252,7 +256,7 @@ class KubeletServer:
         self._count_cpu()
         runtime, times = self._life.runtime, self._life.cpu_time
         for pod in self._pods():
-            for container in self._running(pod):
+            for container in self._running_containers(pod):
                 labels = {"container": container.name, "id": container.id, "image": container.image,
                           "namespace": namespace_of(pod), "pod": name_of(pod)}  # fmt: skip
                 seconds, memory = (
@@ -287,9 +291,9 @@ class KubeletServer:
             yield "kubelet_running_containers", "gauge", {"container_state": state}, count
         yield "kubelet_running_pods", "gauge", {}, len({container.pod_uid for container in running})
         yield "kubelet_started_containers_total", "counter", {}, runtime.starts
-        yield self._start()
+        yield self._start_time_sample()
 
-    def _start(self) -> Sample:
+    def _start_time_sample(self) -> Sample:
         return "process_start_time_seconds", "gauge", {}, self._began_ns / NANOSECONDS
 
     def _probe_metrics(self) -> Iterator[Sample]:
@@ -297,7 +301,7 @@ class KubeletServer:
 
         Source: kubernetes pkg/kubelet/prober/prober_manager.go.
         """
-        yield self._start()
+        yield self._start_time_sample()
         for pod, counts in self._probes():
             for (container, kind), count in counts.items():
                 labels = {"container": container, "namespace": namespace_of(pod),
@@ -309,7 +313,7 @@ class KubeletServer:
                 if count.successful:
                     yield from _durations("prober_probe_duration_seconds", labels, count)
 
-    def _settings(self) -> Object:
+    def _kubelet_configuration(self) -> Object:
         config = self._config
         return {
             "kind": "KubeletConfiguration",
@@ -359,7 +363,7 @@ class KubeletServer:
         return Page(200, written, _TEXT)
 
 
-def _json(obj: Object) -> Page:
+def _json_page(obj: Object) -> Page:
     return Page(200, json.dumps(obj, separators=(",", ":")).encode())
 
 
@@ -367,7 +371,9 @@ def _metrics(samples: Iterable[Sample]) -> Page:
     """Return samples in the text format of Prometheus, grouped by name."""
     lines: dict[str, list[str]] = {}
     for name, kind, labels, number in samples:
-        label_text = ",".join(f'{key}="{_escaped(text)}"' for key, text in labels.items())
+        label_text = ",".join(
+            f'{key}="{_escape_label_value(text)}"' for key, text in labels.items()
+        )
         head = f"# TYPE {name.rpartition('_')[0] if kind == 'histogram' else name} {kind}"
         lines.setdefault(head, []).append(
             f"{name}{{{label_text}}} {number}" if label_text else f"{name} {number}"
@@ -386,7 +392,7 @@ def _durations(name: str, labels: Mapping[str, str], count: ProbeCount) -> Itera
     yield f"{name}_count", "histogram", labels, count.successful
 
 
-def _escaped(text: str) -> str:
+def _escape_label_value(text: str) -> str:
     return text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
 
 

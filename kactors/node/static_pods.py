@@ -99,14 +99,14 @@ class StaticPods:
         while True:
             pause = _RETRY_SECONDS
             try:
-                await self._sync()
+                await self._sync_mirror_pods()
             except (ApiError, ClientError):
                 pause = 1.0
             with move_on_after(pause):
                 await self._changed.wait()
             self._changed = Event()
 
-    async def _sync(self) -> None:
+    async def _sync_mirror_pods(self) -> None:
         for own, mirror in tuple(self.mirrors.items()):
             if own not in self._pods or is_being_deleted(mirror):
                 options = {"gracePeriodSeconds": 0, "preconditions": {"uid": uid_of(mirror)}}
@@ -120,12 +120,12 @@ class StaticPods:
         for own, pod in self._pods.items():
             if own not in self.mirrors and node is not None:
                 try:
-                    self.mirrors[own] = await self._resource.create(_mirror_of(pod, node))
+                    self.mirrors[own] = await self._resource.create(_mirror_pod_of(pod, node))
                 except AlreadyExists:
                     continue  # the one before is on its way out
 
 
-def _mirror_of(pod: Object, node: Object) -> Object:
+def _mirror_pod_of(pod: Object, node: Object) -> Object:
     owner = {
         "apiVersion": "v1", "kind": "Node", "name": name_of(node), "uid": uid_of(node),
         "controller": True,

@@ -136,7 +136,7 @@ class StatusManager:
             entry.status, entry.over = status, over
             entry.version += 1
             entry.retry_at = 0.0
-        self._mark(uid)
+        self._mark_dirty(uid)
 
     def refresh(self, pod: Object, uid: str = "") -> None:
         """Process a change of the pod in the API, after which its deletion may be due.
@@ -154,13 +154,13 @@ class StatusManager:
             return
         entry.pod = pod
         if entry.over and is_being_deleted(pod):
-            self._mark(uid or uid_of(pod))
+            self._mark_dirty(uid or uid_of(pod))
         # The node controller marks pods as unready while their node is silent. They would stay so,
         # because the kubelet's own status has not changed.
         elif entry.sent == entry.version and not covers(pod.get("status") or {}, entry.status):
             entry.version += 1
             entry.retry_at = current_time() + RETRY_SECONDS
-            self._mark(uid or uid_of(pod))
+            self._mark_dirty(uid or uid_of(pod))
 
     def forget(self, uid: str) -> None:
         """Remove a pod that was deleted from the API."""
@@ -172,7 +172,7 @@ class StatusManager:
         """The number of pods whose latest status was not written yet."""
         return len(self._dirty)
 
-    def _mark(self, uid: str) -> None:
+    def _mark_dirty(self, uid: str) -> None:
         self._dirty[uid] = None
         self._more.set()
 
@@ -185,15 +185,16 @@ class StatusManager:
                 await self._sync(uid)
             if due:
                 continue
-            with move_on_after(self._pause(now)):
+            with move_on_after(self._seconds_until_retry(now)):
                 await self._more.wait()
             self._more = Event()
 
-    def _pause(self, now: float) -> float:
+    def _seconds_until_retry(self, now: float) -> float:
         times = [self._entries[uid].retry_at for uid in self._dirty]
         return max(1e-6, min(times, default=inf) - now)
 
     async def _sync(self, uid: str) -> None:
+        """Write a pod's status to the API server."""
         entry = self._entries.get(uid)
         if entry is None:
             return

@@ -159,12 +159,12 @@ class ContainerStreams:
     async def logs(self, asked: ContainerLogs, out: StreamWriter[Output]) -> None:
         """Send the log of a container, and optionally follow it."""
         try:
-            await self._logs(asked, out)
+            await self._stream_log(asked, out)
         except FileNotFoundError as problem:
             text = f"unable to retrieve container logs for {problem}"
             await out.send(Output(problem=text))
 
-    async def _logs(self, asked: ContainerLogs, out: StreamWriter[Output]) -> None:
+    async def _stream_log(self, asked: ContainerLogs, out: StreamWriter[Output]) -> None:
         located = self._container(asked.pod_uid, asked.container, previous=asked.previous)
         if located is None:
             pod = self._pod_of(asked.pod_uid) or {"metadata": {"name": asked.pod_uid}}
@@ -225,6 +225,7 @@ class ContainerStreams:
     def _session(
         self, name: str, out: StreamWriter[Output], *, tty: bool = False
     ) -> Iterator[_Session]:
+        """Register a session for the duration of the block."""
         session = self._sessions[name] = _Session(out, tty)
         if (awaited := self._awaited.get(name)) is not None:
             awaited.set()

@@ -92,7 +92,7 @@ class VolumeManager:
         for reference in references_of(pod):
             await self.read(namespace, reference)
         for wanted in tokens_of(pod):
-            await self._token(pod, wanted)
+            await self._refresh_token(pod, wanted)
         claimed = {} if self._claimed is None else await self._claimed.mount(pod)
         # From here on nothing waits: all volumes change at one instant.
         volumes = pod["spec"].get("volumes") or ()
@@ -167,7 +167,7 @@ class VolumeManager:
         if cached and cached.obj is not None and now - cached.read_at < self._keep_seconds:
             return
         try:
-            obj = await self._get(namespace, reference)
+            obj = await self._get_or_none(namespace, reference)
         except (ApiError, ClientError) as error:
             if cached is not None:
                 return  # what was known goes on to be believed
@@ -176,14 +176,14 @@ class VolumeManager:
             self._cache.pop(next(iter(self._cache)))
         self._cache[namespace, reference] = _Cached(obj, now)
 
-    async def _get(self, namespace: str, reference: Reference) -> Object | None:
+    async def _get_or_none(self, namespace: str, reference: Reference) -> Object | None:
         resource = self._client.resource(reference.resource)
         try:
             return await resource.get(reference.name, namespace, revision=0)
         except NotFound:
             return None
 
-    async def _token(self, pod: Object, wanted: TokenWanted) -> None:
+    async def _refresh_token(self, pod: Object, wanted: TokenWanted) -> None:
         key = (uid_of(pod), wanted)
         held = self._tokens.get(key)
         now_ns = self._clock.wall_ns()

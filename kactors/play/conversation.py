@@ -64,7 +64,7 @@ class Conversation:
         try:
             self._responses.feed_data(data)
         except httptools.HttpParserUpgrade:
-            self._upgrade()
+            self._mark_upgraded()
         except httptools.HttpParserError:
             self._broken = self._refused = True
 
@@ -78,7 +78,7 @@ class Conversation:
         request = self._pending[0]
         self._answered(request, status)
         if status == _SWITCHING:
-            self._upgrade()
+            self._mark_upgraded()
         elif _lasts(request):
             self._pending.popleft()
 
@@ -87,7 +87,7 @@ class Conversation:
         if self._responses.get_status_code() != _CONTINUE and self._pending:
             self._pending.popleft()
 
-    def _upgrade(self) -> None:
+    def _mark_upgraded(self) -> None:
         self.upgraded = True
         self._pending.clear()
 

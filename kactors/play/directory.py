@@ -24,7 +24,7 @@ from kactors.play.errors import CannotPlay, NoPlayedCluster
 _MODE = 0o700
 
 
-def _absolute(path: Path | str) -> Path:
+def _absolute_path(path: Path | str) -> Path:
     return Path(path).absolute()
 
 
@@ -32,7 +32,7 @@ def _absolute(path: Path | str) -> Path:
 class PlayDirectory:
     """The paths in the directory."""
 
-    root: Path = attrs.field(converter=_absolute)
+    root: Path = attrs.field(converter=_absolute_path)
 
     @property
     def kubeconfig(self) -> Path:

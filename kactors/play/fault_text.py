@@ -36,23 +36,23 @@ def parse_fault(text: str, seconds: float | None = None) -> Fault:
     try:
         tree = ast.parse(text.strip(), mode="eval").body
     except (SyntaxError, ValueError, RecursionError) as problem:
-        raise CannotPlay(f"{text!r} is not a fault: {_example()}") from problem
+        raise CannotPlay(f"{text!r} is not a fault: {_usage_hint()}") from problem
     if not isinstance(tree, ast.Call):
-        raise CannotPlay(f"{text!r} is not a fault: {_example()}")
+        raise CannotPlay(f"{text!r} is not a fault: {_usage_hint()}")
     try:
-        fault = _call(tree, seconds)
+        fault = _evaluate_call(tree, seconds)
     except (FaultError, TypeError, ValueError) as problem:
         raise CannotPlay(f"{text}: {problem}") from problem
     if not isinstance(fault, Fault):
-        raise CannotPlay(f"{text!r} is not a fault: {_example()}")
+        raise CannotPlay(f"{text!r} is not a fault: {_usage_hint()}")
     return fault
 
 
-def _example() -> str:
+def _usage_hint() -> str:
     return f'write one like Partition(["m1"], ["m2", "m3"]); there are {", ".join(_FAULTS)}'
 
 
-def _call(node: ast.Call, seconds: float | None = None) -> Any:
+def _evaluate_call(node: ast.Call, seconds: float | None = None) -> Any:
     name = node.func.id if isinstance(node.func, ast.Name) else ast.unparse(node.func)
     kind = _NAMES.get(name)
     if kind is None:
@@ -61,11 +61,13 @@ def _call(node: ast.Call, seconds: float | None = None) -> Any:
             f"there is no fault {name!r}: "
             + (f"did you mean {near[0]}?" if near else f"there are {', '.join(_FAULTS)}")
         )
-    arguments = [_value(argument) for argument in node.args]
+    arguments = [_evaluate_argument(argument) for argument in node.args]
     if len(arguments) > 1 and _takes_groups(kind):
         arguments = [tuple(arguments)]
     options: dict[str, Any] = {
-        keyword.arg: _value(keyword.value) for keyword in node.keywords if keyword.arg is not None
+        keyword.arg: _evaluate_argument(keyword.value)
+        for keyword in node.keywords
+        if keyword.arg is not None
     }
     if issubclass(kind, Fault):
         _set_times(options, seconds, lasting=kind.lasting)
@@ -92,11 +94,11 @@ def _takes_groups(kind: type) -> bool:
     return len(needed) == 1 and needed[0].metadata.get("names") == "groups"
 
 
-def _value(node: ast.expr) -> Any:
+def _evaluate_argument(node: ast.expr) -> Any:
     if isinstance(node, ast.Call):
-        return _call(node)
+        return _evaluate_call(node)
     if isinstance(node, ast.List | ast.Tuple):
-        return tuple(_value(element) for element in node.elts)
+        return tuple(_evaluate_argument(element) for element in node.elts)
     try:
         return ast.literal_eval(node)
     except ValueError:

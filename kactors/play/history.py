@@ -51,20 +51,20 @@ class History:
 
     def latest(self, count: int = 1) -> list[dict[str, Any]]:
         """Return the latest changes, the newest first."""
-        rows = [self._row(change) for change in list(self._changes)[-count:]]
+        rows = [self._history_row(change) for change in list(self._changes)[-count:]]
         return rows[::-1]
 
     def since(self, revision: int) -> list[dict[str, Any]]:
         """Return the changes after a revision, the oldest first."""
-        return [self._row(change) for change in self._changes if change.revision > revision]
+        return [self._history_row(change) for change in self._changes if change.revision > revision]
 
     def of(self, resource: str, namespace: str, name: str) -> Iterator[dict[str, Any]]:
         """Yield the changes of one object, the newest first."""
         for change in reversed(self._changes):
             if (change.resource, change.namespace, change.name) == (resource, namespace, name):
-                yield self._row(change)
+                yield self._history_row(change)
 
-    def _row(self, change: Change) -> dict[str, Any]:
+    def _history_row(self, change: Change) -> dict[str, Any]:
         action = (
             "created" if change.before is None else "deleted" if change.after is None else "changed"
         )
@@ -119,23 +119,25 @@ def who(change: Change) -> str:
 def changed_paths(before: Object, after: Object) -> list[str]:
     """Return the changed fields of an object, each with its new value."""
     paths: list[str] = []
-    _compare("", before, after, paths)
+    _collect_changed_paths("", before, after, paths)
     return paths[:_PATHS_MAX]
 
 
-def _compare(path: str, before: Any, after: Any, paths: list[str]) -> None:
+def _collect_changed_paths(path: str, before: Any, after: Any, paths: list[str]) -> None:
     if before == after or path in _SKIPPED:
         return
     if isinstance(before, dict) and isinstance(after, dict):
         for key in sorted({**before, **after}):
-            _compare(f"{path}.{key}" if path else key, before.get(key), after.get(key), paths)
+            _collect_changed_paths(
+                f"{path}.{key}" if path else key, before.get(key), after.get(key), paths
+            )
     elif isinstance(before, list) and isinstance(after, list):
         for index in range(max(len(before), len(after))):
             old = before[index] if index < len(before) else None
             new = after[index] if index < len(after) else None
             name = (new or old or {}).get("type") or (new or old or {}).get("name") if isinstance(
                 new or old, dict) else None  # fmt: skip
-            _compare(f"{path}[{name or index}]", old, new, paths)
+            _collect_changed_paths(f"{path}[{name or index}]", old, new, paths)
     else:
         text = "removed" if after is None else str(after)
         paths.append(f"{path}: {text[:80]}")

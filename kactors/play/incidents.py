@@ -33,7 +33,7 @@ _HELD_S: Final = 10.0
 AHEAD_S: Final = 45.0
 
 
-def _always(_view: View) -> bool:
+def _always_true(_view: View) -> bool:
     return True
 
 
@@ -62,7 +62,7 @@ class Incident:
     cause: str
     remedy: str
     script: tuple[Step, ...]
-    solved: Callable[[View], bool] = _always
+    solved: Callable[[View], bool] = _always_true
 
 
 def _release(at_s: float = _BREAKS_S + 2) -> SetImage:
@@ -70,13 +70,13 @@ def _release(at_s: float = _BREAKS_S + 2) -> SetImage:
     return SetImage("web", image="web:2", at_s=at_s)
 
 
-def _object(api_version: str, kind: str, name: str, **fields: Any) -> Object:
+def _new_object(api_version: str, kind: str, name: str, **fields: Any) -> Object:
     metadata = {"name": name, **fields.pop("metadata", {})}
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
 
 
 _DOWN: Final = "Users report that the shop is down: calls of the Service web fail."
-_WEBHOOK: Final = _object(
+_WEBHOOK: Final = _new_object(
     "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "image-policy",
     webhooks=[{
         "name": "image-policy.example.com",
@@ -87,10 +87,10 @@ _WEBHOOK: Final = _object(
         "timeoutSeconds": 5,
     }],
 )  # fmt: skip
-_QUOTA: Final = _object("v1", "ResourceQuota", "team-budget", metadata={"namespace": "default"},
+_QUOTA: Final = _new_object("v1", "ResourceQuota", "team-budget", metadata={"namespace": "default"},
                         spec={"hard": {"pods": "0"}})  # fmt: skip
 _TAINT: Final = {"spec": {"taints": [{"key": "maintenance", "effect": "NoExecute"}]}}
-_URGENT: Final = _object("scheduling.k8s.io/v1", "PriorityClass", "urgent", value=1_000_000)
+_URGENT: Final = _new_object("scheduling.k8s.io/v1", "PriorityClass", "urgent", value=1_000_000)
 _BATCH: Final = deployment(
     "batch",
     6,
@@ -228,7 +228,7 @@ def standing(played: PlayedCluster, *, tell: bool = False) -> dict[str, Any]:
     incident, begun_s = played.incident
     since_s = begun_s + _BREAKS_S
     samples = [sample for sample in played.environment.timeline.samples if sample.at_s >= since_s]
-    bad = [sample.at_s for sample in samples if _lost(sample.calls.get("web", {}))]
+    bad = [sample.at_s for sample in samples if _failed_call_count(sample.calls.get("web", {}))]
     quiet_s = played.now_s - max(bad, default=since_s)
     mended = quiet_s >= _HELD_S and incident.solved(played.environment.view())
     result: dict[str, Any] = {
@@ -242,5 +242,5 @@ def standing(played: PlayedCluster, *, tell: bool = False) -> dict[str, Any]:
     return result
 
 
-def _lost(calls: dict[str, int]) -> int:
+def _failed_call_count(calls: dict[str, int]) -> int:
     return sum(count for outcome, count in calls.items() if outcome != "served")

@@ -137,7 +137,7 @@ class _LivePage:
         self.history.add(change)
         self.records.changed(change)
         if change.resource == "pods":
-            self.pods[f"{change.namespace}/{change.name}"] = _pod(change.after)
+            self.pods[f"{change.namespace}/{change.name}"] = _node_and_state(change.after)
 
     def whole(self) -> dict[str, Any]:
         """Return the complete state, for a newly opened page."""
@@ -149,7 +149,7 @@ class _LivePage:
             "scenario": self._name,
             "live": True,
             "hosts": hosts,
-            "pods": {"/".join(key): _pod(pod) for key, pod in pods},
+            "pods": {"/".join(key): _node_and_state(pod) for key, pod in pods},
         }
 
     def changes(self) -> dict[str, Any]:
@@ -183,7 +183,7 @@ class _LivePage:
         return self.questions.answer(name, arguments)
 
 
-def _pod(pod: Object | None) -> list[str] | None:
+def _node_and_state(pod: Object | None) -> list[str] | None:
     return None if pod is None else [field(pod, "spec", "nodeName", default=""), pod_state(pod)]
 
 

@@ -82,7 +82,7 @@ class ObjectQuestions:
         rows: list[list[str]] = []
         wanted = search.lower()
         total = 0
-        for (namespace, name), obj in self._of(kind).items():
+        for (namespace, name), obj in self._objects_of_kind(kind).items():
             state = _state_of(kind, obj)
             if wanted in f"{namespace}/{name} {state}".lower():
                 total += 1
@@ -95,7 +95,7 @@ class ObjectQuestions:
 
     def object(self, kind: str, name: str, namespace: str = "") -> dict[str, Any]:
         """Return an object as YAML, its history and its events."""
-        obj = self._of(kind).get((namespace, name))
+        obj = self._objects_of_kind(kind).get((namespace, name))
         shown = without(obj, "metadata", "managedFields") if obj is not None else None
         text = yaml.safe_dump(shown, sort_keys=False, allow_unicode=True) if shown else ""
         about = f"/{name}"
@@ -148,7 +148,7 @@ class ObjectQuestions:
         placement = DumpedCluster(dump, seed=self._seed).explain(name, namespace)
         return {**answer, "conclusion": placement.conclusion, "rows": list(placement)[:LISTED_MAX]}
 
-    def _of(self, kind: str) -> Mapping[tuple[str, str], Object]:
+    def _objects_of_kind(self, kind: str) -> Mapping[tuple[str, str], Object]:
         try:
             return self._truth.objects(kind)
         except KeyError:

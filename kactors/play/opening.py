@@ -110,7 +110,7 @@ def _of_dump(path: Path) -> Opening:
     scenario = Scenario(
         name=path.name.partition(".")[0],
         topology=stand_ins.topology,
-        workload=_objects(stand_ins.surroundings),
+        workload=_object_tuple(stand_ins.surroundings),
         script=tuple(script),
         come_up_s=_COME_UP_S,
     )
@@ -123,5 +123,5 @@ def _of_dump(path: Path) -> Opening:
     return Opening(scenario, ahead_s=30.0, notes=notes)
 
 
-def _objects(objects: Any) -> tuple[dict[str, Any], ...]:
+def _object_tuple(objects: Any) -> tuple[dict[str, Any], ...]:
     return tuple(objects)

@@ -43,7 +43,9 @@ class Outside:
     def open(self, number: int) -> None:
         """Connect a new client to a healthy apiserver."""
         machine = self._cluster.world.hosts[ADMIN_HOST].machine
-        connection = _Connection(self._master(number), partial(self._send, number), self._answered)
+        connection = _Connection(
+            self._master(number), partial(self._send_to_client, number), self._answered
+        )
         self._connections[number] = connection
         machine.spawn(connection.run, name=f"client {number}")
 
@@ -66,7 +68,7 @@ class Outside:
         """Return whether a client is waiting for a quick response."""
         return any(connection.waits(now_ns) for connection in self._connections.values())
 
-    def _send(self, number: int, data: bytes | None) -> None:
+    def _send_to_client(self, number: int, data: bytes | None) -> None:
         if number in self._connections:
             if data is None:
                 del self._connections[number]
@@ -101,19 +103,22 @@ class _Connection:
         self._heard_ns = 0
 
     def waits(self, now_ns: int) -> bool:
+        """Return whether the client is waiting for a response."""
         if self._conversation.upgraded:
             return now_ns - self._heard_ns < _REPLY_NS
         return self._conversation.waits
 
     def feed(self, data: bytes, now_ns: int) -> None:
+        """Pass the client's data to the simulated apiserver."""
         self._heard_ns = now_ns
         self._conversation.sent(data)
-        self._put(data)
+        self._enqueue_piece(data)
 
     def end(self) -> None:
-        self._put(None)
+        """Mark the end of the client's data."""
+        self._enqueue_piece(None)
 
-    def _put(self, piece: bytes | None) -> None:
+    def _enqueue_piece(self, piece: bytes | None) -> None:
         self._pieces.append(piece)
         if self._waiter is not None:
             self._waiter.wake(None)

@@ -68,30 +68,32 @@ class PageServer:
                 request = exchange.request
                 path, _, query = request.target.partition("?")
                 if request.header(b"host") not in allowed or not path.startswith(f"/{key}/"):
-                    return _text(404, "not found: open the address that `kactors play` printed")
-                return await self._handle(exchange, path.removeprefix(f"/{key}/"), query)
+                    return _text_response(
+                        404, "not found: open the address that `kactors play` printed"
+                    )
+                return await self._route_request(exchange, path.removeprefix(f"/{key}/"), query)
 
             wall_ns = current_host().clock.wall_ns
             await HttpConnection(stream, handle, HttpLimits(), wall_ns).run()
 
         return serve
 
-    async def _handle(self, exchange: Exchange, path: str, query: str) -> Response | None:
+    async def _route_request(self, exchange: Exchange, path: str, query: str) -> Response | None:
         request = exchange.request
         if path == "changes":
             await exchange.respond(200, _EVENTS, self._watch)
             return None
         if path.startswith("ask/"):
             if request.method != "POST":
-                return _text(405, "send a POST")
-            return await self._ask(path.removeprefix("ask/"), request.body)
+                return _text_response(405, "send a POST")
+            return await self._run_command(path.removeprefix("ask/"), request.body)
         if path == "report":
             text = await self._command("report", dict(parse_qsl(query)))
             headers = (_SAFE[0][0], _SAFE[0][1].replace(b"'self'", b"'self' 'unsafe-inline'", 1))
             return Response(200, text.encode(), "text/html; charset=utf-8", (headers, *_SAFE[1:]))
         return _file(path or "index.html")
 
-    async def _ask(self, name: str, body: bytes) -> Response:
+    async def _run_command(self, name: str, body: bytes) -> Response:
         try:
             arguments = orjson.loads(body or b"{}")
             if not isinstance(arguments, dict):
@@ -112,11 +114,11 @@ class PageServer:
             send, receive = trio.open_memory_channel[bytes](_BEHIND_MAX)
             self._watching[number] = send
             try:
-                await out(_event("whole", await self._command("picture", {})))
+                await out(_server_sent_event("whole", await self._command("picture", {})))
                 async for data in receive:
                     await out(data)
             except CannotPlay as problem:
-                await out(_event("failed", {"text": str(problem)}))
+                await out(_server_sent_event("failed", {"text": str(problem)}))
                 await trio.sleep(1)
             finally:
                 self._watching.pop(number, None)
@@ -125,7 +127,7 @@ class PageServer:
         """Send a change to every open page; a slow page gets the complete state again."""
         if not self._watching:
             return
-        data = _event("whole" if kind == "ready" else "change", picture)
+        data = _server_sent_event("whole" if kind == "ready" else "change", picture)
         for number, send in list(self._watching.items()):
             try:
                 send.send_nowait(data)
@@ -134,11 +136,11 @@ class PageServer:
                 send.close()
 
 
-def _event(name: str, value: Any) -> bytes:
+def _server_sent_event(name: str, value: Any) -> bytes:
     return b"event: %b\ndata: %b\n\n" % (name.encode(), orjson.dumps(value))
 
 
-def _text(status: int, text: str) -> Response:
+def _text_response(status: int, text: str) -> Response:
     return Response(status, text.encode(), "text/plain; charset=utf-8", _SAFE)
 
 
@@ -151,5 +153,5 @@ def _file(name: str) -> Response:
     file = resources.files("kactors.play").joinpath("page", name)
     kind = _TYPES.get(name.rpartition(".")[2])
     if "/" in name or kind is None or not file.is_file():
-        return _text(404, "not found")
+        return _text_response(404, "not found")
     return Response(200, file.read_bytes(), f"{kind}; charset=utf-8", _SAFE)

@@ -38,9 +38,9 @@ class Picture:
         self._pods: dict[str, list[str] | None] = {}
         self._nodes: dict[str, str] = {}
         self._hosts = ""
-        played.environment.truth.on_change.append(self._changed)
+        played.environment.truth.on_change.append(self._on_change)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         after = change.after
         if change.resource == "pods":
             key = f"{change.namespace}/{change.name}"

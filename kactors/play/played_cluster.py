@@ -71,7 +71,7 @@ class MessagesSeen(Digest):
                         "at_ns": time_ns,
                         "source": "/".join(source),
                         "target": "/".join(target),
-                        "text": _described(payload),
+                        "text": _describe_payload(payload),
                     }
                 )
                 if len(rows) >= _LISTED:
@@ -79,7 +79,7 @@ class MessagesSeen(Digest):
         return rows
 
 
-def _described(payload: bytes) -> str:
+def _describe_payload(payload: bytes) -> str:
     try:
         return repr(decode(payload))[:_TEXT]
     except (WireError, ValueError, TypeError):
@@ -189,7 +189,7 @@ class PlayedCluster:
         self._load.start()
         self._clients.start()
         environment.start_load()
-        self._inject(scenario.plan)
+        self._inject_plan(scenario.plan)
         environment.admin.start(scenario.script)
         self._next_look_ns = self.now_ns + _LOOK_NS
 
@@ -243,7 +243,7 @@ class PlayedCluster:
             CannotPlay: the fault is impossible.
         """
         new_input = Input(self.now_ns, kind, connection, data, text)
-        self._apply(new_input)
+        self._apply_input(new_input)
         return new_input
 
     def replay(self, inputs: Iterable[Input], to_ns: int) -> None:
@@ -252,10 +252,10 @@ class PlayedCluster:
             if recorded.at_ns > to_ns:
                 break
             self.run_to(recorded.at_ns)
-            self._apply(recorded)
+            self._apply_input(recorded)
         self.run_to(to_ns)
 
-    def _apply(self, recorded: Input) -> None:
+    def _apply_input(self, recorded: Input) -> None:
         match recorded.kind:
             case "open":
                 self._outside.open(recorded.connection)
@@ -264,7 +264,7 @@ class PlayedCluster:
             case "end":
                 self._outside.end(recorded.connection)
             case "fault":
-                self._inject(self._checked(recorded.text))
+                self._inject_plan(self._parse_checked_plan(recorded.text))
             case "incident":
                 incident = incident_numbered(recorded.text)
                 self.incident = (incident, self.now_s)
@@ -276,7 +276,7 @@ class PlayedCluster:
                 self._outside.end_all()
                 self._futures.abandon(self.environment.truth.revision, recorded.connection)
 
-    def _checked(self, text: str) -> FaultPlan:
+    def _parse_checked_plan(self, text: str) -> FaultPlan:
         plan = FaultPlan((parse_fault(text),))
         try:
             plan.check((*self.scenario.hosts, *self.environment.world.roles))
@@ -284,7 +284,7 @@ class PlayedCluster:
             raise CannotPlay(str(problem)) from problem
         return plan
 
-    def _inject(self, plan: FaultPlan) -> None:
+    def _inject_plan(self, plan: FaultPlan) -> None:
         if plan:
             injector = Injector(SimTarget(self.environment.world), plan)
             self.environment.injectors.append(injector)

@@ -111,7 +111,7 @@ def steps_of(writes: Iterable[Done]) -> tuple[list[Step], list[str]]:
         if target is None or target.resource in _QUIET:
             continue
         try:
-            step = _step(done, target)
+            step = _step_for_request(done, target)
         except (ApiError, KeyError, TypeError, ValueError):
             step = None
         if step is None:
@@ -135,7 +135,7 @@ def _without_cordons(steps: list[Step]) -> Iterator[Step]:
             yield step
 
 
-def _step(done: Done, target: Place) -> Step | None:
+def _step_for_request(done: Done, target: Place) -> Step | None:
     request, at_s = done.request, round(done.at_s, 3)
     if target.subresource == "eviction":
         return Drain(done.node, at_s=at_s) if done.node else None
@@ -153,17 +153,17 @@ def _step(done: Done, target: Place) -> Step | None:
             at_s=at_s,
         )
     if request.method == "PATCH":
-        return _patch(target, decode_patch(body_of(request)), media_type_of(request), at_s)
+        return _patch_step(target, decode_patch(body_of(request)), media_type_of(request), at_s)
     body: Any = decode_request(body_of(request))
     if target.subresource == "scale":
-        return _scale(target, body["spec"]["replicas"], at_s)
+        return _scale_step(target, body["spec"]["replicas"], at_s)
     return Apply((_wanted(body, target),), at_s=at_s) if not target.subresource else None
 
 
-def _patch(target: Place, body: Any, media_type: str, at_s: float) -> Step:
+def _patch_step(target: Place, body: Any, media_type: str, at_s: float) -> Step:
     replicas = field(body, "spec", "replicas", default=None) if isinstance(body, dict) else None
     if target.subresource == "scale" and replicas is not None:
-        return _scale(target, replicas, at_s)
+        return _scale_step(target, replicas, at_s)
     if target.resource == "nodes" and isinstance(body, dict) and list(body) == ["spec"]:
         match body["spec"]:
             case {"unschedulable": True}:
@@ -183,7 +183,7 @@ def _patch(target: Place, body: Any, media_type: str, at_s: float) -> Step:
     )
 
 
-def _scale(target: Place, replicas: int, at_s: float) -> Scale:
+def _scale_step(target: Place, replicas: int, at_s: float) -> Scale:
     namespace = target.namespace or "default"
     return Scale(
         target.name, kind=target.resource, namespace=namespace, replicas=replicas, at_s=at_s

@@ -96,7 +96,7 @@ def _fields(saved: Scenario, played: PlayedCluster) -> Iterator[str]:
         if field.name == "goals" and not value:
             yield _GOALS.format(examples="\n".join(_examples(played)))
         elif value != getattr(defaults, field.name):
-            yield f"    {field.name}={_shown(value)},"
+            yield f"    {field.name}={_as_source(value)},"
 
 
 def _examples(played: PlayedCluster) -> Iterator[str]:
@@ -109,13 +109,13 @@ def _examples(played: PlayedCluster) -> Iterator[str]:
     yield '        # Always("nothing has two leaders", NoTwoLead()),'
 
 
-def _shown(value: Any) -> str:
+def _as_source(value: Any) -> str:
     if isinstance(value, Topology) and value == Topology.of(value.masters, value.nodes):
         return f"Topology.of(masters={value.masters}, nodes={value.nodes})"
     if hasattr(value, "to_python"):
         text = value.to_python()
     elif isinstance(value, tuple) and value and not isinstance(value[0], str):
-        items = "".join(f"    {_indented(_shown(item))},\n" for item in value)
+        items = "".join(f"    {_indented(_as_source(item))},\n" for item in value)
         text = f"(\n{items})"
     elif isinstance(value, dict):
         text = pformat(value, width=_WIDTH, sort_dicts=False)

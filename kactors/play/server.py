@@ -76,7 +76,7 @@ class PlayServer:
         self._page = PageServer(self.command)
         directory.make()
         self._check_free()
-        self._sockets = [self._listening(path) for path in (directory.world, directory.control)]
+        self._sockets = [self._listen_at(path) for path in (directory.world, directory.control)]
 
     def _check_free(self) -> None:
         """Raise an error if another server uses the directory."""
@@ -90,7 +90,7 @@ class PlayServer:
         )
 
     @staticmethod
-    def _listening(path: Any) -> socket.socket:
+    def _listen_at(path: Any) -> socket.socket:
         path.unlink(missing_ok=True)
         listener = socket.socket(socket.AF_UNIX)
         with unix_address(path) as address:
@@ -142,6 +142,7 @@ class PlayServer:
 
     @staticmethod
     async def _accept(listener: Listener, serve: Callable[[ByteStream], Awaitable[None]]) -> None:
+        """Accept connections forever, and serve each in a task."""
         async with trio.open_nursery() as nursery:
             while True:
                 nursery.start_soon(serve, await listener.accept())
@@ -186,11 +187,11 @@ class PlayServer:
                     try:
                         client.send_nowait(frame["data"])
                     except trio.WouldBlock:
-                        self._end(frame["connection"])
+                        self._close_client(frame["connection"])
                     except trio.BrokenResourceError:
                         pass
             case "end":
-                self._end(frame["connection"])
+                self._close_client(frame["connection"])
             case "starting":
                 if frame["text"] != self._last_message:
                     self._last_message = frame["text"]
@@ -198,7 +199,7 @@ class PlayServer:
             case "tick" | "ready":
                 self._page.tell(frame["kind"], frame["picture"])
 
-    def _end(self, number: int) -> None:
+    def _close_client(self, number: int) -> None:
         client = self._clients.pop(number, None)
         if client is not None:
             client.close()
@@ -275,6 +276,6 @@ class PlayServer:
             begins = worlds.begins  # its instant is exact, what people are shown is rounded
             to_ns = begins.at_ns + round(max(to_s - begins.at_s, 0.0) * NANOSECONDS)
         for number in tuple(self._clients):
-            self._end(number)
+            self._close_client(number)
         await worlds.back(to_ns)
         return await worlds.ask("status", {}) | {"digest_there": worlds.now.get("digest", "")}

@@ -88,7 +88,7 @@ class Worlds:
         try:
             while data := await stream.receive_some(_READ):
                 for frame in frames.feed(data):
-                    await self._heard(stream, frame)
+                    await self._handle_frame(stream, frame)
         except (trio.BrokenResourceError, trio.ClosedResourceError):
             pass
         self.snapshots = [snapshot for snapshot in self.snapshots if snapshot._stream is not stream]
@@ -97,6 +97,7 @@ class Worlds:
             self._lost("the simulation has ended unexpectedly")
 
     def _lost(self, why: str) -> None:
+        """Record why the world has failed, and release everything that waits for it."""
         self.failed = self.failed or why
         self.ready.set()
         self._copied.set()
@@ -104,7 +105,7 @@ class Worlds:
             waiting.close()
         self._answers.clear()
 
-    async def _heard(self, stream: trio.SocketStream, frame: Frame) -> None:
+    async def _handle_frame(self, stream: trio.SocketStream, frame: Frame) -> None:
         match frame["kind"]:
             case "world":
                 self._current, self._pid = stream, frame["pid"]

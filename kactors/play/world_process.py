@@ -112,7 +112,9 @@ class _World:
                 text = str(problem) if isinstance(problem, CannotPlay) else traceback.format_exc()
                 send_frame(self._link, {"kind": "failed", "text": text})
                 return
-            self._say({"kind": "ready", "picture": self.picture.whole() | self._paces()})
+            self._queue_frame(
+                {"kind": "ready", "picture": self.picture.whole() | self._pace_state()}
+            )
             self._pace.anchor(monotonic(), self.played.now_ns)
             self._follow()
             gc.collect()
@@ -145,16 +147,16 @@ class _World:
         if not self._hear(0.0 if runs else 0.1 if pace.stopped else 0.01):
             return False
         if runs:
-            self._run(goal)
+            self._advance_towards(goal)
         self._end_forwards()
         if now_s - self._tick_s >= _TICK_S:
-            self._tick(now_s)
-        self._flush()
+            self._report_progress(now_s)
+        self._flush_frames()
         if self._ran_s >= _SNAPSHOT_S and self._settings.snapshots:
             self._keep_snapshot()
         return True
 
-    def _run(self, goal: int) -> None:
+    def _advance_towards(self, goal: int) -> None:
         played = self.played
         begun_s = monotonic()
         until = min(goal, played.now_ns + self._step_ns)
@@ -176,22 +178,22 @@ class _World:
         for until_ns, number in list(self._forwards):
             if now_ns >= until_ns or self.played.ended:
                 self._forwards.remove((until_ns, number))
-                self._answer(number, self.status())
+                self._queue_answer(number, self.status())
 
-    def _tick(self, now_s: float) -> None:
+    def _report_progress(self, now_s: float) -> None:
         since_s, from_ns, _ = self._ratio
         if now_s - since_s >= 1.0:
             reached = (self.played.now_ns - from_ns) / 1e9 / (now_s - since_s) if since_s else 0.0
             self._ratio = (now_s, self.played.now_ns, reached)
         self._tick_s = now_s
-        self._say({"kind": "tick", "picture": self.picture.changes() | self._paces()})
+        self._queue_frame({"kind": "tick", "picture": self.picture.changes() | self._pace_state()})
         for pid in list(self._copies):
             with suppress(ChildProcessError):
                 if os.waitpid(pid, os.WNOHANG) == (0, 0):
                     continue
             self._copies.remove(pid)
 
-    def _paces(self) -> dict[str, Any]:
+    def _pace_state(self) -> dict[str, Any]:
         pace = self._pace
         return {
             "speed": pace.speed,
@@ -205,14 +207,14 @@ class _World:
         """Send an apiserver's data to an external client."""
         self._emitted = True
         if data is None:
-            self._say({"kind": "end", "connection": connection})
+            self._queue_frame({"kind": "end", "connection": connection})
         else:
-            self._say({"kind": "data", "connection": connection, "data": data})
+            self._queue_frame({"kind": "data", "connection": connection, "data": data})
 
-    def _say(self, frame: Frame) -> None:
+    def _queue_frame(self, frame: Frame) -> None:
         self._out += pack(frame)
 
-    def _flush(self) -> None:
+    def _flush_frames(self) -> None:
         if self._out:
             self._link.sendall(self._out)
             self._out.clear()
@@ -226,38 +228,40 @@ class _World:
             self._waiting += self._frames.feed(data)
         frames, self._waiting = self._waiting, []
         for frame in frames:
-            self._take(frame)
+            self._handle_frame(frame)
         return True
 
-    def _take(self, frame: Frame) -> None:
+    def _handle_frame(self, frame: Frame) -> None:
         kind = frame["kind"]
         if kind == "busy":
             self._pace.busy = frame["busy"]
         elif kind in {"open", "data", "end"}:
             self._pace.heard(monotonic())
-            self._record(kind, frame["connection"], frame.get("data", b""))
+            self._record_input(kind, frame["connection"], frame.get("data", b""))
         elif kind == "ask":
             try:
                 self._obey(frame["number"], frame["name"], frame["arguments"])
             except CannotPlay as problem:
-                self._answer(frame["number"], error=str(problem))
+                self._queue_answer(frame["number"], error=str(problem))
             except Exception as problem:  # noqa: BLE001 - a question must not end the cluster
                 traceback.print_exc()
-                self._answer(frame["number"], error=f"{type(problem).__name__}: {problem}")
+                self._queue_answer(frame["number"], error=f"{type(problem).__name__}: {problem}")
 
-    def _record(self, kind: Any, connection: int = 0, data: bytes = b"", text: str = "") -> None:
+    def _record_input(
+        self, kind: Any, connection: int = 0, data: bytes = b"", text: str = ""
+    ) -> None:
         new_input = self.played.take(kind, connection, data, text)
         self._taken += 1
-        self._say({"kind": "input", "input": new_input.plain()})
+        self._queue_frame({"kind": "input", "input": new_input.plain()})
 
-    def _answer(self, number: int, value: Any = None, error: str = "") -> None:
-        self._say({"kind": "answer", "number": number, "value": value, "error": error})
+    def _queue_answer(self, number: int, value: Any = None, error: str = "") -> None:
+        self._queue_frame({"kind": "answer", "number": number, "value": value, "error": error})
 
     # -- commands ------------------------------------------------------------------------
 
     def status(self) -> dict[str, Any]:
         """Return the time, the speed and the leaders."""
-        return self.picture.now() | self._paces() | {"digest": self.played.digest}
+        return self.picture.now() | self._pace_state() | {"digest": self.played.digest}
 
     def _obey(self, number: int, name: str, arguments: dict[str, Any]) -> None:
         """Execute a command or query."""
@@ -265,7 +269,7 @@ class _World:
         if played.ended and name in {"forward", "step", "fault"}:
             raise CannotPlay(f"the simulation has ended: {played.ended}: go back in time")
         if name in self.questions:
-            self._answer(number, self.questions.answer(name, arguments))
+            self._queue_answer(number, self.questions.answer(name, arguments))
             return
         match name:
             case "forward":
@@ -274,15 +278,15 @@ class _World:
                 self._forwards.append((until_ns, number))
                 return
             case "step":
-                self._answer(number, self._step())
+                self._queue_answer(number, self._step())
                 return
             case "picture":
-                self._answer(number, self.picture.whole() | self._paces())
+                self._queue_answer(number, self.picture.whole() | self._pace_state())
                 return
             case _:
                 self._change(name, arguments)
         pace.anchor(monotonic(), played.now_ns)
-        self._answer(number, self.status())
+        self._queue_answer(number, self.status())
 
     def _change(self, name: str, arguments: dict[str, Any]) -> None:
         """Change the speed or the state of the cluster."""
@@ -297,12 +301,12 @@ class _World:
                 pace.speed, pace.stopped = float(arguments["speed"]), False
             case "fault":
                 fault = parse_fault(arguments["text"], arguments.get("seconds"))
-                self._record("fault", text=repr(fault))
+                self._record_input("fault", text=repr(fault))
                 played.run_to(played.now_ns + 1)
             case "rehearse":
                 self._rehearse(arguments["name"])
             case "heal":
-                self._record("heal")
+                self._record_input("heal")
                 played.run_to(played.now_ns + 1)
             case "status":
                 pass
@@ -315,7 +319,7 @@ class _World:
             raise CannotPlay(
                 "this cluster is not made for it: start with `kactors play --incident`"
             )
-        self._record("incident", text=name)
+        self._record_input("incident", text=name)
         self._pace.until_ns = self.played.now_ns + round(AHEAD_S * NANOSECONDS)
 
     def _step(self) -> dict[str, Any]:
@@ -345,7 +349,7 @@ class _World:
         if not self._settings.snapshots:
             return
         self._ran_s = 0.0
-        self._flush()
+        self._flush_frames()
         sys.stdout.flush()
         sys.stderr.flush()
         gc.freeze()  # a search for garbage would write to every object, and copy all memory
@@ -384,10 +388,10 @@ class _World:
         self._taken += len(inputs)
         self._out.clear()  # what was answered then was answered
         digest = self.played.digest
-        self._record("rewind", frame["revision"])
+        self._record_input("rewind", frame["revision"])
         self._pace = Pace(speed=frame["speed"], stopped=frame["stopped"])
         self._pace.anchor(monotonic(), self.played.now_ns)
         self._follow()
-        picture = self.picture.whole() | self._paces() | {"digest": digest}
-        self._say({"kind": "ready", "picture": picture})
-        self._flush()
+        picture = self.picture.whole() | self._pace_state() | {"digest": digest}
+        self._queue_frame({"kind": "ready", "picture": picture})
+        self._flush_frames()

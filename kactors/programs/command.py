@@ -40,7 +40,7 @@ def is_python(line: str) -> bool:
 @cache
 def _is_console_script(name: str, _search_path: tuple[str, ...]) -> bool:
     """Look a command up once: reading all packages takes longer than starting an executable."""
-    return "/" not in name and bool(_entry_points(name))
+    return "/" not in name and bool(_console_scripts_named(name))
 
 
 def split_env(words: Sequence[str]) -> tuple[dict[str, str], list[str]]:
@@ -60,7 +60,7 @@ def split_env(words: Sequence[str]) -> tuple[dict[str, str], list[str]]:
     return {}, list(words)
 
 
-def _entry_points(name: str) -> Any:
+def _console_scripts_named(name: str) -> Any:
     return entry_points(group="console_scripts", name=name)
 
 
@@ -83,7 +83,7 @@ def parse(line: str) -> Command:
         if not Path(name).is_file():
             raise ProgramError(f"there is no file {name!r}: give its path")
         return Command(tuple(words), lambda: _run_script(name))
-    entry_points = _entry_points(name)
+    entry_points = _console_scripts_named(name)
     if not entry_points:
         raise ProgramError(
             f"{name!r} is neither a command of an installed Python package nor an executable: "

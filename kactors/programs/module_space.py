@@ -137,7 +137,7 @@ def _is_installed(top: str) -> bool:
     return False
 
 
-def _place_of(module: Any) -> str:
+def _location_of(module: Any) -> str:
     search_path = getattr(module, "__path__", None)
     with suppress(Exception):
         if search_path:
@@ -152,7 +152,7 @@ def is_private(name: str) -> bool:
         return True
     if top in sys.stdlib_module_names or top in _OURS or top in _LARGE or top in _TABLE.needed:
         return False
-    location = _place_of(sys.modules.get(top) or sys.modules.get(name))
+    location = _location_of(sys.modules.get(top) or sys.modules.get(name))
     if not location or (top.startswith("_") and _LIBRARY.search(location) is not None):
         return False  # made by Python itself, or by a package in C
     return not _in_c(location)

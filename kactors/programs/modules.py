@@ -29,7 +29,7 @@ class Own:
     value: Callable[[Mapping[str, str]], Any]
 
 
-def _kubeconfig(environment: Mapping[str, str]) -> str:
+def _kubeconfig_path(environment: Mapping[str, str]) -> str:
     return environment.get("KUBECONFIG", "~/.kube/config")
 
 
@@ -41,8 +41,8 @@ _OWN: Final = tuple(
     own
     for client in ("kubernetes", "kubernetes_asyncio")
     for own in (
-        Own(f"{client}.config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig),
-        Own(f"{client}.config.kube_config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig),
+        Own(f"{client}.config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig_path),
+        Own(f"{client}.config.kube_config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig_path),
         Own(f"{client}.client.configuration", "Configuration._default", _none),
     )
 )
@@ -107,7 +107,7 @@ def _install() -> None:
     """Do nothing, because the program's policy already creates simulated loops."""
 
 
-def _run(main: Coroutine[Any, Any, Any], *, debug: bool | None = None, **_: Any) -> Any:
+def _asyncio_run(main: Coroutine[Any, Any, Any], *, debug: bool | None = None, **_: Any) -> Any:
     return asyncio.run(main, debug=debug)
 
 
@@ -128,6 +128,6 @@ def uvloop() -> ModuleType:
     module: Any = ModuleType("uvloop", "Event loops of simulated hosts.")
     module.Loop = ProgramLoop
     module.EventLoopPolicy = _EventLoopPolicy
-    module.install, module.run, module.new_event_loop = _install, _run, _new_event_loop
+    module.install, module.run, module.new_event_loop = _install, _asyncio_run, _new_event_loop
     module.__version__ = "0.0.0"
     return module  # type: ignore[no-any-return]

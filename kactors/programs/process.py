@@ -176,6 +176,7 @@ class Process:
         return await self._run(ProgramThread(self, function))
 
     async def _run(self, thread: ProgramThread) -> ProgramThread:
+        """Run a thread until it ends, and return it."""
         self._main = self._main or thread
         self._threads[thread] = None
         try:
@@ -229,6 +230,7 @@ class Process:
         return [thread for thread in self._threads if thread.nap is not None]
 
     async def _guarded(self, run: Callable[[], Any]) -> None:
+        """Call ``run`` in the next turn, unless the process has died."""
         await sleep(0.0)
         if not self.dead:
             await run()
@@ -347,13 +349,13 @@ class OpenFiles:
 
     def flush(self) -> None:
         """Flush all file objects, as Python does at exit."""
-        for file in self._in_order():
+        for file in self._open_by_descriptor():
             with suppress(OSError, ValueError):
                 file.flush()
 
     def lose(self) -> None:
         """Close all files without flushing them, and release their locks."""
-        files = self._in_order()
+        files = self._open_by_descriptor()
         if files:
             nowhere = os.open(os.devnull, os.O_RDWR)
             for file in files:
@@ -363,7 +365,7 @@ class OpenFiles:
             os.close(nowhere)
         self._files.clear()
 
-    def _in_order(self) -> list[Any]:
+    def _open_by_descriptor(self) -> list[Any]:
         numbered = []
         for file in self._files:
             if not file.closed:

@@ -145,6 +145,7 @@ class Program:
             await sleep(self._restart_after)
 
     async def _live_once(self) -> Exit:
+        """Run the program once, and return how it ended."""
         machine: Any = self.host.machine
         await sleep(START_SECONDS)
         self._lives += 1

@@ -65,10 +65,12 @@ class ProgramServer(asyncio.AbstractServer):
         if not self._serving and self._backlog is not None:
             self._serving = True
             context = copy_context()
-            self._backlog.changed = lambda: self._loop.call_from_outside(self._accept, context)
-            self._accept()
+            self._backlog.changed = lambda: self._loop.call_from_outside(
+                self._accept_pending, context
+            )
+            self._accept_pending()
 
-    def _accept(self) -> None:
+    def _accept_pending(self) -> None:
         while self._backlog is not None and (endpoint := self._backlog.next()) is not None:
             self._loop.process.owns(endpoint)
             protocol = self._factory()
@@ -85,9 +87,9 @@ class ProgramServer(asyncio.AbstractServer):
     def detach(self) -> None:
         """Count the end of a connection."""
         self._open -= 1
-        self._wake()
+        self._wake_close_waiters()
 
-    def _wake(self) -> None:
+    def _wake_close_waiters(self) -> None:
         if self._backlog is None and not self._open:
             for waiter in self._waiters:
                 if not waiter.done():
@@ -102,7 +104,7 @@ class ProgramServer(asyncio.AbstractServer):
             self._serving = False
             if self._forever is not None and not self._forever.done():
                 self._forever.cancel()
-            self._wake()
+            self._wake_close_waiters()
 
     async def wait_closed(self) -> None:
         """Wait until the server is closed and all connections have ended."""

@@ -56,7 +56,7 @@ class ProgramThread:
         self.result: Any = None
         self.error: BaseException | None = None
         self._function = function
-        self._greenlet = greenlet(self._body)
+        self._greenlet = greenlet(self._run_function)
         self._waiter: Waiter[None] | None = None
         self._woken = self._deaf = False
         self._asked = 0
@@ -66,7 +66,7 @@ class ProgramThread:
         self._running_loop: asyncio.AbstractEventLoop | None = None
         self._hooks = _NO_HOOKS
 
-    def _body(self) -> None:
+    def _run_function(self) -> None:
         try:
             self.result = self._function()
         except GreenletExit:
@@ -165,7 +165,7 @@ class ProgramThread:
 
     def wait(self, seconds: float | None) -> None:
         """Wait until `wake` is called, at most for so many seconds."""
-        self._yield(seconds, deaf=False)
+        self._switch_to_scheduler(seconds, deaf=False)
         self._woken = False
 
     def wait_until(self, condition: Callable[[], bool], timeout: float) -> bool:
@@ -187,11 +187,11 @@ class ProgramThread:
         """Let virtual time pass."""
         self.until, self.nap = self.process.monotonic() + seconds, object()
         try:
-            self._yield(seconds, deaf=True)
+            self._switch_to_scheduler(seconds, deaf=True)
         finally:
             self.nap = None
 
-    def _yield(self, seconds: float | None, *, deaf: bool) -> None:
+    def _switch_to_scheduler(self, seconds: float | None, *, deaf: bool) -> None:
         process = self.process
         if process.dead:
             raise GreenletExit

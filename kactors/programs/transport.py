@@ -83,7 +83,7 @@ class StreamTransport(asyncio.Transport):
         self.set_protocol(protocol)
         if server is not None:
             server.attach()
-        endpoint.changed = self._wake
+        endpoint.changed = self._schedule_pump
         loop.call_soon(protocol.connection_made, self)
         loop.call_soon(self._pump)
         if waiter is not None:
@@ -94,7 +94,7 @@ class StreamTransport(asyncio.Transport):
 
     # -- events of the network -----------------------------------------------------------
 
-    def _wake(self) -> None:
+    def _schedule_pump(self) -> None:
         if not self._pumping:
             self._pumping = True
             self._loop.call_from_outside(self._pump, self._context)
@@ -104,12 +104,12 @@ class StreamTransport(asyncio.Transport):
         self._pumping = False
         if self._lost:
             return
-        self._flush()
+        self._flush_buffer()
         while self._reading and not self._closing:
             data = self._endpoint.pull(READ_BYTES)
             if not data:
                 break
-            self._receive(data)
+            self._deliver_to_protocol(data)
         if not self._endpoint.unread:
             self._look_for_the_end()
 
@@ -122,7 +122,7 @@ class StreamTransport(asyncio.Transport):
             if not self._protocol.eof_received():
                 self.close()
 
-    def _receive(self, data: bytes) -> None:
+    def _deliver_to_protocol(self, data: bytes) -> None:
         protocol: Any = self._protocol
         if not isinstance(protocol, asyncio.BufferedProtocol):
             protocol.data_received(data)
@@ -135,7 +135,7 @@ class StreamTransport(asyncio.Transport):
             rest = rest[size:]
             protocol.buffer_updated(size)
 
-    def _flush(self) -> None:
+    def _flush_buffer(self) -> None:
         if self._endpoint.error is not None:
             return
         if self._buffer:
@@ -157,9 +157,9 @@ class StreamTransport(asyncio.Transport):
         self._loop.process.disowns(self._endpoint)
         self._endpoint.close()
         if not self._loop.is_closed():  # else it is garbage that closes
-            self._loop.call_soon(self._say_lost, error)
+            self._loop.call_soon(self._call_connection_lost, error)
 
-    def _say_lost(self, error: BaseException | None) -> None:
+    def _call_connection_lost(self, error: BaseException | None) -> None:
         try:
             self._protocol.connection_lost(error)
         finally:
@@ -208,7 +208,7 @@ class StreamTransport(asyncio.Transport):
         """Close the writing half once everything has been sent."""
         if not self._ending and not self._closing:
             self._ending = True
-            self._flush()
+            self._flush_buffer()
 
     def can_write_eof(self) -> bool:
         """Return True."""

@@ -90,7 +90,7 @@ class Wire(_Pair):
     def pump(self) -> None:
         """Move bytes in both directions, as far as there is room."""
         self.send()
-        self._receive()
+        self._forward_to_socket()
 
     def send(self) -> None:
         """Send what the program has written, as far as there is room."""
@@ -112,7 +112,7 @@ class Wire(_Pair):
             if self._out:
                 return
 
-    def _receive(self) -> None:
+    def _forward_to_socket(self) -> None:
         endpoint = self.endpoint
         while self._in or endpoint.unread:
             self._in = self._in or endpoint.pull(_BYTES)

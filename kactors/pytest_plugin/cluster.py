@@ -119,7 +119,7 @@ class Cluster:
         self.timeline = TextTimeline(environment)
         self.failed_calls = FailedCalls(environment, self._writers.keys)
         self._stored: dict[str, list[Object]] = {}
-        environment.truth.on_change.append(self._remember)
+        environment.truth.on_change.append(self._record_version)
         self.steps: ProgramSteps | None = None
         if followed:
             masters = options.cluster.master_names
@@ -142,7 +142,7 @@ class Cluster:
         """
         objects = [obj for source in manifests for obj in read_manifests(source, self._folder)]
         self._wait_a_while()
-        self.timeline.add(f"applied: {', '.join(map(_label, objects))}")
+        self.timeline.add(f"applied: {', '.join(map(_kind_and_name, objects))}")
         return self._insist(lambda: self.simulated.apply(*objects))
 
     def images(self, *paths: str | Path) -> None:
@@ -161,7 +161,7 @@ class Cluster:
 
     def delete(self, resource: str, name: str, namespace: str = "default") -> None:
         """Delete an object, as an administrator, without waiting until it is gone."""
-        plural = self._plural(resource)
+        plural = self._resolve_plural(resource)
         served = next(
             candidate
             for candidate in self._environment.truth.resources()
@@ -257,7 +257,7 @@ class Cluster:
         """
         __tracebackhide__ = True
         for _ in range(int(seconds)):
-            self._second()
+            self._run_one_second()
         if seconds % 1:
             self.simulated.world.run_for(seconds % 1)
 
@@ -282,7 +282,7 @@ class Cluster:
         __tracebackhide__ = True
         chaos_ends_s = self._begin_part()
         while self._environment.clock.now_s < chaos_ends_s:
-            self._second()
+            self._run_one_second()
         self._chaos_ends_s = None
         self.faults.heal_drawn()
         now_ns = self.simulated.world.simulation.kernel.now_ns
@@ -291,7 +291,7 @@ class Cluster:
         left_s, faults_left_s = int(timeout), _FAULTS_LAST_S
         while left_s > 0:
             fault = self.faults.waits_for(now_ns)
-            self._second()
+            self._run_one_second()
             self.check_programs()
             # Time under a fault does not count against the timeout, which is for the recovery.
             if fault and faults_left_s:
@@ -338,7 +338,7 @@ class Cluster:
         return [
             deep_copy(obj)
             for (object_namespace, _), obj in self._environment.truth.objects(
-                self._plural(resource)
+                self._resolve_plural(resource)
             ).items()
             if namespace in (None, object_namespace) and wanted <= dict(labels_of(obj)).items()
         ]
@@ -355,7 +355,7 @@ class Cluster:
 
     def get(self, resource: str, name: str, namespace: str = "default") -> Object | None:
         """Return an object as it is stored now; ``None`` if there is none."""
-        objects = self._environment.truth.objects(self._plural(resource))
+        objects = self._environment.truth.objects(self._resolve_plural(resource))
         obj = objects.get((namespace, name)) or objects.get(("", name))
         return None if obj is None else deep_copy(obj)
 
@@ -371,7 +371,7 @@ class Cluster:
         """
         return [
             deep_copy(obj)
-            for obj in self._stored.get(self._plural(resource), ())
+            for obj in self._stored.get(self._resolve_plural(resource), ())
             if name in ("", obj["metadata"]["name"])
         ]
 
@@ -389,7 +389,7 @@ class Cluster:
 
     # -- inside ------------------------------------------------------------------------------
 
-    def _second(self) -> None:
+    def _run_one_second(self) -> None:
         __tracebackhide__ = True
         environment = self._environment
         with environment.bugs_found():
@@ -437,11 +437,12 @@ class Cluster:
             frame = frame.f_back
         return line
 
-    def _remember(self, change: Change) -> None:
+    def _record_version(self, change: Change) -> None:
         if change.after is not None and change.resource not in SIGNS_OF_LIFE:
             self._stored.setdefault(change.resource, []).append(change.after)
 
     def _watch(self, writer: Writer) -> None:
+        """Register a host that writes to the API, and arm the faults that name it."""
         if writer.host not in self._writers:
             machine = self.simulated.world.hosts[writer.host].machine
             machine.on_change.append(partial(self.timeline.host_changed, writer.host))
@@ -459,7 +460,7 @@ class Cluster:
         path = self._folder / word
         return str(path) if path.is_file() else word
 
-    def _plural(self, word: str) -> str:
+    def _resolve_plural(self, word: str) -> str:
         try:
             return REGISTRY.by_name(word).plural
         except UnknownKind:
@@ -481,5 +482,5 @@ class Cluster:
             self._environment.violations.append(Violation("test", "test", text, now_s))
 
 
-def _label(obj: Object) -> str:
+def _kind_and_name(obj: Object) -> str:
     return f"{obj.get('kind', '?')}/{(obj.get('metadata') or {}).get('name', '?')}"

@@ -29,13 +29,13 @@ class FailedCalls:
         #: The time, the caller, and the failure or the name that was not found.
         self._calls: list[tuple[float, str, FailedConnection | str]] = []
         network = environment.world.network.tcp
-        network.on_failure.append(self._failed)
-        network.on_unknown_name.append(self._unknown)
+        network.on_failure.append(self._on_call_failed)
+        network.on_unknown_name.append(self._on_unknown_name)
         #: The time of the first request that each missing right has stopped, by its description.
         self.refusals: dict[str, float] = {}
-        environment.records.on_forbidden.append(self._forbidden)
+        environment.records.on_forbidden.append(self._on_forbidden)
 
-    def _forbidden(self, user: User, request: ApiRequest) -> None:
+    def _on_forbidden(self, user: User, request: ApiRequest) -> None:
         names = self._environment.world.network.tcp.names
         address = "" if request.origin is None else request.origin.address
         for program in self._programs():
@@ -45,14 +45,14 @@ class FailedCalls:
                 now_s = self._environment.clock.now_s
                 self.refusals.setdefault(f"{program} was refused: {right}", now_s)
 
-    def _failed(self, endpoint: Endpoint) -> None:
+    def _on_call_failed(self, endpoint: Endpoint) -> None:
         caller = endpoint.stack
         in_pod = caller.node is not caller
         if (in_pod or caller.name in self._programs()) and (call := FailedConnection.of(endpoint)):
             name = f"pod {caller.name.removeprefix('default/')}" if in_pod else caller.name
             self._calls.append((self._environment.clock.now_s, name, call))
 
-    def _unknown(self, program: str, name: str) -> None:
+    def _on_unknown_name(self, program: str, name: str) -> None:
         if program in self._programs():
             self._calls.append((self._environment.clock.now_s, program, name))
 

@@ -157,7 +157,7 @@ class LiveCluster:
         began = changed = time.monotonic()
         before: Any = None
         while time.monotonic() - began < timeout:
-            self._restart()
+            self._restart_exited_programs()
             now = self._state()
             if now != before:
                 before, changed = now, time.monotonic()
@@ -180,9 +180,9 @@ class LiveCluster:
                     program.signal(signal.SIGSTOP)
                     time.sleep(2.0 * self._chance.random())
                     program.signal(signal.SIGCONT)
-                self._restart()
+                self._restart_exited_programs()
 
-    def _restart(self) -> None:
+    def _restart_exited_programs(self) -> None:
         for program in self._programs:
             if program.process.poll() is not None:
                 program.start()
@@ -241,14 +241,14 @@ def _wait_until_ready(process: "subprocess.Popen[bytes]", log: Path) -> None:
     until = time.monotonic() + _START_S
     while process.poll() is None and time.monotonic() < until:
         lines = log.read_text(encoding="utf-8", errors="replace").splitlines()
-        if any(_event(line) == "ready" for line in lines):
+        if any(_event_of_line(line) == "ready" for line in lines):
             return
         time.sleep(_LOOK_S)
     text = log.read_text(encoding="utf-8", errors="replace")[-2000:]
     raise KactorsError(f"the live cluster did not come up: {text}")
 
 
-def _event(line: str) -> str:
+def _event_of_line(line: str) -> str:
     try:
         event: str = json.loads(line).get("event", "")
     except ValueError:  # a line that is only half written, or no JSON
@@ -303,20 +303,22 @@ class LiveApi:
 
     def apply(self, manifest: Object) -> Object:
         """Create or update an object from a manifest."""
-        resource = self._kind(manifest["apiVersion"], manifest["kind"])
+        resource = self._discover_kind(manifest["apiVersion"], manifest["kind"])
         metadata = manifest["metadata"]
-        path = self._path(resource, metadata.get("namespace", "default"))
+        path = self._collection_path(resource, metadata.get("namespace", "default"))
         query = "?fieldManager=test&force=true"
         applied: Object = self.call("PATCH", f"{path}/{metadata['name']}{query}", manifest)
         return applied
 
     def delete(self, word: str, name: str, namespace: str) -> None:
         """Delete an object."""
-        self.call("DELETE", f"{self._path(self.find(word), namespace)}/{name}")
+        self.call("DELETE", f"{self._collection_path(self.find(word), namespace)}/{name}")
 
     def objects(self, word: str, namespace: str | None) -> list[Object]:
         """Return the objects of a kind; of all namespaces unless one is given."""
-        items: list[Object] = self.call("GET", self._path(self.find(word), namespace))["items"]
+        items: list[Object] = self.call("GET", self._collection_path(self.find(word), namespace))[
+            "items"
+        ]
         return items
 
     def find(self, word: str) -> _Kind:
@@ -325,7 +327,7 @@ class LiveApi:
         Raises:
             KactorsError: no resource matches.
         """
-        for base in self._groups():
+        for base in self._group_version_paths():
             for resource in self.call("GET", base)["resources"]:
                 names = (
                     resource["name"],
@@ -339,12 +341,12 @@ class LiveApi:
                     return _Kind(base, resource["name"], resource["namespaced"])
         raise KactorsError(f"the cluster has nothing that is called {word!r}")
 
-    def _groups(self) -> Iterator[str]:
+    def _group_version_paths(self) -> Iterator[str]:
         yield "/api/v1"
         for group in self.call("GET", "/apis")["groups"]:
             yield f"/apis/{group['preferredVersion']['groupVersion']}"
 
-    def _kind(self, api_version: str, kind: str) -> _Kind:
+    def _discover_kind(self, api_version: str, kind: str) -> _Kind:
         base = f"/apis/{api_version}" if "/" in api_version else f"/api/{api_version}"
         for resource in self.call("GET", base)["resources"]:
             if resource["kind"] == kind and "/" not in resource["name"]:
@@ -352,7 +354,7 @@ class LiveApi:
         raise KactorsError(f"the cluster has no {kind} of {api_version}")
 
     @staticmethod
-    def _path(kind: _Kind, namespace: str | None) -> str:
+    def _collection_path(kind: _Kind, namespace: str | None) -> str:
         if kind.namespaced and namespace is not None:
             return f"{kind.base}/namespaces/{namespace}/{kind.plural}"
         return f"{kind.base}/{kind.plural}"

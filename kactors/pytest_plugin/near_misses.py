@@ -88,28 +88,28 @@ class NearMisses:
                 return _of_names(description, address, self._started, occurrence)
             case ActorDied(address=address):
                 return _of_names(f"actor {address} has ended", address, self._died, occurrence)
-        return self._of_messages(pattern, occurrence)
+        return self._explain_message_trigger(pattern, occurrence)
 
-    def _of_messages(self, pattern: Messages, occurrence: int) -> str:
+    def _explain_message_trigger(self, pattern: Messages, occurrence: int) -> str:
         wanted = (pattern.tag, pattern.source, pattern.target)
         earlier = self._earlier[pattern]
         since = self._messages - earlier
         count = sum(n for kind, n in since.items() if _is_of_kind(wanted, kind))
         before = sum(n for kind, n in earlier.items() if _is_of_kind(wanted, kind))
-        description = _describe(*wanted)
+        description = _describe_pattern(*wanted)
         hint = f" Before the fault was injected there were {before}: inject it earlier?"
         if not count:
             near = sorted(since, key=lambda kind: _likeness(wanted, kind), reverse=True)
-            lines = [f"{_describe(*kind)} ({_times(since[kind])})" for kind in near]
+            lines = [f"{_describe_pattern(*kind)} ({_times_text(since[kind])})" for kind in near]
             text = f"No {description} was sent." + (hint if before else "")
-            return f"{text} The nearest: {_few(lines)}." if lines else text
+            return f"{text} The nearest: {_join_first_few(lines)}." if lines else text
         names = [name for name, _ in pattern.where]
         asked = tuple(value for _, value in pattern.where)
         if not asked:
             return _too_few(f"{description} was sent", count, occurrence)
         values = self._fields[pattern]
         if values[asked]:
-            description = f"{description} with {_fields(names, asked)} was sent"
+            description = f"{description} with {_fields_text(names, asked)} was sent"
             return _too_few(description, values[asked], occurrence)
         near_values = sorted(
             (other for other in values if other != asked),
@@ -117,11 +117,11 @@ class NearMisses:
             reverse=True,
         )
         lines = [
-            f"{_fields(names, candidate)} ({_times(values[candidate])})"
+            f"{_fields_text(names, candidate)} ({_times_text(values[candidate])})"
             for candidate in near_values
         ]
-        text = f"No {description} had {_fields(names, asked)}.{hint if before else ''}"
-        return f"{text} The nearest: {_few(lines)}."
+        text = f"No {description} had {_fields_text(names, asked)}.{hint if before else ''}"
+        return f"{text} The nearest: {_join_first_few(lines)}."
 
 
 def _value(message: object, name: str, wanted: object) -> object:
@@ -154,21 +154,21 @@ def _likeness(wanted: Sequence[str], actual: Sequence[Any]) -> float:
     )
 
 
-def _describe(tag: str, source: str, target: str) -> str:
+def _describe_pattern(tag: str, source: str, target: str) -> str:
     noun = "message" if tag == "*" else f"{tag!r} message"
     origin = "" if source == "*" else f" from {source}"
     return f"{noun}{origin}" + ("" if target == "*" else f" to {target}")
 
 
-def _fields(names: Iterable[str], values: Iterable[object]) -> str:
+def _fields_text(names: Iterable[str], values: Iterable[object]) -> str:
     return ", ".join(f"{name}={value!r}" for name, value in zip(names, values, strict=True))
 
 
-def _few(texts: Sequence[str]) -> str:
+def _join_first_few(texts: Sequence[str]) -> str:
     return "; ".join(texts[:_SHOWN])
 
 
-def _times(count: int) -> str:
+def _times_text(count: int) -> str:
     return "once" if count == 1 else f"{count} times"
 
 
@@ -176,8 +176,8 @@ def _too_few(description: str, count: int, occurrence: int) -> str:
     """Return the message for an event that occurred too few times."""
     description = description[0].upper() + description[1:]
     if count >= occurrence:
-        return f"{description} {_times(count)}, but none arrived."
-    return f"{description} {_times(count)}, and the fault waits for number {occurrence}."
+        return f"{description} {_times_text(count)}, but none arrived."
+    return f"{description} {_times_text(count)}, and the fault waits for number {occurrence}."
 
 
 def _of_names(description: str, wanted: str, counts: Counter[str], occurrence: int) -> str:
@@ -186,8 +186,8 @@ def _of_names(description: str, wanted: str, counts: Counter[str], occurrence: i
     if count:
         return _too_few(description, count, occurrence)
     near = sorted(counts, key=lambda name: _likeness((wanted,), (name,)), reverse=True)
-    lines = [f"{name} ({_times(counts[name])})" for name in near]
-    return f"No {description}." + (f" The nearest: {_few(lines)}." if lines else "")
+    lines = [f"{name} ({_times_text(counts[name])})" for name in near]
+    return f"No {description}." + (f" The nearest: {_join_first_few(lines)}." if lines else "")
 
 
 def _is_named(wanted: str, name: str) -> bool:

@@ -20,11 +20,11 @@ class BadMarker(KactorsError):
     """The marker ``kactors`` has invalid arguments."""
 
 
-def _oracles(oracles: Iterable[Any]) -> tuple[Any, ...]:
+def _oracle_tuple(oracles: Iterable[Any]) -> tuple[Any, ...]:
     return tuple(oracles)
 
 
-def _seeds(seeds: Any) -> Any:
+def _normalize_seeds(seeds: Any) -> Any:
     return tuple(seeds) if isinstance(seeds, list | range) else seeds
 
 
@@ -50,13 +50,15 @@ class Options:
         live: run the test once, against a live cluster in real time.
     """
 
-    seeds: int | tuple[int, ...] | None = attrs.field(default=None, converter=_seeds)
+    seeds: int | tuple[int, ...] | None = attrs.field(default=None, converter=_normalize_seeds)
     storm: str | Storm | FaultPlan | None = CONTROLLER
     masters: int = 1
     nodes: int = 1
     topology: Topology | None = None
     chaos: float = 10.0
-    oracles: tuple[Callable[[Scene], Oracle], ...] = attrs.field(default=(), converter=_oracles)
+    oracles: tuple[Callable[[Scene], Oracle], ...] = attrs.field(
+        default=(), converter=_oracle_tuple
+    )
     live: bool = False
 
     def __attrs_post_init__(self) -> None:

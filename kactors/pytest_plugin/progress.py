@@ -33,19 +33,19 @@ class Progress:
         self.text = text
         if self._terminal:
             # The cursor goes back, so that pytest's own output takes the place of this.
-            self._write(f"\x1b[K {text}\x1b[{len(text) + 1}D")
+            self._write_uncaptured(f"\x1b[K {text}\x1b[{len(text) + 1}D")
         elif monotonic() - self._shown_s >= _LINE_S:
             self._shown_s = monotonic()
-            self._write(f" [{text}]")
+            self._write_uncaptured(f" [{text}]")
 
     def end(self, text: str = "") -> None:
         """Remove the progress line; print a last text in its place, if one is given."""
         if self._terminal:
-            self._write("\x1b[K")
+            self._write_uncaptured("\x1b[K")
         if text:
-            self._write(f" [{text}]\n")
+            self._write_uncaptured(f" [{text}]\n")
 
-    def _write(self, text: str) -> None:
+    def _write_uncaptured(self, text: str) -> None:
         if self._quiet or self._capture is None:
             return
         with self._capture.global_and_fixture_disabled():

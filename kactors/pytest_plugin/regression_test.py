@@ -66,7 +66,7 @@ def regression_test(
     wanted: list[ast.AST] = [function]
     for outer_class in outer:
         head, members = _class(lines, outer_class)
-        text = "\n\n".join([head, *(_text(lines, member) for member in members), text])
+        text = "\n\n".join([head, *(_source_of(lines, member) for member in members), text])
         wanted += [*outer_class.decorator_list, *outer_class.bases, *members]
     names = _used(wanted) | _named_fixtures(tree, wanted)
     module: Any = getattr(item, "module", None)
@@ -108,8 +108,8 @@ def _first_line(node: ast.stmt) -> int:
     return min([node.lineno, *(decorator.lineno for decorator in decorators or ())])
 
 
-def _text(lines: Sequence[str], node: ast.stmt) -> str:
-    return "\n".join(lines[_first_line(node) - 1 : _end(node)])
+def _source_of(lines: Sequence[str], node: ast.stmt) -> str:
+    return "\n".join(lines[_first_line(node) - 1 : _last_line(node)])
 
 
 class _Test:
@@ -163,7 +163,12 @@ class _Test:
         inner: ast.AST | None = self._function
         while inner is not None:
             inner = next(
-                (child for child in _statements(inner) if child.lineno <= line <= _end(child)), None
+                (
+                    child
+                    for child in _statements(inner)
+                    if child.lineno <= line <= _last_line(child)
+                ),
+                None,
             )
             if inner is not None:
                 statement = inner
@@ -185,7 +190,7 @@ def _statements(node: ast.AST) -> Iterator[ast.stmt]:
             yield from child.body
 
 
-def _end(node: ast.stmt) -> int:
+def _last_line(node: ast.stmt) -> int:
     return node.end_lineno or node.lineno
 
 

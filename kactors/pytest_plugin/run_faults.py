@@ -174,7 +174,7 @@ class RunFaults:
 
         Faults that name a role such as ``@leader`` are included.
         """
-        spans = self._spans()
+        spans = self._spans_by_fault()
         return {
             position: fault
             for position, fault in self._chosen.items()
@@ -185,11 +185,11 @@ class RunFaults:
     def own(self) -> tuple[str, ...]:
         """Return the test's own faults that have begun, as text."""
         drawn_texts = self._armed.values()
-        return tuple(text for text in sorted(self._spans()) if text not in drawn_texts)
+        return tuple(text for text in sorted(self._spans_by_fault()) if text not in drawn_texts)
 
     def by_part(self) -> tuple[FaultsOfPart, ...]:
         """Return the random faults that have begun, as a test would inject them."""
-        spans, begun = self._spans(), self.begun()
+        spans, begun = self._spans_by_fault(), self.begun()
         return tuple(
             FaultsOfPart(
                 line,
@@ -202,7 +202,7 @@ class RunFaults:
             for part, line in enumerate(self._lines)
         )
 
-    def _spans(self) -> dict[str, FiredFault]:
+    def _spans_by_fault(self) -> dict[str, FiredFault]:
         return {repr(span.fault): span for injector in self.injectors for span in injector.spans()}
 
 

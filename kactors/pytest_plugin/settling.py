@@ -115,7 +115,7 @@ def delays_of_program(program: Any) -> Iterator[Delay]:
             task = None if handle.cancelled() else _task_of(handle)
             frames = [] if task is None else list(_frames(task.get_coro()))
             if _only_waits(frames):
-                site = tuple(map(_place_in, frames))
+                site = tuple(map(_site_of, frames))
                 text = f"{program.name} waits in {_place(site)}"
                 yield Delay(handle, (program.name, *site), handle.when() - now, text)
     for thread in process.sleeping():
@@ -181,14 +181,14 @@ def _only_waits(frames: list[FrameType]) -> bool:
     return innermost.f_code.co_filename.endswith(_PAUSES)
 
 
-def _place_in(frame: FrameType) -> tuple[str, str, int]:
+def _site_of(frame: FrameType) -> tuple[str, str, int]:
     return frame.f_code.co_filename, frame.f_code.co_name, frame.f_lineno
 
 
 def _outwards(frame: Any) -> Iterator[tuple[str, str, int]]:
     """Yield file, function and line of a thread's frames, from the innermost one."""
     while frame is not None:
-        yield _place_in(frame)
+        yield _site_of(frame)
         frame = frame.f_back
 
 
@@ -231,7 +231,7 @@ class Settling:
         self._change = ""
         self._quiet_s = 0
         self._alone: dict[tuple[str, str, str], int] = {}
-        environment.truth.on_change.append(self._changed)
+        environment.truth.on_change.append(self._on_change)
 
     def begin(self) -> None:
         """Ignore everything that happened before."""
@@ -239,7 +239,7 @@ class Settling:
         self._alone.clear()
         self._delays.changed()
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         if is_heartbeat(change):
             return
         if self._quiet_s:

@@ -24,7 +24,7 @@ class TextTimeline:
         self._entries: list[tuple[int, str]] = []
         self._writes: list[tuple[int, str]] = []
         self._exits: dict[int, int] = {}
-        environment.truth.on_change.append(self._changed)
+        environment.truth.on_change.append(self._on_change)
 
     def add(self, text: str) -> None:
         """Record something that happens now."""
@@ -47,7 +47,7 @@ class TextTimeline:
             self.add(f"{program.name} ended with status {ending.status}")
         self._exits[id(program)] = len(program.exits)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         if change.resource in _LEFT_OUT:
             return
         if change.before is None:

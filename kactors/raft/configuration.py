@@ -81,25 +81,25 @@ class Configuration:
     @property
     def electorate(self) -> tuple[int, ...]:
         """All voters, including the outgoing ones of a joint configuration."""
-        return _ordered((*self.voters, *self.outgoing)) if self.outgoing else self.voters
+        return _sorted_unique((*self.voters, *self.outgoing)) if self.outgoing else self.voters
 
     @property
     def members(self) -> tuple[int, ...]:
         """All members to which the log is replicated."""
-        return _ordered((*self.voters, *self.outgoing, *self.learners))
+        return _sorted_unique((*self.voters, *self.outgoing, *self.learners))
 
     def is_voter(self, member: int) -> bool:
         """Return whether ``member`` votes in either half of the configuration."""
         return member in self.voters or member in self.outgoing
 
     def __str__(self) -> str:
-        text = _listed(self.voters)
+        text = _members_text(self.voters)
         if self.outgoing:
-            text += f"&&{_listed(self.outgoing)}"
+            text += f"&&{_members_text(self.outgoing)}"
         if self.learners:
-            text += f" learners={_listed(self.learners)}"
+            text += f" learners={_members_text(self.learners)}"
         if self.learners_next:
-            text += f" learners_next={_listed(self.learners_next)}"
+            text += f" learners_next={_members_text(self.learners_next)}"
         return text + (" auto-leave" if self.auto_leave else "")
 
 
@@ -113,7 +113,7 @@ def changed(configuration: Configuration, change: ConfChange) -> Configuration:
         return leave_joint(configuration)
     if configuration.joint:
         raise ConfChangeRefused(f"found {configuration}", reason=ConfRefusal.JOINT)
-    target = _altered(configuration, change.changes)
+    target = _apply_changes(configuration, change.changes)
     if needs_joint(configuration, target, change.transition):
         return enter_joint(
             configuration, change, auto_leave=change.transition is not Transition.EXPLICIT
@@ -123,7 +123,7 @@ def changed(configuration: Configuration, change: ConfChange) -> Configuration:
 
 def needs_joint(before: Configuration, after: Configuration, transition: Transition) -> bool:
     """Return whether changing from ``before`` to ``after`` requires a joint configuration."""
-    return transition is not Transition.AUTO or _voters_altered(before, after) > 1
+    return transition is not Transition.AUTO or _changed_voter_count(before, after) > 1
 
 
 def enter_joint(
@@ -139,7 +139,7 @@ def enter_joint(
         outgoing=configuration.voters,
         auto_leave=auto_leave,
     )
-    return _altered(joint, change.changes)
+    return _apply_changes(joint, change.changes)
 
 
 def leave_joint(configuration: Configuration) -> Configuration:
@@ -152,11 +152,11 @@ def leave_joint(configuration: Configuration) -> Configuration:
         raise ConfChangeRefused(f"found {configuration}", reason=ConfRefusal.NOT_JOINT)
     return Configuration(
         voters=configuration.voters,
-        learners=_ordered((*configuration.learners, *configuration.learners_next)),
+        learners=_sorted_unique((*configuration.learners, *configuration.learners_next)),
     )
 
 
-def _altered(configuration: Configuration, changes: Iterable[MemberChange]) -> Configuration:
+def _apply_changes(configuration: Configuration, changes: Iterable[MemberChange]) -> Configuration:
     voters, learners = list(configuration.voters), list(configuration.learners)
     staged = list(configuration.learners_next)
     for change in changes:
@@ -175,21 +175,21 @@ def _altered(configuration: Configuration, changes: Iterable[MemberChange]) -> C
     if not voters:
         raise ConfChangeRefused(f"found {configuration}", reason=ConfRefusal.NO_VOTERS)
     return Configuration(
-        voters=_ordered(voters),
-        learners=_ordered(learners),
+        voters=_sorted_unique(voters),
+        learners=_sorted_unique(learners),
         outgoing=configuration.outgoing,
-        learners_next=_ordered(staged),
+        learners_next=_sorted_unique(staged),
         auto_leave=configuration.auto_leave,
     )
 
 
-def _voters_altered(before: Configuration, after: Configuration) -> int:
+def _changed_voter_count(before: Configuration, after: Configuration) -> int:
     return len(set(before.voters) ^ set(after.voters))
 
 
-def _ordered(members: Iterable[int]) -> tuple[int, ...]:
+def _sorted_unique(members: Iterable[int]) -> tuple[int, ...]:
     return tuple(sorted(set(members)))
 
 
-def _listed(members: Iterable[int]) -> str:
+def _members_text(members: Iterable[int]) -> str:
     return f"({' '.join(map(str, members))})"

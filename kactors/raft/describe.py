@@ -58,24 +58,24 @@ def describe_change(change: ConfChange) -> str:
     return " ".join((*parts, change.transition.name.lower()))
 
 
-def _log_end(message: RequestVote | PreVote) -> str:
+def _describe_log_end(message: RequestVote | PreVote) -> str:
     last = f"last={message.last_log_index}/{message.last_log_term}"
     return f"{last} commit={message.commit_index}/{message.commit_term}"
 
 
-def _request_vote(message: RequestVote) -> str:
-    return _log_end(message) + (" transfer" if message.transfer else "")
+def _describe_request_vote(message: RequestVote) -> str:
+    return _describe_log_end(message) + (" transfer" if message.transfer else "")
 
 
 def _request_vote_reply(message: RequestVoteReply) -> str:
-    return _verdict(message)
+    return _describe_vote_reply(message)
 
 
 def _pre_vote_reply(message: PreVoteReply) -> str:
-    return f"for={message.campaign_term} {_verdict(message)}"
+    return f"for={message.campaign_term} {_describe_vote_reply(message)}"
 
 
-def _verdict(message: RequestVoteReply | PreVoteReply) -> str:
+def _describe_vote_reply(message: RequestVoteReply | PreVoteReply) -> str:
     verdict = "granted" if message.granted else "refused"
     return f"{verdict} commit={message.commit_index}/{message.commit_term}"
 
@@ -88,20 +88,20 @@ def _append_entries(message: AppendEntries) -> str:
 
 def _append_entries_reply(message: AppendEntriesReply) -> str:
     if message.success:
-        return f"match={message.index}" + _recovering(message.disk)
+        return f"match={message.index}" + _recovering_suffix(message.disk)
     hint = f"refused={message.index} hint={message.hint_index}/{message.hint_term}"
-    return hint + _recovering(message.disk)
+    return hint + _recovering_suffix(message.disk)
 
 
-def _heartbeat(message: Heartbeat) -> str:
+def _describe_heartbeat(message: Heartbeat) -> str:
     return f"commit={message.commit_index} round={message.round}"
 
 
-def _heartbeat_reply(message: HeartbeatReply) -> str:
-    return f"round={message.round}" + _recovering(message.disk)
+def _describe_heartbeat_reply(message: HeartbeatReply) -> str:
+    return f"round={message.round}" + _recovering_suffix(message.disk)
 
 
-def _install_snapshot(message: InstallSnapshot) -> str:
+def _describe_install_snapshot(message: InstallSnapshot) -> str:
     snapshot, end = message.snapshot, message.offset + len(message.data)
     text = f"snapshot={snapshot.index}/{snapshot.term} bytes=[{message.offset}, {end})"
     return text + (" done" if message.done else "")
@@ -112,24 +112,24 @@ def _install_snapshot_reply(message: InstallSnapshotReply) -> str:
     return f"snapshot={message.index} chunk={message.chunk_offset} {verdict} want={message.offset}"
 
 
-def _recovering(disk: int) -> str:
+def _recovering_suffix(disk: int) -> str:
     return " recovering" if disk > 0 else ""
 
 
 _DETAILS: Final[dict[type[Message], Callable[[Any], str]]] = {
-    RequestVote: _request_vote,
+    RequestVote: _describe_request_vote,
     RequestVoteReply: _request_vote_reply,
-    PreVote: _log_end,
+    PreVote: _describe_log_end,
     PreVoteReply: _pre_vote_reply,
     AppendEntries: _append_entries,
     AppendEntriesReply: _append_entries_reply,
-    Heartbeat: _heartbeat,
-    HeartbeatReply: _heartbeat_reply,
-    InstallSnapshot: _install_snapshot,
+    Heartbeat: _describe_heartbeat,
+    HeartbeatReply: _describe_heartbeat_reply,
+    InstallSnapshot: _describe_install_snapshot,
     InstallSnapshotReply: _install_snapshot_reply,
     TimeoutNow: lambda _: "",
     TransferLeadership: lambda message: f"to={message.to}",
     Propose: lambda message: f"count={len(message.proposals)}",
-    ReadIndex: lambda message: f"request={message.request}{_recovering(message.recovering)}",
+    ReadIndex: lambda message: f"request={message.request}{_recovering_suffix(message.recovering)}",
     ReadIndexReply: lambda message: f"request={message.request} index={message.index}",
 }

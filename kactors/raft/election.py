@@ -213,14 +213,14 @@ def campaign(raft: "Raft", *, transfer: bool = False) -> None:
 
 
 def _ask_pre_votes(raft: "Raft") -> None:
-    ask = _pre_vote(raft)
+    ask = _pre_vote_message(raft)
     for voter in raft.membership.active.electorate:
         if voter != raft.member:
             raft.send(voter, ask)
     record_vote(raft, raft.member, granted=True)
 
 
-def _pre_vote(raft: "Raft") -> PreVote:
+def _pre_vote_message(raft: "Raft") -> PreVote:
     log = raft.log
     return PreVote(raft.term + 1, log.last_index, log.last_term, log.commit_index, log.commit_term)
 
@@ -352,7 +352,7 @@ def on_pre_vote(raft: "Raft", message: PreVote, sender: int) -> None:
     )
     if granted and goes_first(raft, message, sender):
         granted = False
-        raft.send(sender, _pre_vote(raft))  # it may have shielded the leader when we asked
+        raft.send(sender, _pre_vote_message(raft))  # it may have shielded the leader when we asked
     raft.send(
         sender,
         PreVoteReply(raft.term, message.term, granted, log.commit_index, log.commit_term),

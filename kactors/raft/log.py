@@ -151,7 +151,7 @@ class RaftLog:
         ``low`` must be in ``[first_index, last_index]``.
         """
         high = min(self.last_index + 1, low + max_entries)
-        entries = self._slice(low, high)
+        entries = self._entries_between(low, high)
         size = 0
         for count, entry in enumerate(entries):
             entry_size = entry_bytes(entry)
@@ -162,9 +162,9 @@ class RaftLog:
 
     def entry(self, index: int) -> Entry:
         """Return the entry at ``index``, which must exist."""
-        return self._slice(index, index + 1)[0]
+        return self._entries_between(index, index + 1)[0]
 
-    def _slice(self, low: int, high: int) -> Sequence[Entry]:
+    def _entries_between(self, low: int, high: int) -> Sequence[Entry]:
         offset = self.offset
         if low >= offset:
             return self.unstable[low - offset : high - offset]
@@ -287,10 +287,10 @@ class RaftLog:
             vote_term = write.vote_term or vote_term
             if write.snapshot is not None and write.snapshot is self.snapshot:
                 self.snapshot = None
-            self._durable_to(write.vouches_for)
+            self._mark_durable_to(write.vouches_for)
         return vote_term
 
-    def _durable_to(self, index: int) -> None:
+    def _mark_durable_to(self, index: int) -> None:
         if index >= self.offset:
             del self.unstable[: index + 1 - self.offset]
             self.offset = index + 1

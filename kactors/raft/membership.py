@@ -86,7 +86,7 @@ def propose(raft: "Raft", change: ConfChange) -> int:
     check_not_pending(raft)
     target = changed(raft.membership.active, change)
     check_caught_up(raft, change, target)
-    return _append(raft, change)
+    return _append_change_entry(raft, change)
 
 
 def check_not_pending(raft: "Raft") -> None:
@@ -124,7 +124,7 @@ def check_caught_up(raft: "Raft", change: ConfChange, target: Configuration) -> 
             )
 
 
-def _append(raft: "Raft", change: ConfChange) -> int:
+def _append_change_entry(raft: "Raft", change: ConfChange) -> int:
     if raft.observe is not None:
         trace.changing(raft, change)
     index = raft.log.last_index + 1
@@ -144,7 +144,7 @@ def leave_joint_if_due(raft: "Raft") -> None:
         and raft.membership.pending_index <= raft.log.commit_index
         and raft.transferee is None
     ):
-        _append(raft, ConfChange())
+        _append_change_entry(raft, ConfChange())
 
 
 # Taking effect

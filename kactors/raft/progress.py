@@ -162,7 +162,7 @@ class Progress:
         """True if the member has lost its disk and so counts in no quorum."""
         return self.disk is not None and self.disk > 0
 
-    def _enter(self, state: ProgressState) -> None:
+    def _enter_state(self, state: ProgressState) -> None:
         self.state = state
         self.paused = False
         self.transfer = None
@@ -170,19 +170,19 @@ class Progress:
 
     def become_probe(self, next_index: int | None = None) -> None:
         """Change to state *probe*, from ``next_index`` or the entry after the match index."""
-        self._enter(ProgressState.PROBE)
+        self._enter_state(ProgressState.PROBE)
         self.next_index = max(next_index or 0, self.match_index + 1)
         self.sent_commit = min(self.sent_commit, self.next_index - 1)
 
     def become_replicate(self) -> None:
         """Change to state *replicate*, in which entries are sent without waiting for replies."""
-        self._enter(ProgressState.REPLICATE)
+        self._enter_state(ProgressState.REPLICATE)
         self.next_index = self.match_index + 1
         self.sent_commit = min(self.sent_commit, self.match_index)
 
     def become_snapshot(self, snapshot: SnapshotMetadata) -> None:
         """Change to state *snapshot* and begin the transfer of ``snapshot``."""
-        self._enter(ProgressState.SNAPSHOT)
+        self._enter_state(ProgressState.SNAPSHOT)
         self.transfer = SnapshotTransfer(snapshot)
 
     def restart(self, next_index: int) -> None:

@@ -241,6 +241,7 @@ def holds_lease(raft: "Raft") -> bool:
 
 
 def _serve(raft: "Raft", batch: list[PendingRead], index: int) -> None:
+    """Answer a batch of reads with a confirmed index."""
     raft.reads.count -= len(batch)
     for read in batch:
         if read.requester is None:

@@ -47,10 +47,10 @@ class ReadyBuilder:
             hard_state.commit_index,
         )
         self._saved_soft: tuple[Role, int | None] = (Role.FOLLOWER, None)
-        self._clear()
+        self._reset_batch()
         self.configuration_changed = True
 
-    def _clear(self) -> None:
+    def _reset_batch(self) -> None:
         self.now: list[tuple[int, Message]] = []
         self.promises: list[tuple[int, Message]] = []
         self.chunk_requests: list[ChunkRequest] = []
@@ -112,7 +112,7 @@ class ReadyBuilder:
             raft.membership.active if self.configuration_changed else None,
         )
         self._saved_hard, self._saved_soft = hard, soft
-        self._clear()
+        self._reset_batch()
         if raft.observe is not None:
             trace.ready(raft)
         return ready

@@ -327,7 +327,7 @@ def on_append_entries_reply(raft: "Raft", message: AppendEntriesReply, sender: i
         progress.back_off(message.index, hint)
         return
     if progress.acknowledge(message.index):
-        _resume(raft, progress)
+        _resume_replication(raft, progress)
         if message.index > raft.log.commit_index:
             advance_commit(raft)
         transfer.proceed(raft, sender)
@@ -335,7 +335,7 @@ def on_append_entries_reply(raft: "Raft", message: AppendEntriesReply, sender: i
         progress.become_replicate()
 
 
-def _resume(raft: "Raft", progress: Progress) -> None:
+def _resume_replication(raft: "Raft", progress: Progress) -> None:
     match progress.state:
         case ProgressState.PROBE:
             progress.become_replicate()

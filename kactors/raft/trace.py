@@ -213,13 +213,13 @@ def fields_of(event: TraceEvent) -> dict[str, Any]:
         ],
     }
     if event.message is not None:
-        body["msg"] = _described(event.message, event.source, event.target)
+        body["msg"] = _trace_fields(event.message, event.source, event.target)
     if event.details is not None:
         body["prop"] = event.details
     return body
 
 
-def _described(message: Message, source: int, target: int) -> dict[str, Any]:
+def _trace_fields(message: Message, source: int, target: int) -> dict[str, Any]:
     fields: dict[str, Any] = {
         "type": _TRACED[type(message)][0],
         "term": message.term,

@@ -131,7 +131,7 @@ class SendChannel(_End[T]):
             raise _closed("sending")
         channel = self._channel
         if not channel.receive_ends:
-            raise _broken()
+            raise _broken_error()
         while channel.receivers:
             receiver, _ = channel.receivers.popitem(last=False)
             if receiver.wake((value,)):
@@ -195,7 +195,7 @@ class SendChannel(_End[T]):
         if not channel.send_ends:
             while channel.receivers:
                 receiver, _ = channel.receivers.popitem(last=False)
-                receiver.wake(_ended())
+                receiver.wake(_end_of_channel_error())
 
 
 class ReceiveChannel(_End[T]):
@@ -226,7 +226,7 @@ class ReceiveChannel(_End[T]):
         if channel.items:
             return channel.items.popleft()
         if not channel.send_ends:
-            raise _ended()
+            raise _end_of_channel_error()
         raise WouldBlock("there is nothing to receive")
 
     async def receive(self) -> T:
@@ -282,7 +282,7 @@ class ReceiveChannel(_End[T]):
         if not channel.receive_ends:
             while channel.senders:
                 sender, _ = channel.senders.popitem(last=False)
-                sender.wake(_broken())
+                sender.wake(_broken_error())
             channel.items.clear()
 
     def __aiter__(self) -> Self:
@@ -325,9 +325,9 @@ def _closed(end: str) -> ClosedResourceError:
     return ClosedResourceError(f"this {end} end was closed: use another clone")
 
 
-def _broken() -> BrokenResourceError:
+def _broken_error() -> BrokenResourceError:
     return BrokenResourceError("every receiving end was closed: nothing will be received")
 
 
-def _ended() -> EndOfChannel:
+def _end_of_channel_error() -> EndOfChannel:
     return EndOfChannel("every sending end was closed and nothing is left")

@@ -65,6 +65,7 @@ class HostState(ABC):
         self._on_resume.append(hook)
 
     def _tell(self, event: str) -> None:
+        """Notify the listeners of a change of the host's state."""
         for listener in self.on_change:
             listener(event)
 

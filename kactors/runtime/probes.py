@@ -58,13 +58,13 @@ class Probes:
                 return False
         if not chance.chance(self._fires):
             return False
-        self._hit(name)
+        self._record_hit(name)
         return True
 
     def sometimes(self, name: str, condition: bool = True) -> bool:
         """Count the probe if ``condition`` is true; return the condition."""
         if condition:
-            self._hit(name)
+            self._record_hit(name)
         elif name not in self.hits:
             self.hits[name] = 0
         return condition
@@ -82,7 +82,7 @@ class Probes:
         site = self._sites[name] = chance if chance.chance(self._active) else None
         return site
 
-    def _hit(self, name: str) -> None:
+    def _record_hit(self, name: str) -> None:
         self.hits[name] += 1
         for listener in self.on_hit:
             listener(name)

@@ -91,10 +91,10 @@ class _SmallRandom:
         self._words += words
         self._draws += 1
         if self._draws >= _KEPT_AFTER:
-            self._keep(generator)
+            self._bind_generator(generator)
         return generator
 
-    def _keep(self, generator: Random) -> None:
+    def _bind_generator(self, generator: Random) -> None:
         self._generator = generator
         self.random = generator.random  # type: ignore[method-assign]
         self.getrandbits = generator.getrandbits  # type: ignore[method-assign, assignment]
@@ -110,7 +110,7 @@ class _SmallRandom:
         if name.startswith("__"):
             raise AttributeError(name)
         if self._generator is None:
-            self._keep(self._next(0))
+            self._bind_generator(self._next(0))
         return getattr(self._generator, name)
 
 

@@ -42,7 +42,7 @@ def _problems(
     workload: Iterable[Object], script: Iterable[AnyStep]
 ) -> Iterator[tuple[str, str, str]]:
     """Yield the name of each faulty annotation, the kind of its object, and the error."""
-    objects = [*workload, *(manifest for step in script for manifest in _applied(step))]
+    objects = [*workload, *(manifest for step in script for manifest in _applied_manifests(step))]
     for obj in objects:
         kind, name = obj.get("kind", ""), (obj.get("metadata") or {}).get("name", "")
         for annotation, text in annotation_problems(obj):
@@ -58,5 +58,5 @@ def _problems(
                     yield key, "Pod", f"{unknown_pod_key(key)} ({step.summary})"
 
 
-def _applied(step: AnyStep) -> tuple[Object, ...]:
+def _applied_manifests(step: AnyStep) -> tuple[Object, ...]:
     return step.manifests if isinstance(step, Apply) else ()

@@ -33,7 +33,7 @@ _READS: Final = 5
 _PUTS: Final = 3
 
 
-def _names(names: Iterable[str]) -> tuple[str, ...]:
+def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(names)
 
 
@@ -52,7 +52,7 @@ class Calls:
     """
 
     service: str
-    hosts: tuple[str, ...] = attrs.field(default=(), converter=_names)
+    hosts: tuple[str, ...] = attrs.field(default=(), converter=_name_tuple)
     port: int = attrs.field(default=80, kw_only=True)
     period_s: float = attrs.field(default=1.0, kw_only=True, validator=above(0))
     timeout_s: float = attrs.field(default=2.0, kw_only=True, validator=above(0))
@@ -138,6 +138,7 @@ class ApiLoad:
         self._under_way.clear()
 
     async def _live(self, number: int) -> None:
+        """Run one client, which reads and writes random keys."""
         clients = self._clients
         requester = self._cluster.client(timeout=clients.timeout_s)
         maps = requester.resource("configmaps")
@@ -174,44 +175,44 @@ class _Client:
         draw = self._chance.below(10)
         read = self._read.get(key)
         if draw < _READS or read is None:
-            await self._get(key)
+            await self._read_key(key)
         elif draw < _READS + _PUTS and read[1]:
             await self._put(key)
         else:
-            await self._cas(key, *read)
+            await self._compare_and_swap(key, *read)
 
-    async def _get(self, key: str) -> None:
+    async def _read_key(self, key: str) -> None:
         begun = current_time_ns()
         try:
             config_map = await self._maps.get(key, _NAMESPACE)
             read = (field(config_map, "data", "value"), config_map["metadata"]["resourceVersion"])
         except ApiError as refused:
             if refused.code != 404:
-                self._note(Get(key), begun, error=str(refused))
+                self._record_operation(Get(key), begun, error=str(refused))
                 return
             read = (None, "")
         except ClientError as problem:
-            self._note(Get(key), begun, error=str(problem))
+            self._record_operation(Get(key), begun, error=str(problem))
             return
         self._read[key] = read
-        self._note(Get(key), begun, result=read[0])
+        self._record_operation(Get(key), begun, result=read[0])
 
     async def _put(self, key: str) -> None:
         """Update the object, which always exists."""
-        value = self._value()
-        await self._write(Put(key, value), self._maps.update(_map(key, value)))
+        value = self._next_value()
+        await self._write_and_record(Put(key, value), self._maps.update(_config_map(key, value)))
 
-    async def _cas(self, key: str, value: str | None, version: str) -> None:
-        new = self._value()
-        wanted = _map(key, new)
+    async def _compare_and_swap(self, key: str, value: str | None, version: str) -> None:
+        new = self._next_value()
+        wanted = _config_map(key, new)
         if version:
             wanted["metadata"]["resourceVersion"] = version
             work = self._maps.update(wanted)
         else:
             work = self._maps.create(wanted)
-        await self._write(Cas(key, value, new), work)
+        await self._write_and_record(Cas(key, value, new), work)
 
-    async def _write(self, action: Action, work: Awaitable[Object]) -> None:
+    async def _write_and_record(self, action: Action, work: Awaitable[Object]) -> None:
         begun = current_time_ns()
         swapped = isinstance(action, Cas)
         unknown = Operation(client=self._name, action=action, call_ns=begun, return_ns=None)
@@ -220,17 +221,17 @@ class _Client:
             await work
         except (Conflict, AlreadyExists) as refused:
             if swapped:
-                self._note(action, begun, result=False)
+                self._record_operation(action, begun, result=False)
             else:
-                self._note(action, begun, error=str(refused))
+                self._record_operation(action, begun, error=str(refused))
         except OutcomeUnknown:
             self._end(unknown)
         except (ApiError, ClientError) as refused:
-            self._note(action, begun, error=str(refused))
+            self._record_operation(action, begun, error=str(refused))
         else:
-            self._note(action, begun, result=True if swapped else None)
+            self._record_operation(action, begun, result=True if swapped else None)
 
-    def _note(
+    def _record_operation(
         self, action: Action, begun: int, *, result: object = None, error: str | None = None
     ) -> None:
         done = Operation(
@@ -249,11 +250,11 @@ class _Client:
         if write is not None or isinstance(done.action, Get):
             self._operations.append(done)
 
-    def _value(self) -> str:
+    def _next_value(self) -> str:
         self._count += 1
         return f"{self._name}/{self._count}"
 
 
-def _map(key: str, value: str) -> Object:
+def _config_map(key: str, value: str) -> Object:
     metadata = {"name": key, "namespace": _NAMESPACE}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"value": value}}

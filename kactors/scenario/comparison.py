@@ -159,9 +159,9 @@ class EndObserver(Oracle):
         #: The same by kind and name, as some Events have no uid.
         self._named: dict[str, str] = {}
         self._volumes: dict[str, str] = {}
-        scene.truth.on_change.append(self._changed)
+        scene.truth.on_change.append(self._on_change)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         if change.before is None and change.after is not None:
             label = self._place(change.resource, change.after)
             self._places[uid_of(change.after)] = label
@@ -254,18 +254,18 @@ def _facts(plural: str, obj: Object) -> Iterator[tuple[str, str]]:
             value = {name: value.get(name) for name in ("annotations", "finalizers", "labels")}
         elif plural == "nodes" and name == "status":
             value = {"conditions": value.get("conditions")}
-        yield from _leaves(name, value)
+        yield from _leaf_values(name, value)
 
 
-def _leaves(path: str, value: Any) -> Iterator[tuple[str, str]]:
+def _leaf_values(path: str, value: Any) -> Iterator[tuple[str, str]]:
     if isinstance(value, dict) and value:
         for name, child in value.items():
             if name not in _MASKED and not name.endswith(_MASKED_ENDS):
-                yield from _leaves(f"{path}.{name}", child)
+                yield from _leaf_values(f"{path}.{name}", child)
     elif isinstance(value, list | tuple) and value and isinstance(value[0], dict):
         for child in value:
             key = next((str(child[name]) for name in _KEYS if name in child), "")
-            yield from _leaves(f"{path}[{_MADE_UP.sub('*', key)}]", child)
+            yield from _leaf_values(f"{path}[{_MADE_UP.sub('*', key)}]", child)
     elif value not in (None, "", [], {}, ()):
         yield path, _MADE_UP.sub("*", json.dumps(value, sort_keys=True))
 
@@ -390,10 +390,10 @@ def compare(
     changed = attrs.evolve(scenario, topology=attrs.evolve(scenario.topology, **chosen))
     replaced = changed.topology.replaced
     # The programs come first: one that cannot take the place is named at once.
-    theirs, their_end = _run(changed, seed, each_second)
+    theirs, their_end = _run_observed(changed, seed, each_second)
     if theirs.interrupted:
         return Comparison(scenario.name, seed, replaced, theirs)
-    ours, our_end = _run(scenario, seed, each_second)
+    ours, our_end = _run_observed(scenario, seed, each_second)
     if ours.interrupted:
         return Comparison(scenario.name, seed, replaced, theirs, ours)
     all_differences = list(_judgements(ours, theirs))
@@ -402,7 +402,7 @@ def compare(
     return Comparison(scenario.name, seed, replaced, theirs, ours, tuple(all_differences))
 
 
-def _run(
+def _run_observed(
     scenario: Scenario, seed: int, each_second: Callable[[RunEnvironment], bool] | None
 ) -> tuple[Outcome, End | None]:
     observers: list[EndObserver] = []

@@ -204,7 +204,7 @@ def _remedy(problem: Exception) -> str:
     unexpected = _UNEXPECTED.search(str(problem))
     if isinstance(problem, TypeError) and unexpected is not None:
         kind, name = unexpected.groups()
-        return f"{kind} has no field {name!r}: {_nearest(name, _fields_of(kind))}"
+        return f"{kind} has no field {name!r}: {_suggestion(name, _fields_of(kind))}"
     if isinstance(problem, KactorsError):
         return str(problem)
     if isinstance(problem, ImportError):
@@ -221,7 +221,7 @@ def _fields_of(kind: str) -> list[str]:
     return [field.name for field in attrs.fields(cls)]
 
 
-def _nearest(name: str, known: list[str]) -> str:
+def _suggestion(name: str, known: list[str]) -> str:
     near = get_close_matches(name, known, n=1, cutoff=0.5)
     if near:
         return f"did you mean {near[0]!r}?"

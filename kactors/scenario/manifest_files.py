@@ -53,7 +53,7 @@ def objects_in(file: Path, *, strict: bool = False) -> tuple[Object, ...]:
         InvalidScenario: the file is malformed, or has something other than objects.
     """
     try:
-        return _parsed(file.read_bytes(), strict)
+        return _parse_manifests(file.read_bytes(), strict)
     except OSError as problem:
         raise InvalidScenario(f"{file}: {problem.strerror}") from problem
     except MalformedDocument as problem:
@@ -61,17 +61,17 @@ def objects_in(file: Path, *, strict: bool = False) -> tuple[Object, ...]:
 
 
 @lru_cache(maxsize=256)  # each workload of an operator reads its definitions, which take seconds
-def _parsed(data: bytes, strict: bool) -> tuple[Object, ...]:
+def _parse_manifests(data: bytes, strict: bool) -> tuple[Object, ...]:
     documents = read_documents(data, repeated=None if strict else [])
     return tuple(
         obj
         for document in documents
         if document.value
-        for obj in _objects(document.value, document.line)
+        for obj in _objects_in_document(document.value, document.line)
     )
 
 
-def _objects(value: Any, line: int) -> Iterator[Object]:
+def _objects_in_document(value: Any, line: int) -> Iterator[Object]:
     metadata = value.get("metadata") if isinstance(value, dict) else None
     if isinstance(metadata, dict) and "name" not in metadata and "generateName" in metadata:
         # Steps know their objects by name.
@@ -79,7 +79,7 @@ def _objects(value: Any, line: int) -> Iterator[Object]:
         del value["metadata"]["generateName"]
     if isinstance(value, dict) and value.get("kind") == "List":
         for item in value.get("items") or ():
-            yield from _objects(item, line)
+            yield from _objects_in_document(item, line)
     elif (
         isinstance(value, dict)
         and isinstance(value.get("metadata"), dict)

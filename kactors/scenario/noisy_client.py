@@ -67,7 +67,7 @@ class NoisyClient(Controller):
         if self._until_s is not None and now_s >= self._until_s:
             return None
         try:
-            await self._write(key)
+            await self._write_config_map(key)
         except Forbidden as refusal:
             if self._has_written:
                 raise
@@ -80,7 +80,7 @@ class NoisyClient(Controller):
         self._has_written = True
         return self._pause_s
 
-    async def _write(self, key: str) -> None:
+    async def _write_config_map(self, key: str) -> None:
         maps = self.client.resource("configmaps")
         self._count += 1
         written = {

@@ -91,11 +91,11 @@ def _public(test: Callable[[Any], bool]) -> Iterator[tuple[str, Any]]:
             yield name, value
 
 
-def _below(*bases: type) -> Iterator[tuple[str, Any]]:
+def _public_subclasses(*bases: type) -> Iterator[tuple[str, Any]]:
     return _public(lambda value: isinstance(value, type) and issubclass(value, bases))
 
 
-def _named(*wanted: str) -> Iterator[tuple[str, Any]]:
+def _public_by_name(*wanted: str) -> Iterator[tuple[str, Any]]:
     return ((name, getattr(names, name)) for name in wanted)
 
 
@@ -132,7 +132,7 @@ def _parameters(written: Any) -> Iterator[Parameter]:
             shown = repr(default.value if isinstance(default, Enum) else default)
             shown = shown if len(shown) < _DEFAULT_LONGEST else ""
         text = EVERYWHERE.get(name) or texts.get(name.lstrip("*")) or OTHERWISE.get(name, "")
-        yield Parameter(name, _whole(name, text), _unit(name), shown)
+        yield Parameter(name, _whole(name, text), _unit_of(name), shown)
 
 
 def _whole(name: str, text: str) -> str:
@@ -140,7 +140,7 @@ def _whole(name: str, text: str) -> str:
     return f"{name.lstrip('*').replace('_', ' ')} {text}" if text.startswith("of ") else text
 
 
-def _unit(name: str) -> str:
+def _unit_of(name: str) -> str:
     if name in _SECONDS:
         return "seconds"
     return next((unit for ending, unit in _UNITS if f"_{name}".endswith(ending)), "")
@@ -172,22 +172,22 @@ _AS_FOR: Final = re.compile(r"; arguments as for `(\w+)`")
 _SEE: Final = re.compile(r"see `(\w+)`")
 
 
-def _behaviours() -> Iterator[Entry]:
+def _behaviour_entries() -> Iterator[Entry]:
     for name, (default, text) in {**POD_KEYS, **POD_TEXTS}.items():
         value = BEHAVIOURS.get(name, default)
         probe = _PROBES.get(name)
         more = f", container={{'{probe}': {{'httpGet': {{'port': 8080}}}}}}" if probe else ""
         example = f"deployment('web', 1, behaviour={{'{name}': {value!r}}}{more})"
         kind = "a number or a distribution" if name in POD_KEYS else "a text"
-        parameter = Parameter("value", kind, _unit(name.replace("-", "_")), default)
+        parameter = Parameter("value", kind, _unit_of(name.replace("-", "_")), default)
         yield Entry(name, text, (parameter,), example)
 
 
-def _knob(knob: Knob) -> Entry:
+def _knob_entry(knob: Knob) -> Entry:
     component, *path = knob.name.split(".")
     text = _whole(path[-1], _texts(knob.config).get(path[-1], ""))
     extremes = " or ".join(map(repr, knob.extremes))
-    value = Parameter("value", f"storms take {extremes}", _unit(path[-1]), repr(knob.default))
+    value = Parameter("value", f"storms take {extremes}", _unit_of(path[-1]), repr(knob.default))
     example = f"Topology(knobs={{'{knob.name}': {knob.extremes[0]!r}}})"
     return Entry(knob.name, f"{component}: {text}", (value,), example)
 
@@ -196,33 +196,34 @@ def _knob(knob: Knob) -> Entry:
 TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[Entry, ...]]]]] = {
     "goals": (
         "Goals: what must hold",
-        lambda: _written(_named("Always", "Eventually")) + _written(_below(Predicate)),
+        lambda: _written(_public_by_name("Always",
+            "Eventually")) + _written(_public_subclasses(Predicate)),
     ),
-    "steps": ("Steps of an administrator", lambda: _written(_below(ScriptStep))),
+    "steps": ("Steps of an administrator", lambda: _written(_public_subclasses(ScriptStep))),
     "faults": (
         "Faults",
         lambda: _written((fault.__name__, fault) for fault in FAULTS)
-        + _written(_named("cut_zone", "expired_certificate")),
+        + _written(_public_by_name("cut_zone", "expired_certificate")),
     ),
     "times": (
         "When faults begin and end, and how long messages take",
-        lambda: _written(_named("At", "For", "Until", "When"))
+        lambda: _written(_public_by_name("At", "For", "Until", "When"))
         + _written((kind.__name__, kind) for kind in (*TRIGGERS, *LATENCIES)),
     ),
     "workloads": (
         "Workloads",
         lambda: _written(
-            _named(
+            _public_by_name(
                 "deployment", "stateful_set", "daemon_set", "job", "service", "autoscaler",
                 "disruption_budget", "pod_template",
             )
         ),
     ),
-    "behaviours": ("Behaviours of simulated containers", lambda: tuple(_behaviours())),
+    "behaviours": ("Behaviours of simulated containers", lambda: tuple(_behaviour_entries())),
     "clients": (
         "Clients and programs",
         lambda: _written(
-            _named(
+            _public_by_name(
                 "Calls", "Clients", "ApiClients", "Listers", "Watchers", "Writers", "noisy_client",
                 "CustomProgram", "CustomController", "CustomPlugin",
             )
@@ -230,9 +231,10 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[Entry, ...]]]]] = {
     ),
     "clusters": (
         "Clusters and storms",
-        lambda: _written(_named("Topology", "NodePool", "Machine", "CloudOptions", "Storm")),
+        lambda: _written(_public_by_name("Topology", "NodePool", "Machine", "CloudOptions",
+            "Storm")),
     ),
-    "knobs": ("Knobs: settings of components", lambda: tuple(map(_knob, KNOBS.values()))),
+    "knobs": ("Knobs: settings of components", lambda: tuple(map(_knob_entry, KNOBS.values()))),
     "oracles": (
         "Oracles, which check every run",
         lambda: tuple(Entry(oracle.name, _summary(oracle)) for oracle in ORACLES),
@@ -297,10 +299,10 @@ def as_markdown() -> str:
                 cells += ["<br>".join(map(phrase, own(topic, entry))), f"`{entry.example}`"]
             else:
                 cells.append(entry.text)
-            lines.append(f"| {' | '.join(map(_cell, cells))} |")
+            lines.append(f"| {' | '.join(map(_escape_table_cell, cells))} |")
         lines.append("")
     return "\n".join(lines)
 
 
-def _cell(text: str) -> str:
+def _escape_table_cell(text: str) -> str:
     return text.replace("|", "\\|")

@@ -53,27 +53,27 @@ ROLES: Final = ("@controllers", "@leader", "@scheduler")
 POD: Final = "@pod:"
 
 
-def _objects(objects: Iterable[Object]) -> tuple[Object, ...]:
+def _object_tuple(objects: Iterable[Object]) -> tuple[Object, ...]:
     return tuple(objects)
 
 
-def _steps(steps: Iterable[AnyStep]) -> tuple[AnyStep, ...]:
+def _step_tuple(steps: Iterable[AnyStep]) -> tuple[AnyStep, ...]:
     return tuple(steps)
 
 
-def _goals(goals: Iterable[Goal]) -> tuple[Goal, ...]:
+def _goal_tuple(goals: Iterable[Goal]) -> tuple[Goal, ...]:
     return tuple(goals)
 
 
-def _calls(calls: Iterable[Calls]) -> tuple[Calls, ...]:
+def _calls_tuple(calls: Iterable[Calls]) -> tuple[Calls, ...]:
     return tuple(calls)
 
 
-def _clients(clients: Iterable[Clients]) -> tuple[Clients, ...]:
+def _clients_tuple(clients: Iterable[Clients]) -> tuple[Clients, ...]:
     return (clients,) if isinstance(clients, Clients) else tuple(clients)
 
 
-def _paths(images: Any) -> tuple[str, ...]:
+def _path_tuple(images: Any) -> tuple[str, ...]:
     try:
         paths = (images,) if isinstance(images, str | os.PathLike) else images
         return tuple(os.fsdecode(path) for path in paths)
@@ -83,11 +83,11 @@ def _paths(images: Any) -> tuple[str, ...]:
         ) from None
 
 
-def _loads(loads: Iterable[Load]) -> tuple[Load, ...]:
+def _load_tuple(loads: Iterable[Load]) -> tuple[Load, ...]:
     return (loads,) if isinstance(loads, Load) else tuple(loads)
 
 
-def _pairs(pairs: Iterable[Iterable[int]]) -> tuple[tuple[int, int], ...]:
+def _seed_pairs(pairs: Iterable[Iterable[int]]) -> tuple[tuple[int, int], ...]:
     try:
         return tuple((int(at_s), int(seed)) for at_s, seed in pairs)
     except (TypeError, ValueError):
@@ -102,13 +102,13 @@ def _moment(step: AnyStep, nodes: Collection[str]) -> Moment:
     return Moment(step.at_s, next((name for name in named if name in nodes), ""))
 
 
-def _positive(instance: object, attribute: "attrs.Attribute[float]", value: float) -> None:
+def _require_positive(instance: object, attribute: "attrs.Attribute[float]", value: float) -> None:
     del instance
     if not value > 0:
         raise InvalidScenario(f"{attribute.name} is {value!r}: give seconds above 0")
 
 
-def _one_of(*choices: str) -> Any:
+def _choice_validator(*choices: str) -> Any:
     def check(instance: object, attribute: "attrs.Attribute[str]", value: object) -> None:
         del instance
         if value not in choices:
@@ -160,26 +160,32 @@ class Scenario:
 
     name: str
     topology: Topology = attrs.field(factory=Topology)
-    workload: tuple[Object, ...] = attrs.field(default=(), converter=_objects)
-    script: tuple[AnyStep, ...] = attrs.field(default=(), converter=_steps)
+    workload: tuple[Object, ...] = attrs.field(default=(), converter=_object_tuple)
+    script: tuple[AnyStep, ...] = attrs.field(default=(), converter=_step_tuple)
     faults: FaultPlan | Storm = attrs.field(factory=FaultPlan)
-    goals: tuple[Goal, ...] = attrs.field(default=(), converter=_goals)
-    calls: tuple[Calls, ...] = attrs.field(default=(), converter=_calls)
-    clients: tuple[Clients, ...] = attrs.field(default=(), converter=_clients)
+    goals: tuple[Goal, ...] = attrs.field(default=(), converter=_goal_tuple)
+    calls: tuple[Calls, ...] = attrs.field(default=(), converter=_calls_tuple)
+    clients: tuple[Clients, ...] = attrs.field(default=(), converter=_clients_tuple)
     api_clients: ApiClients = attrs.field(factory=lambda: ApiClients(0))
-    load: tuple[Load, ...] = attrs.field(default=(), converter=_loads)
+    load: tuple[Load, ...] = attrs.field(default=(), converter=_load_tuple)
     controllers: tuple[CustomController, ...] = attrs.field(
         default=(), converter=custom_controllers
     )
     plugins: tuple[CustomPlugin, ...] = attrs.field(default=(), converter=custom_plugins)
     programs: tuple[CustomProgram, ...] = attrs.field(default=(), converter=custom_programs)
-    images: tuple[str, ...] = attrs.field(default=(), converter=_paths)
-    come_up_s: float = attrs.field(default=300.0, validator=_positive)
-    chaos_s: float = attrs.field(default=120.0, validator=_positive)
-    converge_s: float = attrs.field(default=180.0, validator=_positive)
-    budget: Budget = attrs.field(default="recoverable", validator=_one_of("recoverable", "beyond"))
-    core: Core = attrs.field(default="everything", validator=_one_of("everything", "random"))
-    later_seeds: tuple[tuple[int, int], ...] = attrs.field(default=(), converter=_pairs, repr=False)
+    images: tuple[str, ...] = attrs.field(default=(), converter=_path_tuple)
+    come_up_s: float = attrs.field(default=300.0, validator=_require_positive)
+    chaos_s: float = attrs.field(default=120.0, validator=_require_positive)
+    converge_s: float = attrs.field(default=180.0, validator=_require_positive)
+    budget: Budget = attrs.field(
+        default="recoverable", validator=_choice_validator("recoverable", "beyond")
+    )
+    core: Core = attrs.field(
+        default="everything", validator=_choice_validator("everything", "random")
+    )
+    later_seeds: tuple[tuple[int, int], ...] = attrs.field(
+        default=(), converter=_seed_pairs, repr=False
+    )
 
     def __attrs_post_init__(self) -> None:
         self._check_kinds()

@@ -69,7 +69,7 @@ def deployment(
         spec: further fields of the workload.
     """
     template = pod_template(name, image, behaviour=behaviour, container=container)
-    return _workload("Deployment", name, {"replicas": replicas}, template, spec)
+    return _workload_manifest("Deployment", name, {"replicas": replicas}, template, spec)
 
 
 def stateful_set(
@@ -84,7 +84,7 @@ def stateful_set(
     """Return a StatefulSet, which uses the Service with its name; arguments as for `deployment`."""
     template = pod_template(name, image, behaviour=behaviour, container=container)
     first = {"replicas": replicas, "serviceName": name}
-    return _workload("StatefulSet", name, first, template, spec)
+    return _workload_manifest("StatefulSet", name, first, template, spec)
 
 
 def daemon_set(
@@ -97,10 +97,12 @@ def daemon_set(
 ) -> Object:
     """Return a DaemonSet; arguments as for `deployment`."""
     template = pod_template(name, image, behaviour=behaviour, container=container)
-    return _workload("DaemonSet", name, {}, template, spec)
+    return _workload_manifest("DaemonSet", name, {}, template, spec)
 
 
-def _workload(kind: str, name: str, first: Object, template: Object, spec: Object) -> Object:
+def _workload_manifest(
+    kind: str, name: str, first: Object, template: Object, spec: Object
+) -> Object:
     return {
         "apiVersion": "apps/v1",
         "kind": kind,

@@ -125,7 +125,7 @@ class Cache:
     def assume(self, pod: PodInfo) -> None:
         """Add a pod to the node that was chosen for it, before it is bound."""
         assert pod.node_name, f"pod {pod.key} was assumed without a node"
-        self._put(pod)
+        self._add_pod_info(pod)
         self._assumed[pod.uid] = pod
 
     def forget(self, pod: PodInfo) -> None:
@@ -149,7 +149,7 @@ class Cache:
                 self._swap(known, pod)
                 return
             self._take(pod.uid)
-        self._put(pod)
+        self._add_pod_info(pod)
 
     def remove_pod(self, uid: str) -> PodInfo | None:
         """Remove a deleted pod; return it if it was known."""
@@ -208,7 +208,7 @@ class Cache:
 
     # -- below -----------------------------------------------------------------------------
 
-    def _put(self, pod: PodInfo) -> None:
+    def _add_pod_info(self, pod: PodInfo) -> None:
         node = self._nodes.get(pod.node_name)
         if node is None:
             node = self._nodes[pod.node_name] = NodeInfo(pod.node_name)

@@ -101,14 +101,14 @@ class ClusterView:
             self._sort_volume(obj, there=True)
         elif kind == "DeviceClass":
             if before is not None:
-                self._classes.get(_resource_of(before), {}).pop(name, None)
-            if resource := _resource_of(obj):
+                self._classes.get(_extended_resource_of(before), {}).pop(name, None)
+            if resource := _extended_resource_of(obj):
                 self._classes.setdefault(resource, {})[name] = None
         elif kind == "VolumeAttachment":
             node, volume = _attached_to(obj)
             self._attachments.setdefault(node, {})[name] = obj
             self._attached.setdefault(volume, {})[node] = None
-        self._changed(kind, obj)
+        self._record_change(kind, obj)
 
     def remove(self, kind: str, obj: Object) -> None:
         """Remove an object; no error if it is unknown."""
@@ -119,12 +119,12 @@ class ClusterView:
         if kind == "PersistentVolume" and before is not None:
             self._sort_volume(before, there=False)
         elif kind == "DeviceClass" and before is not None:
-            self._classes.get(_resource_of(before), {}).pop(name, None)
+            self._classes.get(_extended_resource_of(before), {}).pop(name, None)
         elif kind == "VolumeAttachment" and before is not None:
             node, volume = _attached_to(before)
             self._attachments.get(node, {}).pop(name, None)
             self._attached.get(volume, {}).pop(node, None)
-        self._changed(kind, obj)
+        self._record_change(kind, obj)
 
     def get(self, kind: str, namespace: str, name: str) -> Object | None:
         """Return one object, with the assumed changes."""
@@ -140,14 +140,14 @@ class ClusterView:
         """Use an object in place of the stored one until a newer version is seen."""
         metadata = obj["metadata"]
         self._assumed[kind, metadata.get("namespace", ""), metadata["name"]] = obj
-        self._changed(kind, obj)
+        self._record_change(kind, obj)
 
     def restore(self, kind: str, namespace: str, name: str) -> None:
         """Undo `assume`; no error if nothing was assumed."""
         assumed = self._assumed.pop((kind, namespace, name), None)
         if assumed is not None:
             known = self._objects.get((kind, namespace), {}).get(name)
-            self._changed(kind, assumed if known is None else known)
+            self._record_change(kind, assumed if known is None else known)
 
     def attachments_to(self, node: str) -> "tuple[Object, ...]":
         """Return the VolumeAttachments of one node."""
@@ -253,7 +253,7 @@ class ClusterView:
             return NOTHING
         return LabelSelector.from_object({"matchLabels": merged, "matchExpressions": expressions})
 
-    def _changed(self, kind: str, obj: Object) -> None:
+    def _record_change(self, kind: str, obj: Object) -> None:
         if kind == "Namespace":
             self.namespace_version += 1
         elif kind in _SELECTING:
@@ -274,7 +274,7 @@ def _attached_to(attachment: Object) -> tuple[str, str]:
     return spec.get("nodeName") or "", (spec.get("source") or {}).get("persistentVolumeName") or ""
 
 
-def _resource_of(device_class: Object) -> str:
+def _extended_resource_of(device_class: Object) -> str:
     resource_name: str = device_class["spec"].get("extendedResourceName") or ""
     return resource_name
 

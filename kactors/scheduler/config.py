@@ -136,17 +136,19 @@ class SchedulerConfig:
         if actual != wanted:
             raise ConfigurationError(f"a configuration was {actual}: use {wanted}")
         check_configuration(config)
-        profiles = tuple(_profile(profile) for profile in config.get("profiles") or ())
+        profiles = tuple(_parse_profile(profile) for profile in config.get("profiles") or ())
         return cls(
             profiles=profiles or (Profile(),),
             percentage_of_nodes_to_score=config.get("percentageOfNodesToScore") or 0,
             pod_initial_backoff_ns=(config.get("podInitialBackoffSeconds") or 1) * 1_000_000_000,
             pod_max_backoff_ns=(config.get("podMaxBackoffSeconds") or 10) * 1_000_000_000,
-            extenders=tuple(_extender(extender) for extender in config.get("extenders") or ()),
+            extenders=tuple(
+                _parse_extender(extender) for extender in config.get("extenders") or ()
+            ),
         )
 
 
-def _extender(extender: Object) -> Extender:
+def _parse_extender(extender: Object) -> Extender:
     managed = extender.get("managedResources") or ()
     url: str = extender["urlPrefix"]
     secure = extender.get("enableHTTPS") or url.startswith("https:")
@@ -168,9 +170,9 @@ def _extender(extender: Object) -> Extender:
     )
 
 
-def _profile(profile: Object) -> Profile:
+def _parse_profile(profile: Object) -> Profile:
     plugins = profile.get("plugins") or {}
-    multi = _point(plugins.get("multiPoint") or {})
+    multi = _parse_extension_point(plugins.get("multiPoint") or {})
     own = {choice.name: choice for choice in multi.enabled}
     # A default plugin that is named again keeps its place and takes the new weight.
     inherited = tuple(
@@ -182,7 +184,9 @@ def _profile(profile: Object) -> Profile:
         scheduler_name=profile.get("schedulerName") or "default-scheduler",
         multi_point=(*inherited, *own.values()),
         points={
-            name: _point(chosen or {}) for name, chosen in plugins.items() if name != "multiPoint"
+            name: _parse_extension_point(chosen or {})
+            for name, chosen in plugins.items()
+            if name != "multiPoint"
         },
         plugin_args={
             entry["name"]: entry.get("args") or {} for entry in profile.get("pluginConfig") or ()
@@ -191,15 +195,15 @@ def _profile(profile: Object) -> Profile:
     )
 
 
-def _point(chosen: Object) -> PointChoice:
+def _parse_extension_point(chosen: Object) -> PointChoice:
     return PointChoice(
         enabled=tuple(
             PluginChoice(plugin["name"], plugin.get("weight") or 0)
             for plugin in chosen.get("enabled") or ()
         ),
-        disabled=frozenset(_names(chosen.get("disabled") or ())),
+        disabled=frozenset(_plugin_names(chosen.get("disabled") or ())),
     )
 
 
-def _names(plugins: Iterable[Object]) -> Iterable[str]:
+def _plugin_names(plugins: Iterable[Object]) -> Iterable[str]:
     return (plugin["name"] for plugin in plugins)

@@ -34,7 +34,7 @@ Check = Callable[[str, Any], Iterator[str]]
 """From a path and the value there to what is wrong with it; null is as good as nothing."""
 
 
-def _typed(words: str, holds: Callable[[Any], bool]) -> Check:
+def _type_check(words: str, holds: Callable[[Any], bool]) -> Check:
     def check(path: str, value: Any) -> Iterator[str]:
         if not holds(value):
             yield f"{path} is {value!r}: write {words}"
@@ -42,22 +42,22 @@ def _typed(words: str, holds: Callable[[Any], bool]) -> Check:
     return check
 
 
-_text: Final = _typed("text", lambda value: isinstance(value, str))
-_truth: Final = _typed("true or false", lambda value: isinstance(value, bool))
-_integer: Final = _typed(
+_text: Final = _type_check("text", lambda value: isinstance(value, str))
+_truth: Final = _type_check("true or false", lambda value: isinstance(value, bool))
+_integer: Final = _type_check(
     "an integer, without quotes", lambda value: type(value) is int and abs(value) < 2**31
 )
-_number: Final = _typed(
+_number: Final = _type_check(
     "a number, without quotes", lambda value: type(value) is int or type(value) is float
 )
-_duration: Final = _typed(
+_duration: Final = _type_check(
     "a duration such as 30s",
     lambda value: isinstance(value, str) and duration_or_none(value) is not None,
 )
-_anything: Final = _typed("a mapping", lambda value: isinstance(value, Mapping))
+_anything: Final = _type_check("a mapping", lambda value: isinstance(value, Mapping))
 
 
-def _mapping(fields: Mapping[str, Check]) -> Check:
+def _mapping_check(fields: Mapping[str, Check]) -> Check:
     def check(path: str, value: Any) -> Iterator[str]:
         if not isinstance(value, Mapping):
             yield f"{path or 'the configuration'} is {value!r}: write a mapping of fields"
@@ -72,7 +72,7 @@ def _mapping(fields: Mapping[str, Check]) -> Check:
     return check
 
 
-def _list(item: Check) -> Check:
+def _list_check(item: Check) -> Check:
     def check(path: str, value: Any) -> Iterator[str]:
         if not isinstance(value, list | tuple):
             yield f"{path} is {value!r}: write a list"
@@ -83,28 +83,28 @@ def _list(item: Check) -> Check:
     return check
 
 
-_PLUGIN: Final = _mapping({"name": _text, "weight": _integer})
-_POINT: Final = _mapping({"enabled": _list(_PLUGIN), "disabled": _list(_PLUGIN)})
+_PLUGIN: Final = _mapping_check({"name": _text, "weight": _integer})
+_POINT: Final = _mapping_check({"enabled": _list_check(_PLUGIN), "disabled": _list_check(_PLUGIN)})
 _POINTS: Final = (
     "preEnqueue", "queueSort", "preFilter", "filter", "postFilter", "preScore", "score", "reserve",
     "permit", "preBind", "bind", "postBind", "multiPoint",
 )  # fmt: skip
-_PROFILE: Final = _mapping(
+_PROFILE: Final = _mapping_check(
     {
         "schedulerName": _text,
         "percentageOfNodesToScore": _integer,
-        "plugins": _mapping(dict.fromkeys(_POINTS, _POINT)),
-        "pluginConfig": _list(_mapping({"name": _text, "args": _anything})),
+        "plugins": _mapping_check(dict.fromkeys(_POINTS, _POINT)),
+        "pluginConfig": _list_check(_mapping_check({"name": _text, "args": _anything})),
     }
 )
-_EXTENDER: Final = _mapping(
+_EXTENDER: Final = _mapping_check(
     {
         **dict.fromkeys(
             ("urlPrefix", "filterVerb", "preemptVerb", "prioritizeVerb", "bindVerb"), _text
         ),
         "weight": _integer,
         "enableHTTPS": _truth,
-        "tlsConfig": _mapping(
+        "tlsConfig": _mapping_check(
             {
                 "insecure": _truth,
                 **dict.fromkeys(
@@ -115,26 +115,27 @@ _EXTENDER: Final = _mapping(
         ),
         "httpTimeout": _duration,
         "nodeCacheCapable": _truth,
-        "managedResources": _list(_mapping({"name": _text, "ignoredByScheduler": _truth})),
+        "managedResources": _list_check(_mapping_check({"name": _text,
+            "ignoredByScheduler": _truth})),
         "ignorable": _truth,
     }
 )  # fmt: skip
 
 
 #: The whole file.
-CONFIGURATION: Final = _mapping(
+CONFIGURATION: Final = _mapping_check(
     {
         "apiVersion": _text,
         "kind": _text,
         "parallelism": _integer,
-        "leaderElection": _mapping(
+        "leaderElection": _mapping_check(
             {
                 "leaderElect": _truth,
                 **dict.fromkeys(("leaseDuration", "renewDeadline", "retryPeriod"), _duration),
                 **dict.fromkeys(("resourceLock", "resourceName", "resourceNamespace"), _text),
             }
         ),
-        "clientConnection": _mapping(
+        "clientConnection": _mapping_check(
             {
                 **dict.fromkeys(("kubeconfig", "acceptContentTypes", "contentType"), _text),
                 "qps": _number,
@@ -146,16 +147,16 @@ CONFIGURATION: Final = _mapping(
         "percentageOfNodesToScore": _integer,
         "podInitialBackoffSeconds": _integer,
         "podMaxBackoffSeconds": _integer,
-        "profiles": _list(_PROFILE),
-        "extenders": _list(_EXTENDER),
+        "profiles": _list_check(_PROFILE),
+        "extenders": _list_check(_EXTENDER),
         "delayCacheUntilActive": _truth,
     }
 )
 
 
-_RESOURCES: Final = _list(_mapping({"name": _text, "weight": _integer}))
-_SHAPE: Final = _list(_mapping({"utilization": _integer, "score": _integer}))
-_CONSTRAINT: Final = _mapping(
+_RESOURCES: Final = _list_check(_mapping_check({"name": _text, "weight": _integer}))
+_SHAPE: Final = _list_check(_mapping_check({"utilization": _integer, "score": _integer}))
+_CONSTRAINT: Final = _mapping_check(
     {
         "maxSkew": _integer,
         "topologyKey": _text,
@@ -164,39 +165,41 @@ _CONSTRAINT: Final = _mapping(
         "minDomains": _integer,
         "nodeAffinityPolicy": _text,
         "nodeTaintsPolicy": _text,
-        "matchLabelKeys": _list(_text),
+        "matchLabelKeys": _list_check(_text),
     }
 )
 
 
-def _arguments(**fields: Check) -> Check:
-    return _mapping({"apiVersion": _text, "kind": _text, **fields})
+def _plugin_args_check(**fields: Check) -> Check:
+    return _mapping_check({"apiVersion": _text, "kind": _text, **fields})
 
 
 #: The arguments of the default plugins that take any.
 ARGUMENTS: Final[Mapping[str, Check]] = {
-    "DefaultPreemption": _arguments(
+    "DefaultPreemption": _plugin_args_check(
         minCandidateNodesPercentage=_integer, minCandidateNodesAbsolute=_integer
     ),
-    "DynamicResources": _arguments(filterTimeout=_duration, bindingTimeout=_duration),
-    "InterPodAffinity": _arguments(
+    "DynamicResources": _plugin_args_check(filterTimeout=_duration, bindingTimeout=_duration),
+    "InterPodAffinity": _plugin_args_check(
         hardPodAffinityWeight=_integer, ignorePreferredTermsOfExistingPods=_truth
     ),
-    "NodeAffinity": _arguments(addedAffinity=_anything),
-    "NodeResourcesBalancedAllocation": _arguments(resources=_RESOURCES),
-    "NodeResourcesFit": _arguments(
-        ignoredResources=_list(_text),
-        ignoredResourceGroups=_list(_text),
-        scoringStrategy=_mapping(
+    "NodeAffinity": _plugin_args_check(addedAffinity=_anything),
+    "NodeResourcesBalancedAllocation": _plugin_args_check(resources=_RESOURCES),
+    "NodeResourcesFit": _plugin_args_check(
+        ignoredResources=_list_check(_text),
+        ignoredResourceGroups=_list_check(_text),
+        scoringStrategy=_mapping_check(
             {
                 "type": _text,
                 "resources": _RESOURCES,
-                "requestedToCapacityRatio": _mapping({"shape": _SHAPE}),
+                "requestedToCapacityRatio": _mapping_check({"shape": _SHAPE}),
             }
         ),
     ),
-    "PodTopologySpread": _arguments(defaultConstraints=_list(_CONSTRAINT), defaultingType=_text),
-    "VolumeBinding": _arguments(bindTimeoutSeconds=_integer, shape=_SHAPE),
+    "PodTopologySpread": _plugin_args_check(
+        defaultConstraints=_list_check(_CONSTRAINT), defaultingType=_text
+    ),
+    "VolumeBinding": _plugin_args_check(bindTimeoutSeconds=_integer, shape=_SHAPE),
 }
 
 
@@ -214,8 +217,8 @@ def check_configuration(config: Object) -> None:
     Raises:
         ConfigurationError: the configuration is invalid; the message contains all errors.
     """
-    _refuse(CONFIGURATION("", config))
-    _refuse(_configuration_faults(config))
+    _raise_if_invalid(CONFIGURATION("", config))
+    _raise_if_invalid(_configuration_faults(config))
     for profile_index, profile in enumerate(config.get("profiles") or ()):
         seen: dict[str, None] = {}
         for index, entry in enumerate(profile.get("pluginConfig") or ()):
@@ -238,18 +241,18 @@ def check_arguments(plugin: str, args: Object | None, path: str = "") -> None:
     if plugin in _WITHOUT_ARGUMENTS:
         raise ConfigurationError(f"{location}: {plugin} takes no arguments: leave them out")
     if plugin in ARGUMENTS:
-        _refuse(ARGUMENTS[plugin](location, args))
+        _raise_if_invalid(ARGUMENTS[plugin](location, args))
         if plugin in _RULES:
-            _refuse(_RULES[plugin](location, args))
+            _raise_if_invalid(_RULES[plugin](location, args))
 
 
-def _refuse(faults: Iterable[FieldError | str]) -> None:
+def _raise_if_invalid(faults: Iterable[FieldError | str]) -> None:
     messages = list(dict.fromkeys(map(str, faults)))
     if messages:
         raise ConfigurationError("; ".join(messages))
 
 
-def _outside(
+def _range_faults(
     path: str, owner: Object, name: str, lowest: int, highest: int, detail: str = ""
 ) -> Iterator[FieldError]:
     value = owner.get(name)
@@ -263,8 +266,8 @@ def _configuration_faults(config: Object) -> Iterator[FieldError]:
         ("parallelism", "should be an integer value greater than zero"),
         ("podInitialBackoffSeconds", "must be greater than 0"),
     ):
-        yield from _outside("", config, name, 1, 2**31, detail)
-    yield from _outside("", config, "percentageOfNodesToScore", 0, 100)
+        yield from _range_faults("", config, name, 1, 2**31, detail)
+    yield from _range_faults("", config, "percentageOfNodesToScore", 0, 100)
     initial, longest = (
         default if config.get(name) is None else config[name]
         for name, default in (("podInitialBackoffSeconds", 1), ("podMaxBackoffSeconds", 10))
@@ -278,7 +281,7 @@ def _configuration_faults(config: Object) -> Iterator[FieldError]:
 
 
 def _profile_faults(path: str, profile: Object) -> Iterator[FieldError]:
-    yield from _outside(path, profile, "percentageOfNodesToScore", 0, 100)
+    yield from _range_faults(path, profile, "percentageOfNodesToScore", 0, 100)
     for index, entry in enumerate(profile.get("pluginConfig") or ()):
         if not entry.get("name"):
             yield required(f"{path}pluginConfig[{index}].name")
@@ -288,7 +291,9 @@ def _profile_faults(path: str, profile: Object) -> Iterator[FieldError]:
                 plugin_path = f"{path}plugins.{point}.{kind}[{index}]."
                 if not plugin.get("name"):
                     yield required(f"{plugin_path}name")
-                yield from _outside(plugin_path, plugin, "weight", 0, 2**31, "must not be negative")
+                yield from _range_faults(
+                    plugin_path, plugin, "weight", 0, 2**31, "must not be negative"
+                )
 
 
 def _extender_faults(extenders: Sequence[Object]) -> Iterator[FieldError]:
@@ -317,19 +322,19 @@ def _extender_faults(extenders: Sequence[Object]) -> Iterator[FieldError]:
 
 
 # -- arguments of plugins ------------------------------------------------------------------
-def _preemption(path: str, args: Object) -> Iterator[FieldError]:
-    yield from _outside(f"{path}.", args, "minCandidateNodesPercentage", 0, 100)
+def _preemption_faults(path: str, args: Object) -> Iterator[FieldError]:
+    yield from _range_faults(f"{path}.", args, "minCandidateNodesPercentage", 0, 100)
     absolute = "minCandidateNodesAbsolute"
-    yield from _outside(f"{path}.", args, absolute, 0, 2**31, "not in valid range [0, inf)")
+    yield from _range_faults(f"{path}.", args, absolute, 0, 2**31, "not in valid range [0, inf)")
     if args.get("minCandidateNodesPercentage") == 0 and args.get(absolute) == 0:
         yield invalid(f"{path}.{absolute}", 0, "cannot be zero at the same time as the percentage")
 
 
-def _pod_affinity(path: str, args: Object) -> Iterator[FieldError]:
-    yield from _outside(f"{path}.", args, "hardPodAffinityWeight", 0, 100)
+def _pod_affinity_faults(path: str, args: Object) -> Iterator[FieldError]:
+    yield from _range_faults(f"{path}.", args, "hardPodAffinityWeight", 0, 100)
 
 
-def _node_affinity(path: str, args: Object) -> Iterator[FieldError]:
+def _node_affinity_faults(path: str, args: Object) -> Iterator[FieldError]:
     added: Object = args.get("addedAffinity") or {}
     affinity_path = f"{path}.addedAffinity"
     as_pod = {"spec": {"affinity": {"nodeAffinity": added}}}
@@ -344,7 +349,7 @@ def _node_affinity(path: str, args: Object) -> Iterator[FieldError]:
         yield invalid(affinity_path, added, str(problem))
 
 
-def _balance(path: str, args: Object) -> Iterator[FieldError]:
+def _balance_faults(path: str, args: Object) -> Iterator[FieldError]:
     seen: dict[str, None] = {}
     for index, resource in enumerate(args.get("resources") or ()):
         resource_path = f"{path}.resources[{index}]"
@@ -355,7 +360,7 @@ def _balance(path: str, args: Object) -> Iterator[FieldError]:
             yield invalid(f"{resource_path}.weight", resource["weight"], "must be 1")
 
 
-def _fit(path: str, args: Object) -> Iterator[FieldError]:
+def _fit_faults(path: str, args: Object) -> Iterator[FieldError]:
     for index, name in enumerate(args.get("ignoredResources") or ()):
         if problems := is_qualified_name(name):
             yield invalid(f"{path}.ignoredResources[{index}]", name, "; ".join(problems))
@@ -378,10 +383,10 @@ def _fit(path: str, args: Object) -> Iterator[FieldError]:
             yield invalid(f"{group_path}.resources[{index}].weight", weight, detail)
     ratio = scoring.get("requestedToCapacityRatio")
     if ratio is not None or kind == "RequestedToCapacityRatio":
-        yield from _shape(f"{group_path}.shape", (ratio or {}).get("shape") or ())
+        yield from _shape_faults(f"{group_path}.shape", (ratio or {}).get("shape") or ())
 
 
-def _shape(path: str, points: Sequence[Object]) -> Iterator[FieldError]:
+def _shape_faults(path: str, points: Sequence[Object]) -> Iterator[FieldError]:
     if not points:
         yield required(path, "at least one point must be specified")
     before = -1
@@ -393,10 +398,10 @@ def _shape(path: str, points: Sequence[Object]) -> Iterator[FieldError]:
         before = at
         for name, most in (("utilization", 100), ("score", 10)):
             detail = f"not in valid range [0, {most}]"
-            yield from _outside(f"{path}[{index}].", point, name, 0, most, detail)
+            yield from _range_faults(f"{path}[{index}].", point, name, 0, most, detail)
 
 
-def _spread(path: str, args: Object) -> Iterator[FieldError]:
+def _spread_faults(path: str, args: Object) -> Iterator[FieldError]:
     constraints: Sequence[Object] = args.get("defaultConstraints") or ()
     kind = args.get("defaultingType") or "System"
     if kind not in {"System", "List"}:
@@ -431,15 +436,15 @@ def _spread(path: str, args: Object) -> Iterator[FieldError]:
         seen[key, action] = None
 
 
-def _volume_binding(path: str, args: Object) -> Iterator[FieldError]:
+def _volume_binding_faults(path: str, args: Object) -> Iterator[FieldError]:
     detail = "invalid BindTimeoutSeconds, should not be a negative value"
-    yield from _outside(f"{path}.", args, "bindTimeoutSeconds", 0, 2**31, detail)
+    yield from _range_faults(f"{path}.", args, "bindTimeoutSeconds", 0, 2**31, detail)
     if args.get("shape"):
         detail = "unless feature StorageCapacityScoring is enabled"
         yield forbidden(f"{path}.shape", detail)
 
 
-def _devices(path: str, args: Object) -> Iterator[FieldError]:
+def _device_faults(path: str, args: Object) -> Iterator[FieldError]:
     for name in ("filterTimeout", "bindingTimeout"):
         text = args.get(name)
         if text is not None and (duration_or_none(text) or 0) < 0:
@@ -447,12 +452,12 @@ def _devices(path: str, args: Object) -> Iterator[FieldError]:
 
 
 _RULES: Final[Mapping[str, Callable[[str, Object], Iterator[FieldError]]]] = {
-    "DefaultPreemption": _preemption,
-    "DynamicResources": _devices,
-    "InterPodAffinity": _pod_affinity,
-    "NodeAffinity": _node_affinity,
-    "NodeResourcesBalancedAllocation": _balance,
-    "NodeResourcesFit": _fit,
-    "PodTopologySpread": _spread,
-    "VolumeBinding": _volume_binding,
+    "DefaultPreemption": _preemption_faults,
+    "DynamicResources": _device_faults,
+    "InterPodAffinity": _pod_affinity_faults,
+    "NodeAffinity": _node_affinity_faults,
+    "NodeResourcesBalancedAllocation": _balance_faults,
+    "NodeResourcesFit": _fit_faults,
+    "PodTopologySpread": _spread_faults,
+    "VolumeBinding": _volume_binding_faults,
 }

@@ -274,11 +274,11 @@ class SchedulerCore:
                 attempt: SchedulingAttempt | None = end.value
                 return attempt
             try:
-                answer = self._answer(question)
+                answer = self._ask_extender(question)
             except ExtenderFailed as failure:
                 answer = failure
 
-    def _answer(self, question: Question) -> Any:
+    def _ask_extender(self, question: Question) -> Any:
         if self._ask is None:
             raise ExtenderFailed(f"extender {question.extender.url_prefix}: give the core `ask`")
         return self._ask(question)

@@ -98,6 +98,7 @@ class EffectRunner:
         return failed
 
     async def _run(self, effect: Effect) -> None:
+        """Perform one effect through the API."""
         match effect:
             case BindPod():
                 await self._bind(effect)
@@ -112,7 +113,7 @@ class EffectRunner:
             case AwaitVolumes():
                 await self._await_volumes(effect)
             case RecordEvent(pod, kind, reason, _, text):
-                self._recorder.event(_object_of(pod), kind, reason, text)
+                self._recorder.event(_pod_reference(pod), kind, reason, text)
 
     async def _bind_by_extender(self, question: Question) -> None:
         assert self._extenders is not None, "an extender binds, and there is no client for it"
@@ -178,7 +179,7 @@ class EffectRunner:
         unknown = False
         for number in count(1):
             try:
-                await self._pods.bind(_object_of(effect.pod), effect.node)
+                await self._pods.bind(_pod_reference(effect.pod), effect.node)
             except OutcomeUnknown:
                 unknown = True
             except Conflict:
@@ -244,7 +245,7 @@ class EffectRunner:
             return
 
 
-def _object_of(pod: PodName) -> Object:
+def _pod_reference(pod: PodName) -> Object:
     metadata = {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata}
 

@@ -71,7 +71,7 @@ class Extenders:
             if not left or not extender.filter_verb or not extender.concerns(pod):
                 continue
             answer = yield Question(
-                extender, extender.filter_verb, {"Pod": pod.pod, **_nodes(extender, left)}
+                extender, extender.filter_verb, {"Pod": pod.pod, **_encode_nodes(extender, left)}
             )
             answer = _checked(extender, answer)
             if answer is None:
@@ -83,7 +83,7 @@ class Extenders:
             ):
                 for name, reason in (fields.get(field) or {}).items():
                     statuses.set(name, Status(code, (reason,), extender.url_prefix))
-            left = _accepted(extender, fields, left)
+            left = _accepted_nodes(extender, fields, left)
         return left
 
     def prioritize(
@@ -95,7 +95,9 @@ class Extenders:
             if not extender.prioritize_verb or not extender.concerns(pod):
                 continue
             answer = yield Question(
-                extender, extender.prioritize_verb, {"Pod": pod.pod, **_nodes(extender, nodes)}
+                extender,
+                extender.prioritize_verb,
+                {"Pod": pod.pod, **_encode_nodes(extender, nodes)},
             )
             for entry in answer if isinstance(answer, list) else ():
                 fields = _lower(entry)
@@ -111,13 +113,13 @@ class Extenders:
         for extender in self._all:
             if not left or not extender.preempt_verb or not extender.concerns(pod):
                 continue
-            body = {"Pod": pod.pod, **_victims(extender, left.values())}
+            body = {"Pod": pod.pod, **_encode_victims(extender, left.values())}
             answer = _checked(extender, (yield Question(extender, extender.preempt_verb, body)))
             if answer is None:
                 continue
             wanted = _lower(answer).get("nodenametometavictims") or {}
             left = {
-                name: _reduced(left[name], _lower(victims))
+                name: _with_chosen_victims(left[name], _lower(victims))
                 for name, victims in wanted.items()
                 if name in left
             }
@@ -152,13 +154,15 @@ def _lower(fields: Mapping[str, Any]) -> dict[str, Any]:
     return {name.lower(): value for name, value in fields.items()}
 
 
-def _nodes(extender: Extender, nodes: Iterable[NodeInfo]) -> Object:
+def _encode_nodes(extender: Extender, nodes: Iterable[NodeInfo]) -> Object:
     if extender.names_only:
         return {"Nodes": None, "NodeNames": [node.name for node in nodes]}
     return {"Nodes": {"items": [node.known.node for node in nodes]}, "NodeNames": None}
 
 
-def _accepted(extender: Extender, fields: Object, nodes: Sequence[NodeInfo]) -> list[NodeInfo]:
+def _accepted_nodes(
+    extender: Extender, fields: Object, nodes: Sequence[NodeInfo]
+) -> list[NodeInfo]:
     names = fields.get("nodenames")
     if names is None or not extender.names_only:
         items = (fields.get("nodes") or {}).get("items") or ()
@@ -173,7 +177,7 @@ def _accepted(extender: Extender, fields: Object, nodes: Sequence[NodeInfo]) -> 
     return [by_name[name] for name in names]
 
 
-def _victims(extender: Extender, candidates: Iterable[Candidate]) -> Object:
+def _encode_victims(extender: Extender, candidates: Iterable[Candidate]) -> Object:
     field = "NodeNameToMetaVictims" if extender.names_only else "NodeNameToVictims"
     return {
         field: {
@@ -189,7 +193,7 @@ def _victims(extender: Extender, candidates: Iterable[Candidate]) -> Object:
     }
 
 
-def _reduced(candidate: Candidate, fields: Object) -> Candidate:
+def _with_chosen_victims(candidate: Candidate, fields: Object) -> Candidate:
     uids = {_lower(pod).get("uid") for pod in fields.get("pods") or ()}
     pods = tuple(pod for pod in candidate.victims.pods if pod.uid in uids)
     return Candidate(candidate.node, Victims(pods, int(fields.get("numpdbviolations") or 0)))
@@ -221,7 +225,7 @@ class ExtenderClient:
         url = f"{extender.url_prefix}/{question.verb.lstrip('/')}"
         body = json.dumps(question.body).encode()
         try:
-            response = await self._client(extender).request(
+            response = await self._client_for(extender).request(
                 "POST", urlsplit(url).path, headers=_JSON, body=body, timeout=extender.timeout
             )
         except (StreamError, MalformedMessage, TooSlowError, OSError) as problem:
@@ -236,11 +240,11 @@ class ExtenderClient:
         except ValueError as problem:
             raise ExtenderFailed(f"the answer of {url} is no JSON: {problem}") from problem
 
-    def _client(self, extender: Extender) -> HttpClient:
+    def _client_for(self, extender: Extender) -> HttpClient:
         client = self._clients.get(extender.url_prefix)
         if client is None:
             parts = urlsplit(extender.url_prefix)
-            tls = None if extender.tls is None else _context(extender)
+            tls = None if extender.tls is None else _tls_context(extender)
             port = parts.port or (80 if tls is None else 443)
             name = (extender.tls or {}).get("serverName")
             client = HttpClient(
@@ -250,7 +254,7 @@ class ExtenderClient:
         return client
 
 
-def _context(extender: Extender) -> ssl.SSLContext:
+def _tls_context(extender: Extender) -> ssl.SSLContext:
     config = extender.tls or {}
     data = config.get("caData")
     context = ssl.create_default_context(

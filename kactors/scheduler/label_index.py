@@ -40,12 +40,12 @@ class PodsByLabel:
     def add(self, pod: PodInfo, node: NodeInfo) -> None:
         """Add a pod on a node."""
         self._namespaces[pod.namespace] = None
-        for key in _keys(pod):
+        for key in _index_keys(pod):
             self._nodes_by_key.setdefault(key, {})[pod.uid] = node
 
     def remove(self, pod: PodInfo) -> None:
         """Remove a pod."""
-        for key in _keys(pod):
+        for key in _index_keys(pod):
             pods = self._nodes_by_key[key]
             del pods[pod.uid]
             if not pods:
@@ -72,7 +72,7 @@ class PodsByLabel:
         return sum(len(self._nodes_by_key.get(key, ())) for key in keys)
 
 
-def _keys(pod: PodInfo) -> Iterator[Key]:
+def _index_keys(pod: PodInfo) -> Iterator[Key]:
     namespace = pod.namespace
     yield (namespace,)
     for key, value in pod.labels.items():
@@ -139,7 +139,7 @@ class LabelledNumbers:
     def add(self, pod: PodInfo, number: int) -> None:
         """Add the number of a pod, or of all pods with the same labels."""
         self._namespaces[pod.namespace] = None
-        for key in _keys(pod):
+        for key in _index_keys(pod):
             self._nodes_by_key.setdefault(key, []).append(number)
 
     def candidates(self, namespaces: Iterable[str] | None, selector: LabelSelector) -> list[int]:

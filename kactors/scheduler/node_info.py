@@ -138,7 +138,7 @@ class NodeInfo:
             self.pods_with_required_anti_affinity[pod.uid] = pod
         if pod.volumes is not None:
             self.pods_with_volumes[pod.uid] = pod
-        self._count(pod, 1)
+        self._add_pod_usage(pod, 1)
 
     def remove(self, uid: str) -> PodInfo:
         """Remove a pod, and return it.
@@ -151,7 +151,7 @@ class NodeInfo:
         self.pods_with_required_anti_affinity.pop(uid, None)
         if pod.volumes is not None:
             del self.pods_with_volumes[uid]
-        self._count(pod, -1)
+        self._add_pod_usage(pod, -1)
         return pod
 
     def conflicts(self, wanted: Iterable[HostPort]) -> bool:
@@ -187,7 +187,7 @@ class NodeInfo:
         other.ports_in_use = {key: dict(counts) for key, counts in self.ports_in_use.items()}
         return other
 
-    def _count(self, pod: PodInfo, sign: int) -> None:
+    def _add_pod_usage(self, pod: PodInfo, sign: int) -> None:
         needs = pod.needs
         requests = needs.requests
         self.version += 1

@@ -38,8 +38,8 @@ def counted_spec(pod: Object) -> Object:
 
 
 def _with_resize(spec: Object, pod: Object, status: Object) -> Object:
-    actual = _by_name(status.get("containerStatuses") or ())
-    sidecars = _by_name(status.get("initContainerStatuses") or ())
+    actual = _statuses_by_name(status.get("containerStatuses") or ())
+    sidecars = _statuses_by_name(status.get("initContainerStatuses") or ())
     if not actual and not sidecars:
         return spec
     pending = get_condition(pod, "PodResizePending")
@@ -55,7 +55,7 @@ def _with_resize(spec: Object, pod: Object, status: Object) -> Object:
     return {**spec, **changed} if changed else spec
 
 
-def _by_name(statuses: Iterable[Object]) -> Mapping[str, Object]:
+def _statuses_by_name(statuses: Iterable[Object]) -> Mapping[str, Object]:
     return {status["name"]: status for status in statuses if status.get("resources") is not None}
 
 

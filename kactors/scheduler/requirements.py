@@ -219,7 +219,7 @@ class Requirements:
     has_affinity: bool = attrs.field(init=False)
 
     @alone.default
-    def _alone(self) -> Scored:
+    def _default_scored_alone(self) -> Scored:
         return Scored(self.scored_cpu_milli, self.scored_memory_bytes)
 
     @has_affinity.default
@@ -269,7 +269,7 @@ def _found(spec: Object, namespace: str, images: Sequence[Object]) -> Requiremen
     if requirements is None:
         if len(_remembered) >= REMEMBERED_COUNT_MAX:
             _remembered.clear()
-        requirements = _remembered[key] = _read(spec, namespace, images)
+        requirements = _remembered[key] = _parse_requirements(spec, namespace, images)
     return requirements
 
 
@@ -291,7 +291,7 @@ _CONTAINER_FIELDS = ("image", "ports", "resources", "restartPolicy", "restartPol
 
 
 def _key_of(spec: Object, namespace: str, images: Sequence[Object]) -> bytes:
-    """Return a key for the parts of a spec that `_read` uses.
+    """Return a key for the parts of a spec that `_parse_requirements` uses.
 
     The namespace matters only for terms that refer to the pod's own namespace.
     """
@@ -311,7 +311,9 @@ def _key_of(spec: Object, namespace: str, images: Sequence[Object]) -> bytes:
     return packed
 
 
-def _read(spec: Object, namespace: str, image_volumes: Sequence[Object]) -> Requirements:
+def _parse_requirements(
+    spec: Object, namespace: str, image_volumes: Sequence[Object]
+) -> Requirements:
     affinity = spec.get("affinity") or {}
     requests, scored, alone = pod_requests(spec)
     containers = (*(spec.get("containers") or ()), *(spec.get("initContainers") or ()))

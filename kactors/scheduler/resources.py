@@ -100,12 +100,12 @@ def pod_requests(spec: Object) -> tuple[Resources, Scored, Scored]:
     that of the pod being scheduled, for which upstream ignores the requests of the pod as a whole.
     """
     plain = total_requests(spec)
-    scored = alone = _scored(spec, _requests_or_defaults)
+    scored = alone = _scored_requests(spec, _requests_or_defaults)
     own = (spec.get("resources") or {}).get("requests") or {}
     if any(map(is_pod_level, own)):
         missing = {name: amount for name, amount in _DEFAULTS.items() if name not in plain}
-        scored = _scored(spec, lambda container: missing | container_requests(container))
-        alone = _scored({**spec, "resources": None}, _requests_or_defaults)
+        scored = _scored_requests(spec, lambda container: missing | container_requests(container))
+        alone = _scored_requests({**spec, "resources": None}, _requests_or_defaults)
     requests = Resources(
         cpu_milli=plain.pop("cpu", 0),
         memory_bytes=plain.pop("memory", 0),
@@ -115,7 +115,7 @@ def pod_requests(spec: Object) -> tuple[Resources, Scored, Scored]:
     return requests, scored, alone
 
 
-def _scored(spec: Object, of: Callable[[Object], Amounts]) -> Scored:
+def _scored_requests(spec: Object, of: Callable[[Object], Amounts]) -> Scored:
     total = total_requests(spec, of)
     return Scored(total.get("cpu", 0), total.get("memory", 0))
 

@@ -195,7 +195,7 @@ class ScheduleOne:
             case CycleError():
                 failure = _Failure(reason="SchedulerError", message=str(why))
             case _:
-                failure = _rejection(why)
+                failure = _failure_of(why)
         return SchedulingAttempt(queued.pod, effects=self._fail(queued, failure, now_ns))
 
     # -- after the choice ------------------------------------------------------------------
@@ -234,7 +234,7 @@ class ScheduleOne:
         if objection is None:
             return SchedulingAttempt(binding.queued.pod, binding)
         self._undo(binding, now_ns)
-        effects = self._fail(binding.queued, _rejection(objection), now_ns)
+        effects = self._fail(binding.queued, _failure_of(objection), now_ns)
         return SchedulingAttempt(binding.queued.pod, effects=effects)
 
     def _prepare(self, binding: Binding) -> Status | None:
@@ -263,7 +263,7 @@ class ScheduleOne:
         objection = self._prepare(binding)
         if objection is None:
             return SchedulingAttempt(binding.pod, binding)
-        return self._give_up(binding, _rejection(objection), now_ns)
+        return self._abandon_binding(binding, _failure_of(objection), now_ns)
 
     def reject(self, uid: str, plugin: str, message: str, now_ns: int) -> SchedulingAttempt | None:
         """Reject a delayed pod; return None if it was not waiting."""
@@ -271,7 +271,7 @@ class ScheduleOne:
         if binding is None:
             return None
         status = Status(Code.UNSCHEDULABLE, (message,), plugin)
-        return self._give_up(binding, _rejection(status), now_ns)
+        return self._abandon_binding(binding, _failure_of(status), now_ns)
 
     def expire(self, now_ns: int) -> list[SchedulingAttempt]:
         """Reject the delayed pods whose maximum waiting time is over."""
@@ -279,7 +279,7 @@ class ScheduleOne:
         for binding, plugin in self.waiting.take_expired(now_ns):
             message = f"rejected due to timeout after waiting at plugin {plugin}"
             status = Status(Code.UNSCHEDULABLE, (message,), plugin)
-            attempts.append(self._give_up(binding, _rejection(status), now_ns))
+            attempts.append(self._abandon_binding(binding, _failure_of(status), now_ns))
         return attempts
 
     # -- after the binding -----------------------------------------------------------------
@@ -290,14 +290,16 @@ class ScheduleOne:
         self._queue.done(pod.uid)
         binding.framework.run_post_bind(binding.state, pod, pod.node_name)
         message = f"Successfully assigned {pod.key} to {pod.node_name}"
-        return (RecordEvent(_name(pod), "Normal", "Scheduled", "Binding", message),)
+        return (RecordEvent(_pod_name_of(pod), "Normal", "Scheduled", "Binding", message),)
 
     def binding_failed(self, binding: Binding, message: str, now_ns: int) -> tuple[Effect, ...]:
         """Record that binding a pod has failed; it is retried."""
         failure = _Failure(reason="SchedulerError", message=message)
-        return self._give_up(binding, failure, now_ns).effects
+        return self._abandon_binding(binding, failure, now_ns).effects
 
-    def _give_up(self, binding: Binding, failure: _Failure, now_ns: int) -> SchedulingAttempt:
+    def _abandon_binding(
+        self, binding: Binding, failure: _Failure, now_ns: int
+    ) -> SchedulingAttempt:
         self._undo(binding, now_ns)
         effects = self._fail(binding.queued, failure, now_ns)
         return SchedulingAttempt(binding.pod, effects=effects)
@@ -330,7 +332,7 @@ class ScheduleOne:
         """Skip a pod that is being deleted; source: ``skipPodSchedule``."""
         self._queue.done(pod.uid)
         note = f"skip schedule deleting pod: {pod.namespace}/{pod.name}"
-        event = RecordEvent(_name(pod), "Warning", "FailedScheduling", "Scheduling", note)
+        event = RecordEvent(_pod_name_of(pod), "Warning", "FailedScheduling", "Scheduling", note)
         return SchedulingAttempt(pod, effects=(event,))
 
     def _fail(self, queued: QueuedPod, failure: _Failure, now_ns: int) -> tuple[Effect, ...]:
@@ -343,7 +345,7 @@ class ScheduleOne:
         self._queue.requeue(queued, now_ns)
         if failure.nominated_node is not None:
             self._nominator.nominate(pod, failure.nominated_node)
-        name = _name(pod)
+        name = _pod_name_of(pod)
         return (
             *failure.effects,
             RecordEvent(name, "Warning", "FailedScheduling", "Scheduling", _note(failure.message)),
@@ -379,7 +381,7 @@ def _note(message: str) -> str:
     return f"{cut} ..."
 
 
-def _rejection(status: Status) -> _Failure:
+def _failure_of(status: Status) -> _Failure:
     if not status.rejected:
         return _Failure(reason="SchedulerError", message=status.message)
     pending = status.code is Code.PENDING
@@ -392,5 +394,5 @@ def _rejection(status: Status) -> _Failure:
     )
 
 
-def _name(pod: PodInfo) -> PodName:
+def _pod_name_of(pod: PodInfo) -> PodName:
     return PodName(pod.namespace, pod.name, pod.uid)

@@ -245,7 +245,7 @@ class Scheduler(Actor):
             # another replica leads.
             client = self._elector.client
         self.core = self._new_core()
-        self._observe(informers)
+        self._add_informer_handlers(informers)
         self._storage: dict[str, Lister] = {}
         pods = self._informers["pods"].lister
         self._extenders = None
@@ -262,7 +262,7 @@ class Scheduler(Actor):
 
     # -- what is known ---------------------------------------------------------------------
 
-    def _observe(self, informers: SharedInformerFactory) -> None:
+    def _add_informer_handlers(self, informers: SharedInformerFactory) -> None:
         pods = informers.informer("pods", field_selector=LIVE_PODS)
         nodes = informers.informer("nodes")
         self._informers = {"pods": pods, "nodes": nodes}
@@ -331,6 +331,7 @@ class Scheduler(Actor):
     # -- the works -------------------------------------------------------------------------
 
     async def _run(self) -> None:
+        """Wait for the caches, then schedule pods, while leading if there is an elector."""
         for informer in tuple(self._informers.values()):  # a pod with volumes adds more
             await informer.wait_for_sync()
         while True:
@@ -349,6 +350,7 @@ class Scheduler(Actor):
             self._state = "waiting to lead"
 
     async def _work(self) -> None:
+        """Schedule pods from the queue, and wait when it is empty."""
         self._state = "working"
         self._turns = (
             Turns()

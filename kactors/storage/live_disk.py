@@ -63,7 +63,7 @@ class LiveDisk:
     def close(self) -> None:
         """Close every file and unlock the directory; closing twice does nothing."""
         for file in tuple(self._open):
-            file._close()
+            file._close_when_idle()
         if self._lock >= 0:
             os.close(self._lock)
             self._lock = -1
@@ -229,15 +229,15 @@ class LiveFile:
 
     async def close(self) -> None:
         """Close without syncing; closing twice does nothing."""
-        self._close()
+        self._close_when_idle()
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        self._close()
+        self._close_when_idle()
 
-    def _close(self) -> None:
+    def _close_when_idle(self) -> None:
         self._closed = True
         self._disk._open.pop(self, None)
         if not self._at_work and self._descriptor >= 0:
@@ -254,6 +254,7 @@ class LiveFile:
             raise ValueError(f"{self.name!r} has {self._size} bytes: nothing begins at {offset}")
 
     async def _in_thread(self, function: Callable[[], T]) -> T:
+        """Call a blocking function in a thread; the file is not closed meanwhile."""
         self._check_open()
         self._at_work += 1
         try:
@@ -261,7 +262,7 @@ class LiveFile:
         finally:
             self._at_work -= 1
             if self._closed:
-                self._close()
+                self._close_when_idle()
 
 
 async def _in_thread(function: Callable[[], T]) -> T:

@@ -57,7 +57,7 @@ class SegmentSupply:
         """
         async with self._turn:
             if self._ready is None:
-                self._ready = await self._make()
+                self._ready = await self._create_segment()
 
     async def keep_prepared(self) -> None:
         """Prepare a file whenever one was taken; runs until cancelled.
@@ -84,7 +84,7 @@ class SegmentSupply:
         content, seed = header.encode()
         path = join(self._directory, header.name)
         async with self._turn:
-            temporary = self._ready or await self._make()
+            temporary = self._ready or await self._create_segment()
             self._ready = None
             async with await self._disk.open(temporary) as file:
                 await file.write(0, content)
@@ -95,18 +95,18 @@ class SegmentSupply:
         taken.set()
         return await self._disk.open(path), seed
 
-    async def _make(self) -> str:
+    async def _create_segment(self) -> str:
         self._files_made += 1
         path = join(self._directory, f"next-{self._files_made}{TEMPORARY_SUFFIX}")
         async with await self._disk.open(path, create=True) as file:
             offset = 0
             while offset < self._filled_bytes:
-                offset += await self._fill(file, offset)
+                offset += await self._write_zeros(file, offset)
             if offset:
                 await file.sync()
         return path
 
-    async def _fill(self, file: File, offset: int) -> int:
+    async def _write_zeros(self, file: File, offset: int) -> int:
         size = min(len(_ZEROS), self._filled_bytes - offset)
         await file.write(offset, _ZEROS[:size])
         return size

@@ -149,7 +149,7 @@ class Content:
         end = start + len(data)
         if self._apart is None:
             self._replaced.append((base + len(cache), offset, bytes(cache[start:end])))
-        _put(cache, start, data)
+        _write_at(cache, start, data)
         self.last_number = number = self.last_number + 1
         begin = start // SECTOR_BYTES * SECTOR_BYTES
         sectors = bytes(memoryview(cache)[begin : -(-end // SECTOR_BYTES) * SECTOR_BYTES])
@@ -162,7 +162,7 @@ class Content:
             self._unpack()
         if self._apart is None:
             self._replaced.append((self.size, size, bytes(self._cache[size - self._base :])))
-        _resize(self._cache, size - self._base)
+        _resize_buffer(self._cache, size - self._base)
         self.last_number += 1
         self.pending.append(Resize(self.last_number, size))
 
@@ -229,7 +229,7 @@ class Content:
         """Move everything up to operation ``number`` to the medium: a sync has succeeded."""
         pending = self.pending
         if self._apart is not None:
-            for operation in self._take(number):
+            for operation in self._take_pending_up_to(number):
                 self._apply(self._apart, operation)
         elif pending and pending[-1].number <= number:
             pending.clear()
@@ -237,7 +237,7 @@ class Content:
             if len(self._cache) >= 2 * max(BLOCK_BYTES, self._unpacked_bytes):
                 self._pack()
         else:
-            del self._replaced[: len(self._take(number))]
+            del self._replaced[: len(self._take_pending_up_to(number))]
 
     def abandon(self, number: int, chance: Chance, *, torn: bool) -> bool:
         """Drop the operations up to ``number``; a random part of them reaches the medium.
@@ -245,7 +245,7 @@ class Content:
         The cache stays unchanged. Returns whether a write was torn.
         """
         self._part()
-        return self._survive(self._take(number), chance, torn=torn)
+        return self._survive(self._take_pending_up_to(number), chance, torn=torn)
 
     def crash(self, chance: Chance, *, torn: bool) -> bool:
         """Drop all pending operations but a random part, and reset the cache to the medium.
@@ -256,7 +256,7 @@ class Content:
             self._part()
         if self._apart is None:
             return False
-        was_torn = self._survive(self._take(self.last_number), chance, torn=torn)
+        was_torn = self._survive(self._take_pending_up_to(self.last_number), chance, torn=torn)
         self._cache, self._apart = self._apart, None
         return was_torn
 
@@ -270,7 +270,7 @@ class Content:
             if copy is not None and position < len(copy):
                 copy[position] ^= 1 << bit
 
-    def _take(self, number: int) -> list[PendingWrite | Resize]:
+    def _take_pending_up_to(self, number: int) -> list[PendingWrite | Resize]:
         taken = [operation for operation in self.pending if operation.number <= number]
         del self.pending[: len(taken)]
         return taken
@@ -279,16 +279,16 @@ class Content:
         """Apply an operation to the bytes of the medium that are not compressed."""
         base = self._base
         if isinstance(operation, Resize):
-            _resize(medium, operation.size - base)
+            _resize_buffer(medium, operation.size - base)
             return
         if operation.landing == operation.offset:
-            _put(medium, operation.offset - base, operation.data)
+            _write_at(medium, operation.offset - base, operation.data)
             return
         end = operation.offset + len(operation.data) - base
         if len(medium) < end:  # the size is metadata: it is right even if the data is not
-            _resize(medium, end)
+            _resize_buffer(medium, end)
         if operation.landing is not None:
-            _put(medium, operation.landing - base, operation.data)
+            _write_at(medium, operation.landing - base, operation.data)
 
     def _survive(
         self, queue: Sequence[PendingWrite | Resize], chance: Chance, *, torn: bool
@@ -299,14 +299,14 @@ class Content:
             return False
         mode = chance.below(3)
         if mode == _SOME and torn:
-            return self._tear(medium, queue, chance)
+            return self._apply_torn_writes(medium, queue, chance)
         if mode != _NOTHING:
             survivors = len(queue) if mode == _EVERYTHING else chance.below(len(queue) + 1)
             for operation in queue[:survivors]:
                 self._apply(medium, operation)
         return False
 
-    def _tear(
+    def _apply_torn_writes(
         self, medium: bytearray, queue: Sequence[PendingWrite | Resize], chance: Chance
     ) -> bool:
         barriers = [at for at, operation in enumerate(queue) if isinstance(operation, Resize)]
@@ -328,7 +328,7 @@ class Content:
                 fates.append(left[sector] > 0)
                 if left[sector]:
                     left[sector] -= 1
-                    _put(medium, offset - self._base, data)
+                    _write_at(medium, offset - self._base, data)
             torn = torn or (any(fates) and not all(fates))
         return torn
 
@@ -338,13 +338,13 @@ def sector_count(size: int) -> int:
     return -(-size // SECTOR_BYTES)
 
 
-def _put(buffer: bytearray, offset: int, data: bytes) -> None:
+def _write_at(buffer: bytearray, offset: int, data: bytes) -> None:
     if len(buffer) < offset:
         buffer.extend(bytes(offset - len(buffer)))
     buffer[offset : offset + len(data)] = data
 
 
-def _resize(buffer: bytearray, size: int) -> None:
+def _resize_buffer(buffer: bytearray, size: int) -> None:
     if size < len(buffer):
         del buffer[size:]
     else:

@@ -148,7 +148,7 @@ def judge_tail(path: str, data: bytes, header: SegmentHeader, scanned: Scan) -> 
     if frame is None:
         if any(data[end : end + HEADER_BYTES]):
             raise corrupt("a frame's header")
-        if any(data[end : _next_sector(end)]):
+        if any(data[end : _next_sector_offset(end)]):
             raise corrupt("a frame's header, as more follows in its sector")
     elif frame.end <= len(data) and not _has_blank_sector(data, end, frame):
         raise corrupt("the frame that its header describes")
@@ -173,13 +173,13 @@ def describe(data: bytes, offset: int, seed: int) -> str:
     return f"a frame of {frame.size} bytes, which fails its CRC"
 
 
-def _next_sector(offset: int) -> int:
+def _next_sector_offset(offset: int) -> int:
     return (offset // SECTOR_BYTES + 1) * SECTOR_BYTES
 
 
 def _has_blank_sector(data: bytes, offset: int, frame: FrameHeader) -> bool:
     """Return whether a sector of the frame behind its header's holds nothing but zeros."""
-    for begin in range(_next_sector(offset), frame.end, SECTOR_BYTES):
+    for begin in range(_next_sector_offset(offset), frame.end, SECTOR_BYTES):
         if not any(data[begin : min(begin + SECTOR_BYTES, frame.end)]):
             return True
     return False

@@ -63,19 +63,19 @@ class SimDisk:
         # A subclass may let writes take time.
         self._buffers_writes = type(self._latency) in {NoLatency, SsdLatency}
         self._host = host
-        self._make_chance = chance or self._streams_of(seed)
+        self._make_chance = chance or self._stream_factory(seed)
         self._chances: dict[str, Chance] = {}
         self._observer = observer
         self._names = Names()
         self._life = 0
         self.wipes = 0
 
-    def _streams_of(self, seed: int) -> Callable[[str], Chance]:
+    def _stream_factory(self, seed: int) -> Callable[[str], Chance]:
         return lambda kind: stream(seed, "disk", self._host, kind)
 
     def reseed(self, seed: int) -> None:
         """Draw from another seed's streams from now on."""
-        self._make_chance = self._streams_of(seed)
+        self._make_chance = self._stream_factory(seed)
         self._chances.clear()
 
     @property
@@ -94,9 +94,9 @@ class SimDisk:
         if not power:
             return
         for content in self._names.contents():
-            if content.crash(self._draw("crash"), torn=self.faults.torn_writes):
+            if content.crash(self._random_for("crash"), torn=self.faults.torn_writes):
                 self.felt["torn_write"] += 1
-        self._names.crash(self._draw("crash"))
+        self._names.crash(self._random_for("crash"))
 
     def wipe(self) -> None:
         """Lose everything: the disk was replaced by an empty one. Breaks every open file."""
@@ -112,7 +112,7 @@ class SimDisk:
         """
         content = self._content(name)
         size = content.size
-        chance = self._draw("bit_rot")
+        chance = self._random_for("bit_rot")
         if not 0 <= (offset or 0) < size:
             raise ValueError(f"{name!r} has {size} bytes: none of them at {offset or 0} can rot")
         position = chance.below(size) if offset is None else offset
@@ -137,7 +137,7 @@ class SimDisk:
             return SimFile(self, name, self._content(name), self._life)
         await self._metadata(DiskOperation.CREATE, name, "write_error")
         if name in self._names.seen:
-            raise _error(errno.EEXIST, name)
+            raise _os_error(errno.EEXIST, name)
         self._check_parent(name)
         self._check_room(name)
         content = Content()
@@ -166,7 +166,7 @@ class SimDisk:
                 self._check_room(path)
                 self._names.change(added=path)
             elif not self._names.is_directory(path):
-                raise _error(errno.EEXIST if path == name else errno.ENOTDIR, path)
+                raise _os_error(errno.EEXIST if path == name else errno.ENOTDIR, path)
 
     async def rename(self, old: str, new: str) -> None:
         """Put the file ``old`` in the place of ``new`` atomically, replacing it."""
@@ -176,7 +176,7 @@ class SimDisk:
         content = self._content(old)
         self._check_parent(new)
         if self._names.is_directory(new):
-            raise _error(errno.EISDIR, new)
+            raise _os_error(errno.EISDIR, new)
         if old != new:
             self._names.change(removed=old, added=new, node=content)
 
@@ -210,20 +210,20 @@ class SimDisk:
 
     def _check_room(self, name: str) -> None:
         """Raise ``ENOSPC`` if the disk is full to the last byte: no name can be made."""
-        if self.faults.capacity_bytes is not None and self._free() <= 0:
+        if self.faults.capacity_bytes is not None and self._free_bytes() <= 0:
             self.felt["full"] += 1
-            raise _error(errno.ENOSPC, name)
+            raise _os_error(errno.ENOSPC, name)
 
     async def _begin(self, operation: DiskOperation, name: str) -> None:
         """Notify the observer, and hang while the disk is stalled."""
-        self._tell(operation, name)
+        self._notify_observer(operation, name)
         if self.faults.stalled:
             self.felt["stalled"] += 1
             life = self._life
             await self.faults.wait_resumed()
             self._check_life(life, name)
 
-    def _tell(self, operation: DiskOperation, name: str) -> None:
+    def _notify_observer(self, operation: DiskOperation, name: str) -> None:
         if self._observer is not None:
             self._observer(operation, name)
 
@@ -238,7 +238,7 @@ class SimDisk:
 
     async def _take_time(self, operation: DiskOperation, size_bytes: int) -> None:
         """Sleep for as long as the operation takes."""
-        took_ns = self._latency.draw_ns(operation, size_bytes, self._draw("latency"))
+        took_ns = self._latency.draw_ns(operation, size_bytes, self._random_for("latency"))
         if took_ns:
             if self.faults.slowdown > 1:
                 self.felt["slow"] += 1
@@ -254,7 +254,7 @@ class SimDisk:
                 f"{name!r} was under way when the disk crashed: open it again after the restart"
             )
 
-    def _draw(self, kind: str) -> Chance:
+    def _random_for(self, kind: str) -> Chance:
         chance = self._chances.get(kind)
         if chance is None:
             chance = self._chances[kind] = self._make_chance(kind)
@@ -264,25 +264,25 @@ class SimDisk:
         """Return whether a fault of this kind strikes now, and count it."""
         if not per_million:
             return False
-        if per_million < MILLION and self._draw(kind).below(MILLION) >= per_million:
+        if per_million < MILLION and self._random_for(kind).below(MILLION) >= per_million:
             return False
         self.felt[kind] += 1
         return True
 
     def _fail_at_times(self, kind: str, per_million: int, name: str) -> None:
         if self._strikes(kind, per_million):
-            raise _error(errno.EIO, name)
+            raise _os_error(errno.EIO, name)
 
-    def _free(self) -> int:
+    def _free_bytes(self) -> int:
         assert self.faults.capacity_bytes is not None, "a disk without capacity is never full"
         return self.faults.capacity_bytes - self.used_bytes
 
     def _content(self, name: str) -> Content:
         if name not in self._names.seen:
-            raise _error(errno.ENOENT, name)
+            raise _os_error(errno.ENOENT, name)
         content = self._names.seen[name]
         if content is None:
-            raise _error(errno.EISDIR, name)
+            raise _os_error(errno.EISDIR, name)
         return content
 
     def _check_parent(self, name: str) -> None:
@@ -290,7 +290,7 @@ class SimDisk:
 
     def _check_directory(self, name: str) -> None:
         if not self._names.is_directory(name):
-            raise _error(errno.ENOTDIR if name in self._names.seen else errno.ENOENT, name)
+            raise _os_error(errno.ENOTDIR if name in self._names.seen else errno.ENOENT, name)
 
 
 class SimFile:
@@ -336,7 +336,7 @@ class SimFile:
         disk._fail_at_times("read_error", faults.read_error_per_million, self.name)
         span = min(offset + size, self.size) - offset
         if span > 0 and disk._strikes("bit_rot", faults.bit_rot_per_million):
-            chance = disk._draw("bit_rot")
+            chance = disk._random_for("bit_rot")
             self._content.rot(offset + chance.below(span), chance.below(8))
         return self._content.read(offset, size)
 
@@ -389,7 +389,7 @@ class SimFile:
     def _note(self, operation: DiskOperation) -> None:
         """Begin an operation of a disk that is not stalled."""
         self._check_open()
-        self._disk._tell(operation, self.name)
+        self._disk._notify_observer(operation, self.name)
 
     @property
     def _is_open(self) -> bool:
@@ -409,8 +409,8 @@ class SimFile:
         disk, content = self._disk, self._content
         rate = disk.faults.sync_error_per_million
         if rate and disk._strikes("sync_error", rate):
-            content.abandon(number, disk._draw("crash"), torn=disk.faults.torn_writes)
-            raise _error(errno.EIO, self.name)
+            content.abandon(number, disk._random_for("crash"), torn=disk.faults.torn_writes)
+            raise _os_error(errno.EIO, self.name)
         content.settle(number)
 
     async def _write(self, offset: int, data: bytes) -> None:
@@ -423,9 +423,9 @@ class SimFile:
         if disk._strikes("write_error", faults.write_error_per_million):
             # A write that fails may have changed its first sectors, as on real disks.
             into = offset % SECTOR_BYTES
-            sectors = disk._draw("write_error").below(sector_count(into + len(data)) + 1)
+            sectors = disk._random_for("write_error").below(sector_count(into + len(data)) + 1)
             self._put(offset, data[: max(0, sectors * SECTOR_BYTES - into)])
-            raise _error(errno.EIO, self.name)
+            raise _os_error(errno.EIO, self.name)
         self._check_space(offset + len(data), offset, data)
         self._put(offset, data)
 
@@ -433,12 +433,12 @@ class SimFile:
         """Write what fits and raise ``ENOSPC`` if the file cannot grow up to ``end``."""
         disk = self._disk
         growth = end - self.size
-        if growth <= 0 or disk.faults.capacity_bytes is None or growth <= disk._free():
+        if growth <= 0 or disk.faults.capacity_bytes is None or growth <= disk._free_bytes():
             return
-        end_of_room = (max(0, disk._free()) + self.size) // SECTOR_BYTES * SECTOR_BYTES
+        end_of_room = (max(0, disk._free_bytes()) + self.size) // SECTOR_BYTES * SECTOR_BYTES
         self._put(offset, data[: max(0, end_of_room - offset)])
         disk.felt["full"] += 1
-        raise _error(errno.ENOSPC, self.name)
+        raise _os_error(errno.ENOSPC, self.name)
 
     def _put(self, offset: int, data: bytes) -> None:
         """Write, unless a fault loses or misdirects the bytes."""
@@ -451,10 +451,10 @@ class SimFile:
         elif disk._strikes("misdirected_write", faults.misdirected_write_per_million):
             own = offset // SECTOR_BYTES
             others = max(1, sector_count(self.size))  # one of them past the end
-            sector = disk._draw("misdirected_write").below(others)
+            sector = disk._random_for("misdirected_write").below(others)
             shift = sector + (sector >= own) - own
         self._content.write(offset, data, shift)
 
 
-def _error(code: int, name: str) -> OSError:
+def _os_error(code: int, name: str) -> OSError:
     return OSError(code, os.strerror(code), name)

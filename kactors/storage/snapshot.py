@@ -218,7 +218,7 @@ class SnapshotStore:
             ValueError: the metadata is too large for a header.
             OSError: the disk failed.
         """
-        return await self._begin(index, metadata, resume=False)
+        return await self._open_writer(index, metadata, resume=False)
 
     async def resume(self, index: int, metadata: bytes = b"") -> SnapshotWriter:
         """Go on with an interrupted attempt, from the end of its last whole block.
@@ -231,7 +231,7 @@ class SnapshotStore:
             ValueError: the metadata is too large for a header.
             OSError: the disk failed.
         """
-        return await self._begin(index, metadata, resume=True)
+        return await self._open_writer(index, metadata, resume=True)
 
     async def save(self, index: int, data: bytes, metadata: bytes = b"") -> Snapshot:
         """Write a whole snapshot. Raises: as `create` and `SnapshotWriter.commit`."""
@@ -266,7 +266,7 @@ class SnapshotStore:
                     break
             except SnapshotCorruptError as error:
                 damaged.append(error)
-                await self._disk.rename(self._path(index, WHOLE), self._path(index, CORRUPT))
+                await self._disk.rename(self._path_of(index, WHOLE), self._path_of(index, CORRUPT))
         if damaged:
             await self._disk.sync_directory(self._directory)
         return latest, tuple(damaged)
@@ -279,7 +279,7 @@ class SnapshotStore:
             SnapshotCorruptError: its header or its trailer is damaged, or is another's.
             OSError: the disk failed.
         """
-        path = self._path(index, WHOLE)
+        path = self._path_of(index, WHOLE)
         if not await self._disk.exists(path):
             raise SnapshotMissingError(
                 f"there is no snapshot {index} in {self._directory!r}: see indices()"
@@ -311,13 +311,13 @@ class SnapshotStore:
                 suffix in {PARTIAL, RESUMED} and index <= retained[-1]
             )
             if obsolete and index not in self._writing:
-                await self._disk.delete(self._path(index, suffix))
+                await self._disk.delete(self._path_of(index, suffix))
                 if suffix == WHOLE:
                     deleted.append(index)
         await self._disk.sync_directory(self._directory)
         return tuple(deleted)
 
-    async def _begin(self, index: int, metadata: bytes, *, resume: bool) -> SnapshotWriter:
+    async def _open_writer(self, index: int, metadata: bytes, *, resume: bool) -> SnapshotWriter:
         header = SnapshotHeader(index=index, metadata=metadata, block_bytes=self._block_bytes)
         if index in self._writing:
             raise SnapshotBusyError(f"snapshot {index} is being written: wait for its writer")
@@ -331,7 +331,7 @@ class SnapshotStore:
     async def _make_writer(self, header: SnapshotHeader, *, resume: bool) -> SnapshotWriter:
         """Make a writer on a fresh file, and copy to it what is good of an older attempt."""
         disk, index = self._disk, header.index
-        partial, resumed = self._path(index, PARTIAL), self._path(index, RESUMED)
+        partial, resumed = self._path_of(index, PARTIAL), self._path_of(index, RESUMED)
         if await disk.exists(partial):
             # If there are both, the older attempt is the one that had come further.
             if not await disk.exists(resumed):
@@ -343,7 +343,7 @@ class SnapshotStore:
         writer = SnapshotWriter(
             disk,
             partial,
-            self._path(index, WHOLE),
+            self._path_of(index, WHOLE),
             header=header,
             file=file,
             done=lambda: self._writing.pop(index, None),
@@ -373,5 +373,5 @@ class SnapshotStore:
                 files.append((int(stem, 16), dot + suffix))
         return sorted(files)
 
-    def _path(self, index: int, suffix: str) -> str:
+    def _path_of(self, index: int, suffix: str) -> str:
         return join(self._directory, f"{index:016x}{suffix}")

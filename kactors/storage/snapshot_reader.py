@@ -66,7 +66,7 @@ class SnapshotHeader:
                 f"{len(self.metadata)} bytes of metadata do not fit into a snapshot's header: "
                 f"keep them below {METADATA_BYTES_MAX}"
             )
-        object.__setattr__(self, "seed", crc32c(self._content()))
+        object.__setattr__(self, "seed", crc32c(self._packed_content()))
 
     @property
     def size(self) -> int:
@@ -75,7 +75,7 @@ class SnapshotHeader:
 
     def encode(self) -> bytes:
         """Return the header's bytes."""
-        return self._content() + _CRC.pack(self.seed)
+        return self._packed_content() + _CRC.pack(self.seed)
 
     def block_offset(self, number: int) -> int:
         """Return where block ``number`` begins, counted from 0."""
@@ -99,7 +99,7 @@ class SnapshotHeader:
         check = crc32c(_SIZE_AND_DIGEST.pack(data_bytes, digest), self.seed)
         return _TRAILER.pack(data_bytes, digest, check, END_MAGIC)
 
-    def _content(self) -> bytes:
+    def _packed_content(self) -> bytes:
         head = _HEAD.pack(MAGIC, VERSION, self.block_bytes, self.index, len(self.metadata))
         return head + self.metadata
 

@@ -127,13 +127,13 @@ class Wal:
         if create:
             await disk.make_directory(directory)
         elif not await disk.exists(directory):
-            raise _missing(directory)
+            raise _missing_error(directory)
         # What is seen may not be durable yet, if only the process had died.
         for above in (*ancestors_of(directory), directory):
             await disk.sync_directory(above)
         existing = await read_log(disk, directory)
         if existing is None and not create:
-            raise _missing(directory)
+            raise _missing_error(directory)
         filled_bytes = segment_bytes if preallocate else 0
         supply = SegmentSupply(disk, directory, filled_bytes=filled_bytes)
         await supply.clear()
@@ -221,7 +221,7 @@ class Wal:
         try:
             self._end.write_through(records)
         except (OSError, RuntimeInterfaceError) as error:
-            raise self._broken_by(error) from error
+            raise self._mark_broken(error) from error
         except BaseException as error:
             self._failure = error  # a bug: it is unknown what was written
             raise
@@ -350,14 +350,14 @@ class Wal:
             with cancel_scope(shield=True):
                 await work()
         except (OSError, RuntimeInterfaceError) as error:
-            raise self._broken_by(error) from error
+            raise self._mark_broken(error) from error
         except BaseException as error:
             self._failure = error  # a bug, or the host's end: it is unknown what was written
             raise
         finally:
             turn.end()
 
-    def _broken_by(self, error: Exception) -> WalBrokenError:
+    def _mark_broken(self, error: Exception) -> WalBrokenError:
         self._failure = error
         return WalBrokenError(
             f"the log in {self._directory!r} has failed ({error}): what was not durable "
@@ -413,7 +413,7 @@ def _framed_bytes(records: Sequence[Record]) -> int:
     return size
 
 
-def _missing(directory: str) -> WalMissingError:
+def _missing_error(directory: str) -> WalMissingError:
     return WalMissingError(
         f"there is no log in {directory!r}: pass create=True if this is its first start"
     )

@@ -73,7 +73,7 @@ class Credentials:
         write_file(directory / f"{self.host}.key", self.key_pem, mode=_KEY_MODE)
 
 
-def _signing_key(
+def _load_signing_key(
     directory: Path, certificate: x509.Certificate | None
 ) -> ec.EllipticCurvePrivateKey:
     key = load_key(directory / CA_KEY, belongs_to=certificate)
@@ -113,11 +113,11 @@ class Authority:
             key: the key that it signs with; a new one unless given.
         """
         key = key or ec.generate_private_key(ec.SECP256R1())
-        subject = _name(name)
+        subject = _x509_name(name)
         certificate = (
-            _builder(subject, subject, key.public_key(), now=now, lifetime=lifetime)
+            _certificate_builder(subject, subject, key.public_key(), now=now, lifetime=lifetime)
             .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
-            .add_extension(_usage(for_authority=True), critical=True)
+            .add_extension(_key_usage(for_authority=True), critical=True)
             .sign(key, hashes.SHA256())
         )
         return cls(certificate, key)
@@ -135,7 +135,7 @@ class Authority:
         if (directory / CA_CERTIFICATE).exists():
             return cls.load(directory)
         if (directory / CA_KEY).exists():
-            authority = cls.create(name, now=now, key=_signing_key(directory, None))
+            authority = cls.create(name, now=now, key=_load_signing_key(directory, None))
             write_file(
                 directory / CA_CERTIFICATE, authority.certificate_pem, mode=_CERTIFICATE_MODE
             )
@@ -153,7 +153,7 @@ class Authority:
             CertificateMismatchError: the key is not the certificate's.
         """
         certificate = load_certificate(directory / CA_CERTIFICATE)
-        return cls(certificate, _signing_key(directory, certificate))
+        return cls(certificate, _load_signing_key(directory, certificate))
 
     def save(self, directory: Path) -> None:
         """Write ``ca.crt`` and ``ca.key``; with the latter, a program can pose as any host.
@@ -255,15 +255,15 @@ class Authority:
         )
         issuer = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
         return (
-            _builder(
-                _name(host, organizations),
+            _certificate_builder(
+                _x509_name(host, organizations),
                 self._certificate.subject,
                 key,
                 now=now,
                 lifetime=lifetime,
             )
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
-            .add_extension(_usage(for_authority=False), critical=True)
+            .add_extension(_key_usage(for_authority=False), critical=True)
             .add_extension(x509.SubjectAlternativeName(alternatives), critical=False)
             .add_extension(uses, critical=False)
             .add_extension(issuer, critical=False)
@@ -287,7 +287,7 @@ def _check_host(host: str) -> None:
         )
 
 
-def _name(text: str, organizations: Sequence[str] = ()) -> x509.Name:
+def _x509_name(text: str, organizations: Sequence[str] = ()) -> x509.Name:
     parts = [
         x509.NameAttribute(NameOID.ORGANIZATION_NAME, organization)
         for organization in organizations
@@ -296,7 +296,7 @@ def _name(text: str, organizations: Sequence[str] = ()) -> x509.Name:
     return x509.Name([*parts, name])
 
 
-def _builder(
+def _certificate_builder(
     subject: x509.Name,
     issuer: x509.Name,
     key: ec.EllipticCurvePublicKey,
@@ -318,7 +318,7 @@ def _builder(
     )
 
 
-def _usage(*, for_authority: bool) -> x509.KeyUsage:
+def _key_usage(*, for_authority: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
         digital_signature=not for_authority,
         content_commitment=False,

@@ -66,7 +66,7 @@ class Channel:
         data = b""
         try:
             while not session.handshake(data):
-                await self._send_out(session)
+                await self._flush_tls_output(session)
                 data = await self._receive_some()
         finally:
             # On failure this holds the alert, which gives the peer the reason.
@@ -74,7 +74,7 @@ class Channel:
             self.flush()
         return session.peer_hosts()
 
-    async def _send_out(self, session: TlsSession) -> None:
+    async def _flush_tls_output(self, session: TlsSession) -> None:
         self._unsent = bytes(self._unsent) + session.outgoing()
         while not self.flush():
             await self.wait_writable()
@@ -208,10 +208,10 @@ def next_hello(decoder: FrameDecoder) -> Hello | None:
         fields = None if body is None else unpack(body, fields_max=_FIELDS_MAX)
     except (FrameTooLarge, MalformedFrame) as error:
         raise NotKactors(f"the peer began with something that is no hello: {error}") from error
-    return None if body is None else _read(fields)
+    return None if body is None else _parse_hello(fields)
 
 
-def _read(fields: Any) -> Hello:
+def _parse_hello(fields: Any) -> Hello:
     if not (isinstance(fields, tuple) and len(fields) >= 2 and fields[0] == MAGIC):
         raise NotKactors(f"a hello begins with {MAGIC!r} and a version, not {fields!r:.80}")
     version = fields[1]
@@ -262,7 +262,7 @@ async def introduce(
                 "correct the address book or the certificate"
             )
         await channel.send(encode_hello(me))
-        heard = await _hear(channel, frame_bytes_max)
+        heard = await _receive_hello(channel, frame_bytes_max)
         if heard.hello.host != me.target:
             raise WrongHost(
                 f"dialled {me.target!r}, found {heard.hello.host!r}: correct the address book"
@@ -282,7 +282,7 @@ async def welcome(
     with trio.move_on_after(seconds):
         certified = await channel.secure()
         try:
-            heard = await _hear(channel, frame_bytes_max)
+            heard = await _receive_hello(channel, frame_bytes_max)
         except VersionMismatch:
             # Our hello shows a peer of another version why the connection ends.
             await channel.send(encode_hello(Hello(host, incarnation, "*")))
@@ -302,7 +302,7 @@ async def welcome(
     raise HandshakeTimeout(f"the one who dialled was not done with the handshake in {seconds} s")
 
 
-async def _hear(channel: Channel, frame_bytes_max: int) -> Handshake:
+async def _receive_hello(channel: Channel, frame_bytes_max: int) -> Handshake:
     decoder = FrameDecoder(frame_bytes_max=HELLO_BYTES_MAX)
     while (hello := next_hello(decoder)) is None:
         decoder.feed(await channel.receive())

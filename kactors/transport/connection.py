@@ -154,13 +154,13 @@ class Statistics:
 
     def closed(self, peer: str, why: ConnectionEnded) -> None:
         """Count the end of a connection whose handshake was done."""
-        self._ended("closed", peer, why)
+        self._record_ending("closed", peer, why)
 
     def failed(self, peer: str, why: ConnectionEnded) -> None:
         """Count a connection that ended before its handshake was done."""
-        self._ended("failed", peer, why)
+        self._record_ending("failed", peer, why)
 
-    def _ended(self, ending: str, peer: str, why: ConnectionEnded) -> None:
+    def _record_ending(self, ending: str, peer: str, why: ConnectionEnded) -> None:
         self.counts[f"{ending}: {why.reason}"] += 1
         self.endings.append(Ending(peer, why.reason, str(why)))
 
@@ -348,7 +348,7 @@ class Connection:
         try:
             while channel.flush():
                 self._counts["sent"] += send_queue.settle()
-                data = self._control_frames() + send_queue.take()
+                data = self._take_control_frames() + send_queue.take()
                 if self._goodbye_due and len(send_queue) == 0:
                     self._goodbye_due, self._goodbye_said = False, True
                     data += GOODBYE
@@ -360,7 +360,7 @@ class Connection:
             return True
         return False
 
-    def _control_frames(self) -> bytes:
+    def _take_control_frames(self) -> bytes:
         frames = b""
         if self._ping_due:
             self._ping_due = False

@@ -149,7 +149,7 @@ class FaultyTransport:
         now_ns = current_time_ns()
         delays = link.judge(now_ns, envelope.kind, len(envelope.payload), through_clog=through_clog)
         if delays is HELD:
-            self._hold(
+            self._hold_if_room(
                 "clogged", link, envelope, partial(self._take, link, envelope, through_clog=True)
             )
             return
@@ -160,7 +160,7 @@ class FaultyTransport:
                 self._sequence += 1
                 heappush(self._delayed, (now_ns + delay_ns, self._sequence, envelope))
                 self._on_their_way[link.target] += 1
-                self._wake()
+                self._signal_change()
 
     def _arrive(self, envelope: Envelope) -> None:
         """Receive an envelope from the wrapped transport."""
@@ -169,11 +169,11 @@ class FaultyTransport:
             self._deliver(envelope)
             return
         link = self._rules.link(envelope.source.host, self._host)
-        go_on = partial(self._hand_over, envelope)
+        go_on = partial(self._deliver_with_hooks, envelope)
         if not self._intercepted(hooks.on_deliver, "arrived", link, envelope, go_on):
             go_on()
 
-    def _hand_over(self, envelope: Envelope) -> None:
+    def _deliver_with_hooks(self, envelope: Envelope) -> None:
         self._deliver(envelope)
         for hook in tuple(self._hooks.on_delivered):
             hook(envelope)
@@ -192,12 +192,14 @@ class FaultyTransport:
             if verdict is Verdict.DROP:
                 link.lose("dropped")
             elif verdict is Verdict.HOLD:
-                self._hold(reason, link, envelope, go_on)
+                self._hold_if_room(reason, link, envelope, go_on)
             if verdict is not Verdict.PASS:
                 return True
         return False
 
-    def _hold(self, reason: str, link: Link, envelope: Envelope, go_on: Callable[[], None]) -> None:
+    def _hold_if_room(
+        self, reason: str, link: Link, envelope: Envelope, go_on: Callable[[], None]
+    ) -> None:
         if self._has_room():
             self._hooks.hold(envelope, reason, link, go_on)
 
@@ -207,7 +209,7 @@ class FaultyTransport:
         self._dropped["too many waiting"] += 1
         return False
 
-    def _wake(self) -> None:
+    def _signal_change(self) -> None:
         if self._changed is not None:
             self._changed.wake(None)
             self._changed = None

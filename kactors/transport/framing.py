@@ -146,15 +146,15 @@ class FrameEncoder:
             InvalidEnvelopeError: a field has the wrong type or is out of its range.
         """
         if envelope.source not in self._known:
-            self._learn(envelope.source)
+            self._validate_new_address(envelope.source)
         if envelope.target not in self._known:
-            self._learn(envelope.target)
+            self._validate_new_address(envelope.target)
         if not _scalars_fit(envelope):
             raise InvalidEnvelopeError(f"{_scalar_fault(envelope)}: build the envelope accordingly")
         body: bytes = _pack(envelope)
         return HEADER.pack(len(body)) + body
 
-    def _learn(self, address: Address) -> None:
+    def _validate_new_address(self, address: Address) -> None:
         fault = address_fault(address)
         if fault is not None:
             raise InvalidEnvelopeError(f"{fault}: build the envelope accordingly")
@@ -210,7 +210,7 @@ class FrameDecoder:
         """
         data, start = self._data, self._offset + HEADER.size
         if start > len(data):
-            self._wait_for(HEADER.size)
+            self._keep_incomplete_frame(HEADER.size)
             return None
         (length,) = HEADER.unpack_from(data, self._offset)
         if length > self.frame_bytes_max:
@@ -220,12 +220,12 @@ class FrameDecoder:
             )
         end: int = start + length
         if end > len(data):
-            self._wait_for(HEADER.size + length)
+            self._keep_incomplete_frame(HEADER.size + length)
             return None
         self._offset = end
         return data[start:end]
 
-    def _wait_for(self, need: int) -> None:
+    def _keep_incomplete_frame(self, need: int) -> None:
         self._tail += self._data[self._offset :]
         self._data, self._offset, self._need = b"", 0, need
 
@@ -243,13 +243,13 @@ class FrameDecoder:
         try:
             fields = unpack(body, fields_max=_FIELDS)
             if type(fields) is tuple:
-                return self._envelope(fields)
-            return self._control(fields)
+                return self._parse_envelope(fields)
+            return self._parse_control(fields)
         except MalformedFrame:
             self._offset = begin  # a bad frame is never got past
             raise
 
-    def _envelope(self, fields: tuple[Any, ...]) -> Envelope:
+    def _parse_envelope(self, fields: tuple[Any, ...]) -> Envelope:
         if len(fields) != _FIELDS:
             raise MalformedFrame(f"an envelope has {_FIELDS} fields, this one {len(fields)}")
         if not _scalars_fit(fields):
@@ -257,8 +257,8 @@ class FrameDecoder:
         kind, source, source_life, target, target_life, id_, number, deadline, payload = fields
         known = self._known
         try:
-            source = known.get(source) or self._learn(source)
-            target = known.get(target) or self._learn(target)
+            source = known.get(source) or self._intern_address(source)
+            target = known.get(target) or self._intern_address(target)
         except TypeError as error:  # an empty map is msgpack too, and not hashable
             raise MalformedFrame(f"an address is an array of strings: {error}") from error
         return _new_envelope(
@@ -266,12 +266,12 @@ class FrameDecoder:
             (kind, source, source_life, target, target_life, id_, number, deadline, payload),
         )
 
-    def _control(self, value: object) -> Control:
+    def _parse_control(self, value: object) -> Control:
         if type(value) is int and Control.PING <= value <= Control.GOODBYE:
             return Control(value)
         raise MalformedFrame(f"a frame is an envelope or a control, not {value!r:.80}")
 
-    def _learn(self, pair: object) -> Address:
+    def _intern_address(self, pair: object) -> Address:
         fault = address_fault(pair)
         if fault is not None:
             raise MalformedFrame(fault)

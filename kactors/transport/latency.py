@@ -195,7 +195,7 @@ class LogNormal(Distribution):
     def at(self, numbers: Sequence[float]) -> list[int]:
         """Return nanoseconds, by inverting the distribution."""
         exp = math.exp
-        quantile = NormalDist(0.0, self.sigma).inv_cdf if self.sigma else _zero
+        quantile = NormalDist(0.0, self.sigma).inv_cdf if self.sigma else _zero_latency
         minimum = round(self.minimum * _NS)
         median = self.median * _NS
         # A number may be 0, where the quantile is infinite; it is never 1.
@@ -205,7 +205,7 @@ class LogNormal(Distribution):
 _SMALLEST = 2.0**-54
 
 
-def _zero(_: float) -> float:
+def _zero_latency(_: float) -> float:
     return 0.0
 
 

@@ -116,8 +116,8 @@ class OwnedRule:
     key: tuple[str, str, str] = attrs.field(init=False)
 
     @key.default
-    def _key(self) -> tuple[str, str, str]:
-        return (self.owner, _listed(self.sources), _listed(self.targets))
+    def _default_key(self) -> tuple[str, str, str]:
+        return (self.owner, _hosts_text(self.sources), _hosts_text(self.targets))
 
     def covers(self, source: str, target: str) -> bool:
         """Return whether the rule applies to the link from one host to another.
@@ -131,7 +131,7 @@ class OwnedRule:
         )
 
 
-def _listed(hosts: frozenset[str] | None) -> str:
+def _hosts_text(hosts: frozenset[str] | None) -> str:
     return "*" if hosts is None else " ".join(sorted(hosts))
 
 
@@ -163,16 +163,16 @@ class AppliedRule:
     def meet(self, fate: _Fate, now_ns: int, kind: int, size: int) -> None:
         """Apply the rule to a message; the same numbers are drawn whatever other rules did."""
         # Three statements, not one `or`: each effect has to draw its numbers.
-        slowed = self._slow(fate, now_ns, kind, size)
-        lost = self._lose(fate, kind)
-        repeated = self._repeat(fate, kind)
+        slowed = self._apply_delay(fate, now_ns, kind, size)
+        lost = self._apply_loss(fate, kind)
+        repeated = self._apply_duplication(fate, kind)
         if slowed or lost or repeated:
             self.setting.felt.messages += 1
 
-    def _slow(self, fate: _Fate, now_ns: int, kind: int, size: int) -> bool:
+    def _apply_delay(self, fate: _Fate, now_ns: int, kind: int, size: int) -> bool:
         rule = self.setting.rule
         if rule.latency is not None:
-            fate.delay_ns += self._latency_ns(rule.latency, kind)
+            fate.delay_ns += self._sample_latency_ns(rule.latency, kind)
         if rule.throughput is not None:
             queue_ns = self._queue_ns(rule.throughput, now_ns, size)
             if queue_ns is None:
@@ -185,22 +185,22 @@ class AppliedRule:
             fate.overtaken = True
         return rule.latency is not None or rule.throughput is not None or bool(overtaken_ns)
 
-    def _lose(self, fate: _Fate, kind: int) -> bool:
+    def _apply_loss(self, fate: _Fate, kind: int) -> bool:
         rule = self.setting.rule
         if rule.cut:
             fate.lost = "cut"
-        if rule.loss and self._chance("loss", kind).chance(rule.loss):
+        if rule.loss and self._random_for("loss", kind).chance(rule.loss):
             fate.lost = fate.lost or "loss"
             return True
         return rule.cut
 
-    def _repeat(self, fate: _Fate, kind: int) -> bool:
+    def _apply_duplication(self, fate: _Fate, kind: int) -> bool:
         echo_ns = self._later_ns("duplicate", kind, self.setting.rule.duplicate)
         if echo_ns:
             fate.echoes += (echo_ns,)
         return bool(echo_ns)
 
-    def _chance(self, purpose: str, kind: int) -> Random:
+    def _random_for(self, purpose: str, kind: int) -> Random:
         chance = self._streams.get((purpose, kind))
         if chance is None:
             chance = self._streams[purpose, kind] = stream(
@@ -208,10 +208,10 @@ class AppliedRule:
             )
         return chance
 
-    def _latency_ns(self, latency: Latency, kind: int) -> int:
+    def _sample_latency_ns(self, latency: Latency, kind: int) -> int:
         sampler = self._samplers.get(kind)
         if sampler is None:
-            sampler = self._samplers[kind] = latency.sampler(self._chance("latency", kind))
+            sampler = self._samplers[kind] = latency.sampler(self._random_for("latency", kind))
         return sampler()
 
     def _queue_ns(self, throughput: float, now_ns: int, size: int) -> int | None:
@@ -226,7 +226,7 @@ class AppliedRule:
         """Decide by chance whether a message or its copy is delayed; return the delay, or 0."""
         if not probability:
             return 0
-        chance = self._chance(purpose, kind)
+        chance = self._random_for(purpose, kind)
         hit = chance.chance(probability)
         # Drawn also without a hit, so that a changed probability does not shift later delays.
         later_ns = 1 + int(chance.random() * self.setting.rule.spread * _NS)
@@ -432,17 +432,17 @@ class LinkRules:
             rule: the effects on these messages.
         """
         felt = self._felt.setdefault(owner, Felt())
-        new = OwnedRule(owner, _host_set(source), _host_set(target), rule, felt)
+        new = OwnedRule(owner, _hosts_or_all(source), _hosts_or_all(target), rule, felt)
         self._settings = [old for old in self._settings if old.key != new.key]
         self._settings.append(new)
-        self._changed(new)
+        self._refresh_affected_links(new)
 
     def clear(self, owner: str) -> None:
         """Take back all rules of an owner; messages that they held are let go."""
         gone = [setting for setting in self._settings if setting.owner == owner]
         self._settings = [setting for setting in self._settings if setting.owner != owner]
         for setting in gone:
-            self._changed(setting)
+            self._refresh_affected_links(setting)
 
     def clear_all(self) -> None:
         """Take back every rule of every owner."""
@@ -461,9 +461,9 @@ class LinkRules:
     def spare(self, hosts: Collection[str]) -> None:
         """Exempt messages between these hosts from all rules, present and future."""
         self._spared = frozenset(hosts)
-        self._tell(list(self._links.values()))
+        self._refresh_and_notify(list(self._links.values()))
 
-    def _changed(self, setting: OwnedRule) -> None:
+    def _refresh_affected_links(self, setting: OwnedRule) -> None:
         sources, targets = setting.sources, setting.targets
         # Whichever is fewer, the links or the pairs: a fault between two hosts must not visit all
         # links of a large cluster.
@@ -474,9 +474,9 @@ class LinkRules:
         else:
             pairs = [(source, target) for source in sorted(sources) for target in sorted(targets)]
             met = [self._links[pair] for pair in pairs if pair in self._links]
-        self._tell(met)
+        self._refresh_and_notify(met)
 
-    def _tell(self, changed: list[Link]) -> None:
+    def _refresh_and_notify(self, changed: list[Link]) -> None:
         for link in changed:
             self._refresh(link)
         # Only when all are up to date: a listener may send on any of them.
@@ -497,7 +497,7 @@ class LinkRules:
         )
 
 
-def _host_set(hosts: Hosts) -> frozenset[str] | None:
+def _hosts_or_all(hosts: Hosts) -> frozenset[str] | None:
     if hosts == ANY:
         return None
     return frozenset([hosts] if isinstance(hosts, str) else hosts)

@@ -94,6 +94,7 @@ class MemoryTransport:
             await self._ended.wait()
 
     async def _empty(self, deliver: Deliver, scope: CancelScope) -> None:
+        """Deliver the envelopes of the inbox until the scope is cancelled."""
         try:
             with scope:
                 while True:

@@ -74,7 +74,7 @@ class Peer:
         self._reached_at: float | None = None
         self._lot = trio.lowlevel.ParkingLot()
         self._scope = trio.CancelScope()
-        send_queue.nudge = self._wake
+        send_queue.nudge = self._wake_all
 
     def move(self, endpoint: str | None) -> None:
         """Dial ``endpoint`` from now on, or never again if it is None; end other connections.
@@ -122,10 +122,10 @@ class Peer:
                     if self.connection is not None:
                         self._missed = not isinstance(self.connection.why, _OUR_DOING)
                     self.connection = None
-                    self.send_queue.nudge = self._wake
+                    self.send_queue.nudge = self._wake_all
                 self._judge()
 
-    def _wake(self) -> None:
+    def _wake_all(self) -> None:
         self._lot.unpark_all()
 
     async def _wait_for_work(self) -> None:
@@ -301,7 +301,7 @@ class Departures:
         """Note that ``host`` has answered in its life ``now``, and ``before``, if ever."""
         before = self._gone.pop(host, before)
         if before is not None and before < now:
-            self._over(host, before)
+            self._report_life_ended(host, before)
 
     def refused(self, host: str, life: int) -> None:
         """Note that this life of ``host`` has ended a connection, and listens no more."""
@@ -313,9 +313,9 @@ class Departures:
         life = self._gone.get(host)
         if life is not None and not self._routes.hears(host, life):
             del self._gone[host]
-            self._over(host, life)
+            self._report_life_ended(host, life)
 
-    def _over(self, host: str, life: int) -> None:
+    def _report_life_ended(self, host: str, life: int) -> None:
         if self.tell is not None:
             self.tell(host, life, requests_in(self._routes.waiting(host)))
 

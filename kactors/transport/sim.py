@@ -88,7 +88,7 @@ class Port:
     def keep(self, host: NetworkHost, arrival: Callable[[], None]) -> None:
         """Call ``arrival`` when the host resumes, after those kept earlier."""
         if not self._held_arrivals:
-            host.when_resumed(self._resumed)
+            host.when_resumed(self._deliver_held)
         self._held_arrivals.append(arrival)
 
     def forget(self) -> None:
@@ -96,7 +96,7 @@ class Port:
         self._held_arrivals.clear()
         self.deliver = None
 
-    def _resumed(self) -> None:
+    def _deliver_held(self) -> None:
         arrivals, self._held_arrivals = self._held_arrivals, []
         for arrival in arrivals:
             arrival()
@@ -124,31 +124,31 @@ class Route:
         network = self._network
         flow = network.next_flow()
         if network.recorder is not None:
-            self._trace(network.recorder, self._source.host, "send", envelope, flow)
+            self._trace_envelope(network.recorder, self._source.host, "send", envelope, flow)
         for hook in tuple(network.on_send):
             verdict = hook(envelope)
             if verdict is Verdict.DROP:
-                self._lose("dropped", envelope, flow)
+                self._drop_envelope("dropped", envelope, flow)
                 return
             if verdict is Verdict.HOLD:
-                self._hold("sent", envelope, partial(self._take_link, envelope, flow))
+                self._hold_envelope("sent", envelope, partial(self._send_over_link, envelope, flow))
                 return
-        self._take_link(envelope, flow)
+        self._send_over_link(envelope, flow)
 
-    def _take_link(self, envelope: Envelope, flow: int, *, through_clog: bool = False) -> None:
+    def _send_over_link(self, envelope: Envelope, flow: int, *, through_clog: bool = False) -> None:
         now_ns = self._scheduler.now_ns
         size = len(envelope.payload)
         delays = self.link.judge(now_ns, envelope.kind, size, through_clog=through_clog)
         if delays is HELD:
-            go_on = partial(self._take_link, envelope, flow, through_clog=True)
-            self._hold("clogged", envelope, go_on)
+            go_on = partial(self._send_over_link, envelope, flow, through_clog=True)
+            self._hold_envelope("clogged", envelope, go_on)
             return
         if not delays:
-            self._trace_end("lost", envelope, flow)
+            self._trace_loss("lost", envelope, flow)
         traced = self._network.recorder is not None
         for delay_ns in delays:
             if traced:
-                arrival = partial(self._arrive_slowly, flow=flow)
+                arrival = partial(self._arrive_with_hooks, flow=flow)
                 self._scheduler.call_at(now_ns + delay_ns, arrival, envelope)
             else:
                 self._scheduler.call_at(now_ns + delay_ns, self.arrive, envelope)
@@ -165,7 +165,7 @@ class Route:
             or network.recorder is not None
             or port.host.paused  # type: ignore[union-attr]  # a port that listens has a host
         ):
-            self._arrive_slowly(envelope)
+            self._arrive_with_hooks(envelope)
             return
         scheduler = self._scheduler
         _, source, _, target, _, _, _, _, payload = envelope
@@ -175,22 +175,24 @@ class Route:
         port.received += 1
         deliver(envelope)
 
-    def _arrive_slowly(self, envelope: Envelope, flow: int = 0) -> None:
-        if self._absent(envelope, flow, self._arrive_slowly):
+    def _arrive_with_hooks(self, envelope: Envelope, flow: int = 0) -> None:
+        if self._absent(envelope, flow, self._arrive_with_hooks):
             return
         for hook in tuple(self._network.on_deliver):
             verdict = hook(envelope)
             if verdict is Verdict.DROP:
-                self._lose("dropped", envelope, flow)
+                self._drop_envelope("dropped", envelope, flow)
                 return
             if verdict is Verdict.HOLD:
-                self._hold("arrived", envelope, partial(self._hand_over, envelope, flow))
+                self._hold_envelope(
+                    "arrived", envelope, partial(self._deliver_to_host, envelope, flow)
+                )
                 return
-        self._hand_over(envelope, flow)
+        self._deliver_to_host(envelope, flow)
 
-    def _hand_over(self, envelope: Envelope, flow: int) -> None:
+    def _deliver_to_host(self, envelope: Envelope, flow: int) -> None:
         # Asked again: a hook may have crashed or paused the host meanwhile.
-        if self._absent(envelope, flow, self._hand_over):
+        if self._absent(envelope, flow, self._deliver_to_host):
             return
         network, scheduler, port = self._network, self._scheduler, self.port
         assert port.deliver is not None, f"{port.name} was asked whether it listens"
@@ -203,7 +205,7 @@ class Route:
             brief=True,
         )
         if network.recorder is not None:
-            self._trace(network.recorder, port.host, "deliver", envelope, flow)
+            self._trace_envelope(network.recorder, port.host, "deliver", envelope, flow)
         port.received += 1
         port.deliver(envelope)
         for hook in tuple(network.on_delivered):
@@ -215,26 +217,26 @@ class Route:
         """Lose the message if nothing listens; keep it for ``again`` if the host is paused."""
         port = self.port
         if port.deliver is None:
-            self._lose(port.absence, envelope, flow)
+            self._drop_envelope(port.absence, envelope, flow)
             return True
         if port.host is not None and port.host.paused:
             port.keep(port.host, partial(again, envelope, flow))
             return True
         return False
 
-    def _lose(self, reason: str, envelope: Envelope, flow: int) -> None:
+    def _drop_envelope(self, reason: str, envelope: Envelope, flow: int) -> None:
         self.link.lose(reason)
-        self._trace_end(reason, envelope, flow)
+        self._trace_loss(reason, envelope, flow)
 
-    def _hold(self, reason: str, envelope: Envelope, go_on: Callable[[], None]) -> None:
+    def _hold_envelope(self, reason: str, envelope: Envelope, go_on: Callable[[], None]) -> None:
         self._network.hold(envelope, reason, self.link, go_on)
 
-    def _trace_end(self, reason: str, envelope: Envelope, flow: int) -> None:
+    def _trace_loss(self, reason: str, envelope: Envelope, flow: int) -> None:
         recorder = self._network.recorder
         if recorder is not None:
-            self._trace(recorder, self._source.host, "lost", envelope, flow, reason=reason)
+            self._trace_envelope(recorder, self._source.host, "lost", envelope, flow, reason=reason)
 
-    def _trace(
+    def _trace_envelope(
         self,
         recorder: Recorder,
         host: NetworkHost | None,
@@ -348,7 +350,7 @@ class SimTransport:
             if self._closed:
                 self._dropped["closed"] += 1
                 return
-            route = self._open(envelope.target.host)
+            route = self._open_route(envelope.target.host)
         route.sent += 1
         link = route.link
         network = self._network
@@ -388,7 +390,7 @@ class SimTransport:
         if self._port.deliver is self._deliver:
             self._port.deliver = None
 
-    def _open(self, target: str) -> Route:
+    def _open_route(self, target: str) -> Route:
         network = self._network
         link = network.rules.link(self._port.name, target)
         route = self._routes[target] = Route(network, link, self._port, network.port(target))

@@ -168,7 +168,7 @@ class StreamTransport(ABC):
             self._check(endpoint)
         new = self._routes.set_peer(host, endpoint)
         if new is not None:
-            self._begin(new)
+            self._start_peer_task(new)
 
     def watch_lives(self, tell: LifeOver) -> None:
         """Have ``tell`` called when a life of a host of the address book is over.
@@ -227,13 +227,14 @@ class StreamTransport(ABC):
     # The tasks.
 
     async def _run(self, listening: list[socket.socket]) -> None:
+        """Accept and serve connections until the transport closes."""
         assert self._ended is not None, "start makes the event"
         try:
             with self._scope:
                 async with trio.open_nursery() as nursery:
                     self._tasks, self._context = nursery, copy_context()
                     for peer in self._routes.peers():
-                        self._begin(peer)
+                        self._start_peer_task(peer)
                     nursery.start_soon(self._beat)
                     try:
                         await self._listener.run(listening, nursery)
@@ -258,7 +259,7 @@ class StreamTransport(ABC):
             for connection in self._routes.connections():
                 connection.beat(seconds)
 
-    def _begin(self, peer: Peer) -> None:
+    def _start_peer_task(self, peer: Peer) -> None:
         tasks = self._tasks
         if tasks is not None:
             name = f"{self.host} to {peer.host}"
@@ -267,14 +268,14 @@ class StreamTransport(ABC):
     async def _dial(self, peer: Peer, endpoint: str) -> None:
         """Connect to ``peer`` and serve the connection to its end."""
         try:
-            with closing(await self._reach(endpoint)) as channel:
+            with closing(await self._connect_in_time(endpoint)) as channel:
                 handshake = await introduce(
                     channel,
                     Hello(self.host, self.incarnation, peer.host),
                     seconds=self._options.handshake_seconds,
                     frame_bytes_max=self._options.frame_bytes_max,
                 )
-                connection = self._connection(channel, handshake, peer.send_queue)
+                connection = self._new_connection(channel, handshake, peer.send_queue)
                 peer.reached(connection)
                 await self._serve(connection, "dialled")
         except ConnectionEnded as why:
@@ -282,7 +283,7 @@ class StreamTransport(ABC):
             if isinstance(why, NoListener):
                 peer.refused()
 
-    async def _reach(self, endpoint: str) -> Channel:
+    async def _connect_in_time(self, endpoint: str) -> Channel:
         seconds = self._options.handshake_seconds
         try:
             with trio.fail_after(seconds):
@@ -292,12 +293,12 @@ class StreamTransport(ABC):
             raise kind(f"nothing can be reached at {endpoint}: {error}") from error
         except trio.TooSlowError as error:
             raise Unreachable(f"nothing answered at {endpoint} within {seconds} s") from error
-        return self._channel(connected, server_side=False)
+        return self._new_channel(connected, server_side=False)
 
     async def _accept(self, accepted: socket.socket) -> None:
         """Shake hands with the dialling host, and serve the connection to its end."""
         try:
-            with closing(self._channel(accepted, server_side=True)) as channel:
+            with closing(self._new_channel(accepted, server_side=True)) as channel:
                 handshake = await welcome(
                     channel,
                     self.host,
@@ -305,7 +306,7 @@ class StreamTransport(ABC):
                     seconds=self._options.handshake_seconds,
                     frame_bytes_max=self._options.frame_bytes_max,
                 )
-                guest = self._connection(channel, handshake, self._new_send_queue())
+                guest = self._new_connection(channel, handshake, self._new_send_queue())
                 self._routes.admit(guest)
                 try:
                     await self._serve(guest, "accepted")
@@ -316,6 +317,7 @@ class StreamTransport(ABC):
             self._statistics.failed("?", why)
 
     async def _serve(self, connection: Connection, counter: str) -> None:
+        """Run a connection, and record it in the statistics."""
         self._statistics.counts[counter] += 1
         self._changed.unpark_all()
         try:
@@ -327,7 +329,7 @@ class StreamTransport(ABC):
 
     # What the tasks work with.
 
-    def _channel(self, connected: socket.socket, *, server_side: bool) -> Channel:
+    def _new_channel(self, connected: socket.socket, *, server_side: bool) -> Channel:
         try:
             self._tune(connected)
         except BaseException:
@@ -336,7 +338,7 @@ class StreamTransport(ABC):
         session = None if self._tls is None else self._tls.session(server_side=server_side)
         return Channel(connected, session)
 
-    def _connection(
+    def _new_connection(
         self, channel: Channel, handshake: Handshake, send_queue: SendQueue
     ) -> Connection:
         assert self._deliver is not None, "connections come after start"
@@ -409,6 +411,7 @@ class Listener:
                     nursery.start_soon(self._accept, listener, connections)
 
     async def _accept(self, listener: socket.socket, connections: trio.Nursery) -> None:
+        """Accept connections, and serve each in a task."""
         while True:
             await trio.lowlevel.wait_readable(listener)
             try:
@@ -418,7 +421,7 @@ class Listener:
                 continue
             if self._open >= self._connections_max:
                 accepted.close()
-                self._statistics.failed("?", self._too_many())
+                self._statistics.failed("?", self._too_many_connections_error())
                 continue
             self._open += 1
             connections.start_soon(self._serve, accepted)
@@ -431,12 +434,13 @@ class Listener:
         # Anything else concerns a connection that was gone before we got to it.
 
     async def _serve(self, accepted: socket.socket) -> None:
+        """Serve an accepted connection, and count it as closed afterwards."""
         try:
             await self._welcome(accepted)
         finally:
             self._open -= 1
 
-    def _too_many(self) -> TooManyConnections:
+    def _too_many_connections_error(self) -> TooManyConnections:
         return TooManyConnections(
             f"{self._connections_max} connections are open: raise connections_max or close some"
         )

@@ -34,7 +34,9 @@ HOST_URI: Final = "kactors://"
 _READ_BYTES: Final = 256 * 1024
 
 
-def _trusts(instance: object, attribute: "attrs.Attribute[ssl.SSLContext]", value: object) -> None:
+def _check_context(
+    instance: object, attribute: "attrs.Attribute[ssl.SSLContext]", value: object
+) -> None:
     del instance
     if not isinstance(value, ssl.SSLContext):
         raise TlsError(f"the {attribute.name} side is an ssl.SSLContext, not {value!r:.80}")
@@ -61,8 +63,8 @@ class TlsConfig:
         TlsError: a certificate or key is invalid.
     """
 
-    client: ssl.SSLContext = attrs.field(validator=_trusts)
-    server: ssl.SSLContext = attrs.field(validator=_trusts)
+    client: ssl.SSLContext = attrs.field(validator=_check_context)
+    server: ssl.SSLContext = attrs.field(validator=_check_context)
 
     def session(self, *, server_side: bool) -> "TlsSession":
         """Begin the TLS side of one connection."""
@@ -259,7 +261,7 @@ def load_key(path: Path, *, belongs_to: x509.Certificate | None) -> PrivateKeyTy
         CertificateMismatchError: the key does not belong to the certificate.
     """
     try:
-        key = load_pem_private_key(_read(path), password=None)
+        key = load_pem_private_key(_read_certificate_file(path), password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
         raise CertificateFileError(
             f"{path} holds no private key in PEM without a password: {error}"
@@ -274,12 +276,12 @@ def load_key(path: Path, *, belongs_to: x509.Certificate | None) -> PrivateKeyTy
 
 def _load_chain(path: Path) -> list[x509.Certificate]:
     try:
-        return x509.load_pem_x509_certificates(_read(path))
+        return x509.load_pem_x509_certificates(_read_certificate_file(path))
     except ValueError as error:
         raise CertificateFileError(f"{path} holds no certificate in PEM: {error}") from error
 
 
-def _read(path: Path) -> bytes:
+def _read_certificate_file(path: Path) -> bytes:
     try:
         return path.read_bytes()
     except OSError as error:

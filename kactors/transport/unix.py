@@ -96,7 +96,7 @@ class UnixTransport(StreamTransport):
         return [listening]
 
     async def _connect(self, endpoint: str) -> socket.socket:
-        connected = socket.socket(fileno=(await _open(socket_path(endpoint))).detach())
+        connected = socket.socket(fileno=(await _open_unix_socket(socket_path(endpoint))).detach())
         connected.setblocking(False)
         return connected
 
@@ -116,7 +116,7 @@ class UnixTransport(StreamTransport):
         _remove_stale(path)
 
 
-async def _open(path: Path) -> trio.socket.SocketType:
+async def _open_unix_socket(path: Path) -> trio.socket.SocketType:
     return (await trio.open_unix_socket(str(path))).socket
 
 

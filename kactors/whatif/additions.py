@@ -62,7 +62,7 @@ def read_objects(
             if not is_known(obj.get("apiVersion"), kind):
                 left_out[qualified_kind(obj.get("apiVersion"), kind)] += 1
                 continue
-            obj = _placed(modernised(obj), namespace)
+            obj = _with_namespace(modernised(obj), namespace)
             if location:
                 _check(location, obj)
             by_key[kind, namespace_of(obj), name_of(obj)] = obj
@@ -73,26 +73,26 @@ def _objects_of(path: Path) -> Iterator[tuple[str, Object]]:
     try:
         for document in read_documents(path.read_bytes()):
             if document.value is not None:
-                yield from _flat(f"{path}:{document.line}", document.value)
+                yield from _flatten_lists(f"{path}:{document.line}", document.value)
     except MalformedDocument as problem:
         raise WhatIfError(f"{path}:{problem.line}: {problem.problem}") from problem
 
 
-def _flat(location: str, value: Any) -> Iterator[tuple[str, Object]]:
+def _flatten_lists(location: str, value: Any) -> Iterator[tuple[str, Object]]:
     if not isinstance(value, dict) or not isinstance(kind := value.get("kind"), str):
         raise WhatIfError(
             f"{location}: this is no object of Kubernetes: give it apiVersion and kind"
         )
     if kind.endswith("List") and isinstance(value.get("items"), list):
         for item in value["items"]:
-            yield from _flat(location, item)
+            yield from _flatten_lists(location, item)
         return
     if not isinstance(value.get("metadata"), dict) or not name_of(value):
         raise WhatIfError(f"{location}: this {kind} has no metadata.name: give it one")
     yield location, value
 
 
-def _placed(obj: Object, namespace: str) -> Object:
+def _with_namespace(obj: Object, namespace: str) -> Object:
     if obj["kind"] in CLUSTER_WIDE or namespace_of(obj):
         return obj
     return replaced(obj, namespace or "default", "metadata", "namespace")
@@ -136,7 +136,9 @@ def extended(dump: Dump, objects: Sequence[Object], notes: Iterable[str] = ()) -
     merged = {kind: list(there) for kind, there in dump.objects.items()} | {"Pod": staying}
     added = {kind: _merge(merged, kind, objects) for kind in {obj["kind"]: None for obj in objects}}
     after = attrs.evolve(dump, objects=merged)
-    new_nodes = [node for node in added.get("Node", ()) if not _is_in(dump.of("Node"), node)]
+    new_nodes = [
+        node for node in added.get("Node", ()) if not _has_same_name(dump.of("Node"), node)
+    ]
     all_notes += [
         f"node {name_of(node)} has no status.allocatable: no pod fits there"
         for node in added.get("Node", ())
@@ -196,7 +198,7 @@ def _add_beside(merged: dict[str, list[Object]], obj: Object, known_claims: set[
             there.append(bound)
 
 
-def _is_in(objects: Iterable[Object], obj: Object) -> bool:
+def _has_same_name(objects: Iterable[Object], obj: Object) -> bool:
     wanted = namespace_of(obj), name_of(obj)
     return any((namespace_of(other), name_of(other)) == wanted for other in objects)
 

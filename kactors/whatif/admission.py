@@ -140,9 +140,9 @@ class _Quota:
             {name: parse_quantity(text).nanos for name, text in used.items() if name in hard}
         )
         for pod in removed:
-            self._used.subtract(self._usage(pod))
+            self._used.subtract(self._usage_of(pod))
 
-    def _usage(self, pod: Object) -> dict[str, int]:
+    def _usage_of(self, pod: Object) -> dict[str, int]:
         if namespace_of(pod) != namespace_of(self._quota):
             return {}
         if not in_scope(self._quota, "", "pods", pod):
@@ -152,7 +152,7 @@ class _Quota:
 
     def charge(self, pod: Object) -> str:
         """Add a new pod to the usage; return the reason if it exceeds the quota."""
-        usage = self._usage(pod)
+        usage = self._usage_of(pod)
         over = [name for name in usage if self._used[name] + usage[name] > self._hard[name].nanos]
         if not over:
             self._used.update(usage)

@@ -75,7 +75,7 @@ class Budgets:
             selected = {uid_of(pod): pod for pod in pods if selects(pdb, pod)}
             self._budgets[key_of(pdb)] = pdb, selected
             healthy = [_with_readiness(pod, True) for pod in selected.values()]
-            if not budget(pdb, healthy, self._scale_of, 0).status["disruptionsAllowed"]:
+            if not budget(pdb, healthy, self._owner_and_replicas, 0).status["disruptionsAllowed"]:
                 self.never[key_of(pdb)] = rule_of(pdb)
 
     def objecting(self, pod: Object) -> list[str]:
@@ -88,7 +88,7 @@ class Budgets:
                 _with_readiness(other, is_ready(other) and self._is_there(uid))
                 for uid, other in selected.items()
             ]
-            status = budget(pdb, counted, self._scale_of, 0).status
+            status = budget(pdb, counted, self._owner_and_replicas, 0).status
             if not status["disruptionsAllowed"] and not _may_go_unready(pdb, pod, status):
                 names.append(name)
         return names
@@ -100,7 +100,7 @@ class Budgets:
         """Count a pod as unavailable until its replacement is ready."""
         self._away[uid_of(pod)] = until_s
 
-    def _scale_of(self, pod: Object) -> tuple[str, int]:
+    def _owner_and_replicas(self, pod: Object) -> tuple[str, int]:
         owner = _owner_of(pod)
         return owner, self._replicas.get(owner, self._counts[owner])
 

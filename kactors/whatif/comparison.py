@@ -57,7 +57,7 @@ class Arrangement:
 
 def arrangement_of(dump: Dump) -> Arrangement:
     """Return the present arrangement."""
-    pods = _living(dump)
+    pods = _unfinished_pods(dump)
     nodes = {key_of(pod): pod["spec"]["nodeName"] for pod in pods if pod["spec"].get("nodeName")}
     pending = {key_of(pod): "it is pending" for pod in pods if not pod["spec"].get("nodeName")}
     return measured(dump, pods, nodes, pending, scheduler_of(dump).cache.snapshot().nodes)
@@ -70,7 +70,9 @@ def rearranged(
 
     Pods of DaemonSets, and those that no scheduler has assigned, stay on their nodes.
     """
-    pods = sorted(_living(dump), key=lambda pod: pod["metadata"].get("creationTimestamp") or "")
+    pods = sorted(
+        _unfinished_pods(dump), key=lambda pod: pod["metadata"].get("creationTimestamp") or ""
+    )
     names = {profile.scheduler_name for profile in config.profiles}
     freed = [_without_node(pod) if _is_movable(pod, names) else pod for pod in pods]
     core = scheduler_of(dump, config, registry=registry, seed=seed, pods=freed)
@@ -92,7 +94,7 @@ def rearranged(
     return measured(dump, pods, nodes, pending, core.cache.snapshot().nodes)
 
 
-def _living(dump: Dump) -> list[Object]:
+def _unfinished_pods(dump: Dump) -> list[Object]:
     return [pod for pod in dump.of("Pod") if not is_terminal(pod)]
 
 
@@ -121,22 +123,22 @@ def measured(
     """
     cpu = [(info.cpu_milli, info.known.allocatable.cpu_milli) for info in infos]
     memory = [(info.memory_bytes, info.known.allocatable.memory_bytes) for info in infos]
-    owners = {key_of(pod): _owner(pod) for pod in pods}
+    owners = {key_of(pod): _owner_key(pod) for pod in pods}
     daemons = {key for key, owner in owners.items() if owner[0] in {"DaemonSet", "Node"}}
     return Arrangement(
         nodes=nodes,
         pending=pending,
         nodes_used=len({node for pod, node in nodes.items() if pod not in daemons}),
-        cpu=_share(cpu),
-        memory=_share(memory),
-        cpu_deviation=pstdev([_share([amounts]) for amounts in cpu] or [0.0]),
-        memory_deviation=pstdev([_share([amounts]) for amounts in memory] or [0.0]),
+        cpu=_used_fraction(cpu),
+        memory=_used_fraction(memory),
+        cpu_deviation=pstdev([_used_fraction([amounts]) for amounts in cpu] or [0.0]),
+        memory_deviation=pstdev([_used_fraction([amounts]) for amounts in memory] or [0.0]),
         fragmentation=_fragmentation(infos),
         zone_skew=_zone_skew(dump, nodes, owners),
     )
 
 
-def _share(amounts: Sequence[tuple[int, int]]) -> float:
+def _used_fraction(amounts: Sequence[tuple[int, int]]) -> float:
     room = sum(available for _, available in amounts)
     return sum(used for used, _ in amounts) / room if room else 0.0
 
@@ -158,7 +160,7 @@ def _fragmentation(infos: Sequence[NodeInfo]) -> float:
     return 1 - fit / at_best if at_best else 0.0
 
 
-def _owner(pod: Object) -> tuple[str, str, str]:
+def _owner_key(pod: Object) -> tuple[str, str, str]:
     owner = owner_of_controller(pod)
     if owner is None:
         return "", namespace_of(pod), name_of(pod)

@@ -74,7 +74,8 @@ class Dump:
         place = place and f"{place}: "
         if not isinstance(obj, dict):
             raise BadDump(
-                f"{place}this is {_described(obj)}, not an object of Kubernetes: give the output "
+                f"{place}this is {_describe_value(obj)}, not an object of Kubernetes: give the "
+                "output "
                 f"of '{_KUBECTL}'"
             )
         kind, items = obj.get("kind"), obj.get("items")
@@ -93,13 +94,13 @@ class Dump:
                 self.add(item, place.removesuffix(": "))
             return
         if is_known(obj.get("apiVersion"), kind):
-            self._keep(kind, obj, place)
+            self._store_object(kind, obj, place)
         elif (meant := meant_kind(kind)) is not None:
             raise BadDump(f"{place}there is no kind {kind!r}: write {meant!r}")
         else:
             self.left_out[qualified_kind(obj.get("apiVersion"), kind)] += 1
 
-    def _keep(self, kind: str, obj: Object, location: str) -> None:
+    def _store_object(self, kind: str, obj: Object, location: str) -> None:
         metadata = obj.get("metadata")
         metadata = metadata if isinstance(metadata, dict) else {}
         name = metadata.get("name")
@@ -134,7 +135,7 @@ class Dump:
         yield from self.notes
 
 
-def _described(value: Any) -> str:
+def _describe_value(value: Any) -> str:
     if isinstance(value, str):
         return f"the text {value[:30]!r}"
     return "a list" if isinstance(value, list) else f"the value {value!r}"
@@ -156,7 +157,7 @@ def read_dump(
     dump = Dump()
     count = 0
     for source in places:
-        data, name = _content(source)
+        data, name = _read_source(source)
         for line, obj in objects_in(data, name):
             dump.add(obj, f"{name}:{line}")
             count += 1
@@ -170,7 +171,7 @@ def read_dump(
     return dump
 
 
-def _content(source: str | Path | BinaryIO) -> tuple[bytes, str]:
+def _read_source(source: str | Path | BinaryIO) -> tuple[bytes, str]:
     if str(source) == "-":
         return sys.stdin.buffer.read(), "standard input"
     if isinstance(source, str | Path):

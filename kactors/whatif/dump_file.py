@@ -65,7 +65,7 @@ def objects_in(data: bytes, name: str) -> Iterator[tuple[int, Any]]:
         end = len(data) if separator is None else separator.start()
         document = data[start:end]
         if document.strip():
-            yield from _document(document, name, line)
+            yield from _parse_document(document, name, line)
         start = len(data) if separator is None else separator.end()
         line += data.count(b"\n", end, start) + document.count(b"\n")
 
@@ -103,7 +103,7 @@ def _unpacked(data: bytes, name: str) -> bytes:
     return data
 
 
-def _document(data: bytes, name: str, line: int) -> Iterator[tuple[int, Any]]:
+def _parse_document(data: bytes, name: str, line: int) -> Iterator[tuple[int, Any]]:
     if data.startswith(_YAML_LIST):
         yield from _yaml_items(data, name, line)
         return
@@ -266,7 +266,7 @@ class _ItemReader:
         own, separator, rest = text.partition("\n  spec:\n")
         spec, has_status, status = rest.partition("\n  status:\n")
         if not separator or _TOP_KEY.search(spec) or _TOP_KEY.search(status):
-            return self._whole(text)
+            return self._parse_item(text)
         node = _NODE_NAME.search("\n" + spec)
         if node is not None:
             spec = ("\n" + spec).replace(node[0], "", 1)[1:]
@@ -275,7 +275,7 @@ class _ItemReader:
             shared = self._shared[spec] = self._reader.read(spec.split("\n"))
         if not isinstance(shared, dict):
             raise UnusualYaml("the spec is no mapping")
-        pod = self._whole(own)
+        pod = self._parse_item(own)
         pod["spec"] = shared
         if node is not None:
             pod["spec"] = shared | self._reader.read([node[0][1:]])
@@ -294,7 +294,7 @@ class _ItemReader:
             obj["conditions"] = [{"type": "Ready", "status": ready[1].strip("\"'")}]
         return obj
 
-    def _whole(self, text: str) -> Object:
+    def _parse_item(self, text: str) -> Object:
         obj = self._reader.read(text.split("\n"))
         if not isinstance(obj, dict):
             raise UnusualYaml("this is no mapping")

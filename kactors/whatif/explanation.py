@@ -65,7 +65,7 @@ def explain(core: SchedulerCore, pod: Object) -> list[NodeVerdict]:
     nodes, state = core.cache.snapshot().nodes, CycleState()
     allowed = framework.run_pre_filter(state, info, nodes)
     if isinstance(allowed, Status):
-        return [_refused(node.name, allowed) for node in nodes]
+        return [_refusal_verdict(node.name, allowed) for node in nodes]
     feasible, refused = [], []
     for node in nodes:
         if allowed is not None and node.name not in allowed.names:
@@ -76,7 +76,9 @@ def explain(core: SchedulerCore, pod: Object) -> list[NodeVerdict]:
         if status is None:
             feasible.append(node)
         else:
-            refused.append(_refused(node.name, status, _objections(framework, state, info, node)))
+            refused.append(
+                _refusal_verdict(node.name, status, _objections(framework, state, info, node))
+            )
     scores = framework.scores_by_plugin(state, info, feasible) if feasible else {}
     verdicts = []
     for index, node in enumerate(feasible):
@@ -85,7 +87,7 @@ def explain(core: SchedulerCore, pod: Object) -> list[NodeVerdict]:
     return [*sorted(verdicts, key=lambda verdict: -(verdict.total or 0)), *refused]
 
 
-def _refused(
+def _refusal_verdict(
     node: str, status: Status, objections: tuple[tuple[str, str], ...] = ()
 ) -> NodeVerdict:
     first = (status.plugin, status.message)
@@ -148,12 +150,12 @@ def _conclusion(
     ]
     if here and here in best:
         same = (
-            f"; {_listed([node_name for node_name in best if node_name != here])} would do as well"
-            * (len(best) > 1)
+            f"; {_join_first_few([node_name for node_name in best if node_name != here])} would "
+            "do as well" * (len(best) > 1)
         )
         return f"{key} would stay on {here}{same}"
     if len(best) > 1:
-        return f"{key} would go to one of {_listed(best)}, which are equally good"
+        return f"{key} would go to one of {_join_first_few(best)}, which are equally good"
     if best:
         return f"{key} would go to {best[0]}" + (
             f", and not to {here}, where it is" if here else ""
@@ -170,12 +172,14 @@ def _conclusion(
         Placement(key, reason=unattempted(core, pod)),
     )
     if placement.node:
-        evicted = _listed(placement.evicts)
+        evicted = _join_first_few(placement.evicts)
         return f"{key} would go to {placement.node}, for which {evicted} would be evicted"
     if pod["spec"].get("schedulingGates"):
         return f"{key} stays pending: {placement.reason}"
     if victims := _victims(core, pod, others):
-        changes.append(f"give it a higher priority: then {_listed(victims)} would be evicted")
+        changes.append(
+            f"give it a higher priority: then {_join_first_few(victims)} would be evicted"
+        )
     lines = "".join(f"\n  - {change}" for change in changes)
     return f"{key} would stay pending. One of these changes would help:{lines}"
 
@@ -192,7 +196,7 @@ def _victims(core: SchedulerCore, pod: Object, others: list[Object]) -> tuple[st
     return ()
 
 
-def _listed(names: list[str] | tuple[str, ...]) -> str:
+def _join_first_few(names: list[str] | tuple[str, ...]) -> str:
     shown = ", ".join(names[:5])
     return f"{shown} and {len(names) - 5} others" if len(names) > 5 else shown
 
@@ -228,7 +232,7 @@ def _kind(plugin: str, reason: str) -> str:
 
 def _step(plugin: str, reason: str, pod: PodInfo, nodes: Sequence[NodeInfo]) -> list[str]:
     """Return alternative changes that would remove one rejection."""
-    node_names = _names(nodes)
+    node_names = _node_names_text(nodes)
     if plugin == "NodeResourcesFit":
         return list(_room(pod, nodes)) or [f"{reason} ({node_names})"]
     if plugin == "NodeUnschedulable":
@@ -285,7 +289,7 @@ def _room(pod: PodInfo, nodes: Sequence[NodeInfo]) -> Iterator[str]:
         yield f"add a node on which {asked} are free"
 
 
-def _names(nodes: Sequence[NodeInfo]) -> str:
+def _node_names_text(nodes: Sequence[NodeInfo]) -> str:
     names = [node.name for node in nodes]
     more = len(names) - _NAMES_MAX
     return ", ".join(names[:_NAMES_MAX]) + (f" and {more} others" if more > 0 else "")

@@ -112,19 +112,19 @@ def added(cluster: DumpedCluster, sources: Sequence[str | Path | Object], namesp
     rows: dict[str, dict[str, Any]] = {}
     for pod in after.pods:
         if (reason := after.refused.get(uid_of(pod))) is not None:
-            rows[key_of(pod)] = _row(key_of(pod), reason=reason)
+            rows[key_of(pod)] = _result_row(key_of(pod), reason=reason)
             continue
         node = pod["spec"].get("nodeName")
         if node:
             reason = (
                 "" if node in nodes else f"its spec.nodeName is {node!r}: there is no such node"
             )
-            rows[key_of(pod)] = _row(key_of(pod), node if node in nodes else "", reason)
+            rows[key_of(pod)] = _result_row(key_of(pod), node if node in nodes else "", reason)
         if not node or node in nodes:
             core.pod_changed(None, assumptions.completed(pod), 0)
     others: list[dict[str, Any]] = []
     for placement in place(core, {uid_of(pod): pod for pod in there}):
-        row = _row(placement.pod, placement.node, placement.reason, placement.evicts)
+        row = _result_row(placement.pod, placement.node, placement.reason, placement.evicts)
         if placement.pod in new:
             rows[placement.pod] = row
         elif placement.evicted_for and not placement.reason.startswith("it is evicted"):
@@ -133,7 +133,7 @@ def added(cluster: DumpedCluster, sources: Sequence[str | Path | Object], namesp
             others.append(row | {"note": "was pending in the dump"})
     for key, pod in new.items():
         if key not in rows:
-            rows[key] = _row(key, reason=unattempted(core, pod))
+            rows[key] = _result_row(key, reason=unattempted(core, pod))
     fitting = sum(bool(row["node"]) for row in rows.values())
     pods = "the pod" if len(rows) == 1 else f"all {len(rows):,} pods"
     if fitting < len(rows):
@@ -145,7 +145,7 @@ def added(cluster: DumpedCluster, sources: Sequence[str | Path | Object], namesp
     )
 
 
-def _row(
+def _result_row(
     pod: str, node: str = "", reason: str = "", evicts: tuple[str, ...] = ()
 ) -> dict[str, Any]:
     return {"pod": pod, "node": node, "reason": reason, "evicts": evicts}

@@ -58,12 +58,12 @@ CLUSTER_WIDE: Final = frozenset({
 def is_known(api_version: Any, kind: str) -> bool:
     """Return whether a kind is relevant; without a version, the built-in kind is assumed."""
     groups = _GROUPS.get(kind)
-    return groups is not None and (not api_version or _group_of(api_version) in groups)
+    return groups is not None and (not api_version or _api_group_of(api_version) in groups)
 
 
 def qualified_kind(api_version: Any, kind: str) -> str:
     """Return a kind for notes, with its group if that is necessary to distinguish it."""
-    group = _group_of(api_version)
+    group = _api_group_of(api_version)
     return f"{kind} ({group})" if kind in _GROUPS and group else kind
 
 
@@ -75,7 +75,7 @@ def meant_kind(kind: str) -> str | None:
     return next((kind for kind in _GROUPS if kind.casefold() == plain), None)
 
 
-def _group_of(api_version: Any) -> str:
+def _api_group_of(api_version: Any) -> str:
     group, slash, _ = str(api_version or "").partition("/")
     return group if slash else ""
 
@@ -114,16 +114,16 @@ def _workload(workload: Object) -> Object:
 _CHOICES: Final = ("name", "exactly", "firstAvailable")
 
 
-def _claim(claim: Object) -> Object:
+def _convert_claim(claim: Object) -> Object:
     requests = [
         _request(request) for request in field(claim, "spec", "devices", "requests", default=())
     ]
     return replaced(claim, requests, "spec", "devices", "requests") if requests else claim
 
 
-def _claim_template(template: Object) -> Object:
+def _convert_claim_template(template: Object) -> Object:
     inner = field(template, "spec", default={})
-    return replaced(template, _claim(inner), "spec") if inner.get("spec") else template
+    return replaced(template, _convert_claim(inner), "spec") if inner.get("spec") else template
 
 
 def _request(request: Object) -> Object:
@@ -155,10 +155,10 @@ _CONVERSIONS: Final[Mapping[tuple[str, str], Callable[[Object], Object]]] = {
     ("Deployment", ""): _workload,
     ("ReplicaSet", ""): _workload,
     ("StatefulSet", ""): _workload,
-    ("ResourceClaim", "v1beta1"): _claim,
-    ("ResourceClaim", "v1alpha3"): _claim,
-    ("ResourceClaimTemplate", "v1beta1"): _claim_template,
-    ("ResourceClaimTemplate", "v1alpha3"): _claim_template,
+    ("ResourceClaim", "v1beta1"): _convert_claim,
+    ("ResourceClaim", "v1alpha3"): _convert_claim,
+    ("ResourceClaimTemplate", "v1beta1"): _convert_claim_template,
+    ("ResourceClaimTemplate", "v1alpha3"): _convert_claim_template,
     ("ResourceSlice", "v1beta1"): _slice,
     ("ResourceSlice", "v1alpha3"): _slice,
 }

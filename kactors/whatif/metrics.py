@@ -108,8 +108,8 @@ def read_metrics(*files: str | Path, seconds: float | None = None) -> Metrics:
     """
     if not 1 <= len(files) <= 2:
         raise WhatIfError("give one file of metrics, or an earlier and a later one")
-    scrapes = [_read(Path(file)) for file in files]
-    scrapes.sort(key=lambda scrape: _requests_in(scrape.values))
+    scrapes = [_read_metrics_file(Path(file)) for file in files]
+    scrapes.sort(key=lambda scrape: _total_requests(scrape.values))
     earlier, later = scrapes if len(scrapes) == 2 else (_Scrape({}, 0.0), scrapes[0])
     if seconds is None and earlier.age_s is not None and later.age_s is not None:
         seconds = later.age_s - earlier.age_s
@@ -131,11 +131,11 @@ def read_metrics(*files: str | Path, seconds: float | None = None) -> Metrics:
     return Metrics(values, seconds)
 
 
-def _requests_in(values: Mapping[Series, float]) -> float:
+def _total_requests(values: Mapping[Series, float]) -> float:
     return sum(value for series, value in values.items() if series.metric == REQUESTS)
 
 
-def _read(file: Path) -> _Scrape:
+def _read_metrics_file(file: Path) -> _Scrape:
     text = plain_text(file.read_bytes(), str(file)).decode(errors="replace")
     samples: dict[tuple[Series, str, object], float] = {}
     servers: set[str] = set()

@@ -129,25 +129,26 @@ def drain_notes(pods: Sequence[Object]) -> Iterator[str]:
     alone = [key_of(pod) for pod in pods if owner_of_controller(pod) is None]
     if alone:
         yield (
-            f"no controller creates {_listed(alone)} anew: 'kubectl drain' needs --force, and "
+            f"no controller creates {_pod_names_text(alone)} anew: 'kubectl drain' needs "
+            "--force, and "
             "deletes them for good"
         )
     local = [key_of(pod) for pod in pods if _has_local_data(pod)]
     if local:
         yield (
-            f"the emptyDir volumes of {_listed(local)} are lost: 'kubectl drain' needs "
+            f"the emptyDir volumes of {_pod_names_text(local)} are lost: 'kubectl drain' needs "
             "--delete-emptydir-data"
         )
     going = [key_of(pod) for pod in pods if is_being_deleted(pod)]
     if going:
-        yield f"{_listed(going)} were being deleted already"
+        yield f"{_pod_names_text(going)} were being deleted already"
 
 
 def _has_local_data(pod: Object) -> bool:
     return any(volume.get("emptyDir") is not None for volume in pod["spec"].get("volumes") or ())
 
 
-def _listed(names: list[str]) -> str:
+def _pod_names_text(names: list[str]) -> str:
     more = len(names) - _NAMES_MAX
     return ", ".join(names[:_NAMES_MAX]) + (f" and {more:,} other pods" if more > 0 else "")
 
@@ -166,7 +167,7 @@ def lost(
         raise
     except (ApiError, ClientError, WhatIfError) as problem:
         report = forecast.lose(cluster.dump, nodes, seconds, seed=cluster.seed)
-        return attrs.evolve(report, notes=(*report.notes, _not_simulated(problem)))
+        return attrs.evolve(report, notes=(*report.notes, _not_simulated_note(problem)))
 
 
 def drained(
@@ -186,7 +187,7 @@ def drained(
                 dump, node, patience_s=patience_s, seed=cluster.seed, on_progress=on_progress
             )
         except (ApiError, ClientError, WhatIfError) as problem:
-            notes.append(_not_simulated(problem))
+            notes.append(_not_simulated_note(problem))
     if report is None:
         report = forecast.drain(dump, node, patience_s=patience_s, seed=cluster.seed)
     never = Budgets(dump, pods, leaving).never if report.blocked else {}
@@ -205,7 +206,7 @@ def _has_unready(cluster: DumpedCluster) -> bool:
     )
 
 
-def _not_simulated(problem: Exception) -> str:
+def _not_simulated_note(problem: Exception) -> str:
     return f"the times are computed, since a simulated cluster refuses the dump: {problem}"
 
 

@@ -117,7 +117,7 @@ def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement
         made_room = placed = False
         while (attempt := core.schedule_one(now_ns)) is not None:
             uid, key = attempt.pod.uid, attempt.pod.key
-            placement = _placement(attempt, evicts.get(uid, ()), evicted_for.get(uid, ""))
+            placement = _placement_of(attempt, evicts.get(uid, ()), evicted_for.get(uid, ""))
             if placement.node:
                 placed = True
                 pending.pop(uid, None)
@@ -153,7 +153,9 @@ def place(core: SchedulerCore, pods: Mapping[str, Object]) -> Iterator[Placement
     yield from (waiting for waiting, _ in pending.values())
 
 
-def _placement(attempt: SchedulingAttempt, evicts: tuple[str, ...], evicted_for: str) -> Placement:
+def _placement_of(
+    attempt: SchedulingAttempt, evicts: tuple[str, ...], evicted_for: str
+) -> Placement:
     node = reason = ""
     if attempt.binding is not None:
         node = attempt.binding.pod.node_name

@@ -147,7 +147,7 @@ def _running(
             cluster.wait_until_ready(_SETTLED_WITHIN_S)
         except NotReady as problem:
             raise WhatIfError(f"the simulated cluster does not come up: {problem}") from problem
-        cluster.call(lambda client: _furnish(client, stand_ins))
+        cluster.call(lambda client: _apply_stand_ins(client, stand_ins))
         cluster.world.run_for(_STEP_S)  # until each namespace has its service account
         cluster.call(lambda client: apply(client, [*stand_ins.pods, *stand_ins.workloads]))
         until = cluster.world.time + _SETTLED_WITHIN_S
@@ -167,7 +167,7 @@ def _running(
         yield cluster, stand_ins
 
 
-async def _furnish(client: Client, stand_ins: StandIns) -> None:
+async def _apply_stand_ins(client: Client, stand_ins: StandIns) -> None:
     nodes = client.resource("nodes")
     for name, patch in stand_ins.node_patches.items():
         await nodes.patch(name, patch)
@@ -281,7 +281,7 @@ def _successors(
         host = successor["spec"].get("nodeName") or ""
         moves[key_of(pod)] = names.get(host, host)
         if not host:
-            pending[key_of(pod)] = _why_pending(successor)
+            pending[key_of(pod)] = _pending_reason(successor)
     return moves, pending
 
 
@@ -293,13 +293,13 @@ def _pending(cluster: SimulatedCluster, stand_ins: StandIns) -> dict[str, str]:
     """Return the pods that have lost their node, with the scheduler's reason."""
     before = {key_of(pod) for pod in stand_ins.pods if not _is_placed(pod)}
     return {
-        key_of(pod): _why_pending(pod)
+        key_of(pod): _pending_reason(pod)
         for pod in cluster.observer.objects("pods")
         if not _is_placed(pod) and key_of(pod) not in before
     }
 
 
-def _why_pending(pod: Object) -> str:
+def _pending_reason(pod: Object) -> str:
     conditions: Sequence[Object] = field(pod, "status", "conditions", default=())
     messages = [
         condition.get("message", "")

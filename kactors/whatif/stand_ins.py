@@ -69,7 +69,9 @@ class StandIns:
 def stand_ins_of(dump: Dump) -> StandIns:
     """Return the objects to simulate for a dumped cluster."""
     static = _static_requests(dump)
-    shapes = {name_of(node): _pool(node, static.get(name_of(node), ())) for node in dump.nodes}
+    shapes = {
+        name_of(node): _pool_for_node(node, static.get(name_of(node), ())) for node in dump.nodes
+    }
     nodes = sorted(dump.nodes, key=lambda node: repr(shapes[name_of(node)]))
     pools: dict[NodePool, int] = {}
     for node in nodes:
@@ -113,7 +115,7 @@ def _static_requests(dump: Dump) -> dict[str, list[Resources]]:
     return by_node
 
 
-def _pool(node: Object, static: Sequence[Resources]) -> NodePool:
+def _pool_for_node(node: Object, static: Sequence[Resources]) -> NodePool:
     status = node.get("status") or {}
     room = dict(status.get("allocatable") or status.get("capacity") or {})
     if static and room:
@@ -193,9 +195,9 @@ class _Workloads:
         }
         for pod in dump.of("Pod"):
             if not is_terminal(pod):
-                self._add(pod)
+                self._add_stand_in(pod)
 
-    def _add(self, pod: Object) -> None:
+    def _add_stand_in(self, pod: Object) -> None:
         owner = owner_of_controller(pod)
         kind, name = ("", "") if owner is None else (str(owner["kind"]), str(owner["name"]))
         if kind == "Node":
@@ -208,7 +210,7 @@ class _Workloads:
                 "namespace": namespace_of(pod),
                 "labels": dict(labels_of(pod)),
             },
-            "spec": self._spec(with_priority(pod, self._classes)),
+            "spec": self._stand_in_spec(with_priority(pod, self._classes)),
         }
         node = pod["spec"].get("nodeName") or ""
         if node:
@@ -218,7 +220,7 @@ class _Workloads:
         if kind != "DaemonSet":
             self.pods.append(stand_in)
 
-    def _spec(self, pod: Object) -> Object:
+    def _stand_in_spec(self, pod: Object) -> Object:
         spec = pod["spec"]
         new_spec: Object = deep_copy({key: spec[key] for key in _SPEC if key in spec})
         new_spec["automountServiceAccountToken"] = False

@@ -89,10 +89,10 @@ def use_capacity(core: SchedulerCore, attempt: SchedulingAttempt) -> None:
             continue
         node = annotations_of(effect.obj).get(SELECTED_NODE)
         if node:
-            _use(core, effect.obj, node)
+            _consume_capacity(core, effect.obj, node)
 
 
-def _use(core: SchedulerCore, claim: Object, node: str) -> None:
+def _consume_capacity(core: SchedulerCore, claim: Object, node: str) -> None:
     size = value(field(claim, "spec", "resources", "requests", "storage", default="0"))
     info = core.cache.snapshot().get(node)
     if info is None or not size:

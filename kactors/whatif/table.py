@@ -32,7 +32,7 @@ class Table(list[dict[str, Any]]):
 
     def cells(self) -> list[list[str]]:
         """Return the rows as text; None and empty values become an empty text."""
-        return [[_text(row.get(column)) for column in self.columns] for row in self]
+        return [[_cell_text(row.get(column)) for column in self.columns] for row in self]
 
     def __str__(self) -> str:
         """Return the rows in aligned columns with a header, as kubectl prints them."""
@@ -45,8 +45,8 @@ class Table(list[dict[str, Any]]):
 
     def _repr_html_(self) -> str:
         """Return the table as HTML, for notebooks."""
-        head = _row("th", self.columns)
-        return f"<table>{head}{''.join(_row('td', row) for row in self.cells())}</table>"
+        head = _html_row("th", self.columns)
+        return f"<table>{head}{''.join(_html_row('td', row) for row in self.cells())}</table>"
 
 
 def _heading(column: str) -> str:
@@ -54,11 +54,11 @@ def _heading(column: str) -> str:
     return column.upper().replace("_", " ") if column.islower() else column
 
 
-def _row(tag: str, cells: Iterable[str]) -> str:
+def _html_row(tag: str, cells: Iterable[str]) -> str:
     return f"<tr>{''.join(f'<{tag}>{escape(cell)}</{tag}>' for cell in cells)}</tr>"
 
 
-def _text(value: Any) -> str:
+def _cell_text(value: Any) -> str:
     if value is None:
         return ""
     if isinstance(value, float):

@@ -24,15 +24,15 @@ def lines_of(answer: Answer) -> Iterator[str]:
     """Yield the lines of an answer, without its notes."""
     match answer:
         case OutageReport():
-            yield from _outage(answer)
+            yield from _outage_lines(answer)
         case DrainReport():
-            yield from _drain(answer)
+            yield from _drain_lines(answer)
         case FitReport():
-            yield from _fit(answer)
+            yield from _fit_lines(answer)
         case EvictionReport():
-            yield from _evictions(answer)
+            yield from _eviction_lines(answer)
         case LoadReport():
-            yield from _load(answer)
+            yield from _load_lines(answer)
         case _:
             if answer:
                 yield str(answer if isinstance(answer, Comparison) else _compact(answer))
@@ -60,7 +60,7 @@ def _without_tail(reason: Any) -> str:
     return text if "No preemption victims found" not in text else _TAIL.sub("", text)
 
 
-def _outage(answer: OutageReport) -> Iterator[str]:
+def _outage_lines(answer: OutageReport) -> Iterator[str]:
     yield f"Lost nodes: {len(answer.nodes):,}, with {answer.pods:,} pods."
     rows = [attrs.asdict(workload) for workload in answer.workloads]
     if rows:
@@ -76,10 +76,10 @@ def _outage(answer: OutageReport) -> Iterator[str]:
         if after is None
         else f"Everything has recovered {_duration(after)} after the loss."
     )
-    yield from _pending(answer.pending)
+    yield from _pending_lines(answer.pending)
 
 
-def _drain(answer: DrainReport) -> Iterator[str]:
+def _drain_lines(answer: DrainReport) -> Iterator[str]:
     if answer.seconds is not None:
         yield f"{answer.node} is empty after {_duration(answer.seconds)}: {answer.pods:,} pods."
     else:
@@ -92,10 +92,10 @@ def _drain(answer: DrainReport) -> Iterator[str]:
         else:
             yield f"The budget {budget} allows no eviction for {_duration(blocked_s)}."
     yield from _first({"pod": pod, "goes_to": node or "-"} for pod, node in answer.moves.items())
-    yield from _pending(answer.pending)
+    yield from _pending_lines(answer.pending)
 
 
-def _fit(answer: FitReport) -> Iterator[str]:
+def _fit_lines(answer: FitReport) -> Iterator[str]:
     if not answer.reason:
         yield f"At least {answer.count:,} more pods like {answer.pod} fit."
     else:
@@ -106,7 +106,7 @@ def _fit(answer: FitReport) -> Iterator[str]:
         yield f"The next one would not: {answer.reason}"
 
 
-def _evictions(answer: EvictionReport) -> Iterator[str]:
+def _eviction_lines(answer: EvictionReport) -> Iterator[str]:
     moved = [pod for pod in answer.pods if pod.node and pod.node != pod.was_on]
     yield f"{len(moved):,} of {len(answer.pods):,} evicted pods would go to another node."
     order = sorted(answer.pods, key=lambda pod: (bool(pod.node), pod.node == pod.was_on))
@@ -123,11 +123,11 @@ def _evictions(answer: EvictionReport) -> Iterator[str]:
     )  # fmt: skip
 
 
-def _load(answer: LoadReport) -> Iterator[str]:
+def _load_lines(answer: LoadReport) -> Iterator[str]:
     today, spare = answer.cases[0], answer.headroom
     yield (
         f"Masters: {answer.masters}, with {answer.cores:g} cores and {answer.memory_gib:g} GiB "
-        f"each. {today.cores:.2f} cores are busy ({_percent(today.cpu_share)}):"
+        f"each. {today.cores:.2f} cores are busy ({_percent_text(today.cpu_share)}):"
     )
     yield str(
         Table(
@@ -159,19 +159,20 @@ def _load(answer: LoadReport) -> Iterator[str]:
     yield str(
         Table(
             {"case": case.case, "nodes": f"{case.nodes:,}", "pods": f"{case.pods:,}",
-             "agents": f"{case.agents:,}", "cpu": _percent(case.cpu_share),
-             "one_lost": _percent(case.cpu_share_one_lost), "memory": f"{case.memory_gib:,.1f} GiB",
+             "agents": f"{case.agents:,}", "cpu": _percent_text(case.cpu_share),
+             "one_lost": _percent_text(case.cpu_share_one_lost),
+             "memory": f"{case.memory_gib:,.1f} GiB",
              "at_restart": f"{case.restart_memory_gib:,.1f} GiB", "verdict": case.verdict}
             for case in answer.cases
         )
     )  # fmt: skip
 
 
-def _percent(share: float | None) -> str:
+def _percent_text(share: float | None) -> str:
     return "-" if share is None else f"{share:,.{1 if share < 0.1 else 0}%}"
 
 
-def _pending(pending: Mapping[str, str]) -> Iterator[str]:
+def _pending_lines(pending: Mapping[str, str]) -> Iterator[str]:
     if pending:
         yield f"Pods without a node: {len(pending):,}"
         yield from _first({"pod": pod, "reason": reason} for pod, reason in pending.items())

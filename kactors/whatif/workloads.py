@@ -54,12 +54,12 @@ def expand(obj: Object, nodes: Iterable[Object]) -> Iterator[Object]:
         yield pod
 
 
-def _of_pod(pod: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
+def _pods_of_pod(pod: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
     yield pod
 
 
-def _of_deployment(deployment: Object, nodes: Iterable[Object]) -> Iterator[Object]:
-    replicas = _count(deployment, "replicas")
+def _pods_of_deployment(deployment: Object, nodes: Iterable[Object]) -> Iterator[Object]:
+    replicas = _spec_count(deployment, "replicas")
     replica_set = new_replica_set(deployment, 1, limits_of(deployment), replicas)
     replica_set["metadata"]["uid"] = f"ReplicaSet/{namespace_of(deployment)}/{name_of(replica_set)}"
     yield from _of_replica_set(replica_set, nodes, name_of(deployment))
@@ -69,16 +69,16 @@ def _of_replica_set(
     replica_set: Object, _nodes: Iterable[Object], name: str = ""
 ) -> Iterator[Object]:
     yield replica_set
-    for number in range(1, _count(replica_set, "replicas") + 1):
+    for number in range(1, _spec_count(replica_set, "replicas") + 1):
         pod = pod_from_template(replica_set["spec"]["template"], replica_set)
-        yield _named(pod, f"{name or name_of(replica_set)}-{number}")
+        yield _with_name(pod, f"{name or name_of(replica_set)}-{number}")
 
 
 def _of_stateful_set(stateful_set: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
     yield stateful_set
     revision = new_revision(stateful_set, 1)
     first = first_ordinal(stateful_set)
-    for ordinal in range(first, first + _count(stateful_set, "replicas")):
+    for ordinal in range(first, first + _spec_count(stateful_set, "replicas")):
         yield from claims_of(stateful_set, ordinal)
         yield {"apiVersion": "v1", "kind": "Pod", **new_pod(stateful_set, revision, ordinal)}
 
@@ -87,19 +87,19 @@ def _of_daemon_set(daemon_set: Object, nodes: Iterable[Object]) -> Iterator[Obje
     for node in nodes:
         if fitness(daemon_set, node).should_run:
             template = pod_template_for(daemon_set, name_of(node), {})
-            yield _named(
+            yield _with_name(
                 pod_from_template(template, daemon_set), f"{name_of(daemon_set)}-{name_of(node)}"
             )
 
 
-def _of_job(job: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
+def _pods_of_job(job: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
     completions = field(job, "spec", "completions")
-    count = _count(job, "parallelism")
+    count = _spec_count(job, "parallelism")
     count = count if completions is None else min(count, completions)
     indexed = field(job, "spec", "completionMode") == "Indexed"
     for number in range(0 if field(job, "spec", "suspend") else count):
         template = pod_template(job, number if indexed else None)
-        yield _named(pod_from_template(template, job), f"{name_of(job)}-{number}")
+        yield _with_name(pod_from_template(template, job), f"{name_of(job)}-{number}")
 
 
 def _of_cron_job(cron_job: Object, nodes: Iterable[Object]) -> Iterator[Object]:
@@ -115,15 +115,15 @@ def _of_cron_job(cron_job: Object, nodes: Iterable[Object]) -> Iterator[Object]:
         },
         "spec": template.get("spec") or {},
     }
-    yield from _of_job(with_defaults(job), nodes)
+    yield from _pods_of_job(with_defaults(job), nodes)
 
 
-def _count(obj: Object, name: str) -> int:
+def _spec_count(obj: Object, name: str) -> int:
     value: Any = field(obj, "spec", name, default=1)
     return int(value)
 
 
-def _named(pod: Object, name: str) -> Object:
+def _with_name(pod: Object, name: str) -> Object:
     pod["metadata"]["name"] = name
     return pod
 
@@ -131,9 +131,9 @@ def _named(pod: Object, name: str) -> Object:
 _EXPANSIONS: Final = {
     "CronJob": _of_cron_job,
     "DaemonSet": _of_daemon_set,
-    "Deployment": _of_deployment,
-    "Job": _of_job,
-    "Pod": _of_pod,
+    "Deployment": _pods_of_deployment,
+    "Job": _pods_of_job,
+    "Pod": _pods_of_pod,
     "ReplicaSet": _of_replica_set,
     "ReplicationController": _of_replica_set,
     "StatefulSet": _of_stateful_set,

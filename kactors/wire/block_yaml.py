@@ -62,10 +62,10 @@ class BlockReader:
         """Return the mapping or list that begins at the current line."""
         rest = self._lines[self._at][indentation:]
         if rest[:2] == "- ":
-            return self._sequence(indentation)
+            return self._read_sequence(indentation)
         return self._mapping(indentation, rest)
 
-    def _sequence(self, indentation: int) -> list[Any]:
+    def _read_sequence(self, indentation: int) -> list[Any]:
         lines, items, inner = self._lines, [], indentation + 2
         while self._at < len(lines):
             line = lines[self._at]

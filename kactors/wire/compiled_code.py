@@ -29,7 +29,7 @@ class CompiledCode:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        self._stored = self._read()
+        self._stored = self._load_cached_code()
         self._used: dict[bytes, bytes] = {}
         self._added = False
 
@@ -57,7 +57,7 @@ class CompiledCode:
             temporary.write_bytes(_MAGIC + b"\n" + marshal.dumps(self._used))
             temporary.replace(self.path)
 
-    def _read(self) -> dict[bytes, bytes]:
+    def _load_cached_code(self) -> dict[bytes, bytes]:
         with suppress(OSError, EOFError, ValueError, TypeError):
             magic, _, data = self.path.read_bytes().partition(b"\n")
             if magic == _MAGIC:

@@ -85,7 +85,7 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
         _refuse_constructor(cls)
         exception = attrs.define(cls, slots=False, auto_exc=True)
         if exception.__str__ in (BaseException.__str__, Exception.__str__):
-            exception.__str__ = _describe  # type: ignore[method-assign, assignment] # a default
+            exception.__str__ = _describe_error  # type: ignore[method-assign, assignment] # a default
         registry.add(exception, tag)
         return exception
 
@@ -111,7 +111,7 @@ def _refuse_constructor(cls: type) -> None:
             )
 
 
-def _describe(error: attrs.AttrsInstance) -> str:
+def _describe_error(error: attrs.AttrsInstance) -> str:
     summary = (type(error).__doc__ or type(error).__name__).strip().partition("\n")[0]
     fields = ", ".join(
         f"{attribute.name}={getattr(error, attribute.name)!r}"

@@ -88,15 +88,16 @@ class _DecoderWriter(ExpressionWriter):
         self._cls = source.name("cls", cls)
 
     def compile(self) -> Decoder:
+        """Generate and compile the decoder of the message class."""
         places = ["_"] * self._layout.head + [f"f_{field.name}" for field in self._fields]
         lines = self.opening("decode(raw, depth)", self._layout.cls.__qualname__)
-        lines += self._unpacking(places)
+        lines += self._unpacking_lines(places)
         whole = len(self._fields) == len(self._layout.fields)
         twin = twin_of(self._layout.cls) if whole and self._layout.tag is not None else None
-        lines += self._filling(twin) if twin is not None else self._calling()
+        lines += self._slot_filling_lines(twin) if twin is not None else self._constructor_lines()
         return self._source.function("decode", lines)
 
-    def _unpacking(self, places: list[str]) -> list[str]:
+    def _unpacking_lines(self, places: list[str]) -> list[str]:
         return [
             "    try:",
             f"        [{', '.join(places)}] = raw",
@@ -104,14 +105,18 @@ class _DecoderWriter(ExpressionWriter):
             f"        return {self._other_length}(raw, depth)",
         ]
 
-    def _filling(self, twin: type) -> list[str]:
+    def _slot_filling_lines(self, twin: type) -> list[str]:
         lines = [f"    blank = {self._source.name('Twin', twin)}()"]
-        lines += [f"    blank.{field.name} = {self._value(field)}" for field in self._fields]
+        lines += [
+            f"    blank.{field.name} = {self._field_expression(field)}" for field in self._fields
+        ]
         return [*lines, f"    blank.__class__ = {self._cls}", "    return blank"]
 
-    def _calling(self) -> list[str]:
+    def _constructor_lines(self) -> list[str]:
         arguments = (
-            f"{field.argument}={self._value(field)}" if field.keyword else self._value(field)
+            f"{field.argument}={self._field_expression(field)}"
+            if field.keyword
+            else self._field_expression(field)
             for field in sorted(self._fields, key=lambda field: field.keyword)
         )
         call = f"return {self._cls}({', '.join(arguments)})"
@@ -119,7 +124,7 @@ class _DecoderWriter(ExpressionWriter):
             return [f"    {call}"]
         # A value that a validator or a converter rejects came from outside.
         ours = self._source.name("ours", (WireError, RecursionError))
-        refused = self._source.name("refused", partial(_refused, self._layout.cls))
+        refused = self._source.name("refused", partial(_raise_rejected, self._layout.cls))
         return [
             "    try:",
             f"        {call}",
@@ -129,7 +134,7 @@ class _DecoderWriter(ExpressionWriter):
             f"        {refused}(error)",
         ]
 
-    def _value(self, field: Field) -> str:
+    def _field_expression(self, field: Field) -> str:
         return self.expression(field.shape, f"f_{field.name}", 1, field.where)
 
     def _scalar(self, shape: Scalar, x: str, field_path: str) -> str:
@@ -171,20 +176,20 @@ class _DecoderWriter(ExpressionWriter):
         if container is tuple:
             return f"tuple({elements})"
         if container is frozenset:
-            return f"{self._source.name('distinct', partial(_distinct, field_path))}({elements})"
+            return f"{self._source.name('distinct', partial(_to_set, field_path))}({elements})"
         return elements
 
     def _flat_mapping(self, pair: str, names: str, x: str, field_path: str) -> tuple[str, str]:
-        mapping = self._source.name("mapping", partial(_mapping, field_path))
+        mapping = self._source.name("mapping", partial(_to_unique_mapping, field_path))
         text = f"{mapping}([{pair} for {names} in zip({x}[::2], {x}[1::2])])"
         return text, f" and len({x}) % 2 == 0"
 
 
-def _refused(cls: type, error: Exception) -> NoReturn:
+def _raise_rejected(cls: type, error: Exception) -> NoReturn:
     raise Malformed(f"{cls.__qualname__} does not accept what was received: {error}") from error
 
 
-def _distinct(field_path: str, elements: list[Any]) -> frozenset[Any]:
+def _to_set(field_path: str, elements: list[Any]) -> frozenset[Any]:
     try:
         distinct = frozenset(elements)
     except TypeError as error:
@@ -194,7 +199,7 @@ def _distinct(field_path: str, elements: list[Any]) -> frozenset[Any]:
     return distinct
 
 
-def _mapping(field_path: str, pairs: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
+def _to_unique_mapping(field_path: str, pairs: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
     mapping: dict[Any, Any] = {}
     for key, value in pairs:
         try:

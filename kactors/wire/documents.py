@@ -72,18 +72,18 @@ def read_documents(
         raise MalformedDocument(f"the text is longer than {BYTES_MAX >> 20} MiB: split it")
     offset, line = 0, 1
     while offset < len(text):
-        start = _end_of(_SPACE, text, offset)
+        start = _end_of_match(_SPACE, text, offset)
         line += text.count("\n", offset, start)
         offset = start
-        if (end := _end_of(_SEPARATOR, text, offset)) > offset:
+        if (end := _end_of_match(_SEPARATOR, text, offset)) > offset:
             pass
         elif _BRACE.match(text, offset) and (parsed := _json_value(text, offset, line)) is not None:
             value, end = parsed
             yield Document(value, line)
-            end = _end_of(_END, text, end)
+            end = _end_of_match(_END, text, end)
         else:
             end = _end_of_document(text, offset)
-            yield from _yaml(text, offset, end, line, repeated)
+            yield from _parse_yaml_part(text, offset, end, line, repeated)
         line += text.count("\n", offset, end)
         offset = end
 
@@ -103,7 +103,7 @@ def decoded(data: bytes) -> str:
         raise MalformedDocument("this text is not UTF-8: save it as UTF-8", line) from problem
 
 
-def _end_of(pattern: re.Pattern[str], text: str, offset: int) -> int:
+def _end_of_match(pattern: re.Pattern[str], text: str, offset: int) -> int:
     match = pattern.match(text, offset)
     return offset if match is None else match.end()
 
@@ -119,7 +119,7 @@ def _end_of_document(text: str, offset: int) -> int:
     return len(text)
 
 
-def _yaml(
+def _parse_yaml_part(
     text: str, start: int, end: int, line: int, repeated: list[tuple[int, str]] | None = None
 ) -> Iterator[Document]:
     part = text[start:end]
@@ -148,7 +148,7 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
         MalformedDocument: the text is neither JSON nor YAML.
     """
     try:
-        value, end = _DECODER.raw_decode(text, _end_of(_BRACE, text, start))
+        value, end = _DECODER.raw_decode(text, _end_of_match(_BRACE, text, start))
         return _whole(value, line), end
     except RecursionError:
         raise MalformedDocument(f"values are nested more than {DEPTH_MAX} deep", line) from None
@@ -163,12 +163,14 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
             message += ": the text ends too early, it may have been cut off"
     except MalformedDocument:
         raise
-    except ValueError as problem:  # of `_unique` and `_refuse_constant`, or a number is too long
+    except (
+        ValueError
+    ) as problem:  # of `_dict_with_unique_keys` and `_refuse_constant`, or a number is too long
         message, error_line = str(problem), line
     # It may be YAML in braces, whose reader also knows the line of a key that stands twice.
     end = _end_of_document(text, start)
     try:
-        list(_yaml(text, start, end, line))
+        list(_parse_yaml_part(text, start, end, line))
     except MalformedDocument as problem:
         if "twice" in problem.problem:
             raise
@@ -176,7 +178,7 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
     return None
 
 
-def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _dict_with_unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     mapping = dict(pairs)
     if len(mapping) < len(pairs):
         names = [name for name, _ in pairs]
@@ -189,7 +191,9 @@ def _refuse_constant(name: str) -> Any:
     raise _NoJson(f"{name} is no number that JSON has")
 
 
-_DECODER: Final = json.JSONDecoder(object_pairs_hook=_unique, parse_constant=_refuse_constant)
+_DECODER: Final = json.JSONDecoder(
+    object_pairs_hook=_dict_with_unique_keys, parse_constant=_refuse_constant
+)
 
 
 def _whole(value: Any, line: int) -> Any:

@@ -58,6 +58,7 @@ class _EncoderWriter(ExpressionWriter):
         self._layout = layout
 
     def compile(self) -> Encoder:
+        """Generate and compile the encoder of the message class."""
         layout = self._layout
         lines = self.opening("encode(message, depth)", layout.cls.__qualname__)
         lines += [f"    f_{field.name} = message.{field.name}" for field in layout.fields]
@@ -92,7 +93,7 @@ class _EncoderWriter(ExpressionWriter):
 
     def _choices(self, shape: Union, members: list[Shape], x: str) -> Iterable[tuple[Shape, str]]:
         # Enumerations first and bool before int: their members are instances of int and str too.
-        for member in sorted(members, key=_precedence, reverse=True):
+        for member in sorted(members, key=_union_precedence, reverse=True):
             yield member, self._holds(member, shape, x)
 
     def _holds(self, member: Shape, union: Union, x: str) -> str:
@@ -132,7 +133,7 @@ class _EncoderWriter(ExpressionWriter):
         return f"[y for {names} in {x}.items() for y in {pair}]", ""
 
 
-def _precedence(shape: Shape) -> int:
+def _union_precedence(shape: Shape) -> int:
     match shape:
         case Choice():
             return 1

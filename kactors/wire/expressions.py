@@ -54,7 +54,7 @@ class ExpressionWriter(ABC):
 
     def opening(self, signature: str, location: str) -> list[str]:
         """Return the first lines of a function whose last parameter is ``depth``."""
-        too_deep = self._source.name("too_deep", partial(_too_deep, location))
+        too_deep = self._source.name("too_deep", partial(_raise_too_deep, location))
         return [f"def {signature}:", "    if depth < 1:", f"        {too_deep}()"]
 
     def expression(self, shape: Shape, x: str, level: int, location: str) -> str:
@@ -79,22 +79,22 @@ class ExpressionWriter(ABC):
                 converted = f"{self._records}[{name}]({x}, depth - {level})"
                 text = self._if(converted, self._has_type(shape, x), shape, x, location)
             case Message():
-                text = self._message(shape, x, level, location)
+                text = self._message_expression(shape, x, level, location)
             case Union():
-                text = self._union(shape, x, level, location)
+                text = self._union_expression(shape, x, level, location)
             case Sequence() | FixedTuple() | Mapping():
-                text = self._container(shape, x, level, location)
+                text = self._container_expression(shape, x, level, location)
         return text
 
     def _if(self, text: str, right: str, shape: Shape, x: str, field_path: str) -> str:
         """Return a conditional expression: ``text`` if ``right`` is true, else an error."""
-        return f"({text} if {right} else {self._refuse(shape, field_path)}({x}))"
+        return f"({text} if {right} else {self._refusal_name(shape, field_path)}({x}))"
 
-    def _refuse(self, shape: Shape, field_path: str) -> str:
+    def _refusal_name(self, shape: Shape, field_path: str) -> str:
         return self._source.name("refuse", partial(self._refusal, field_path, str(shape)))
 
-    def _message(self, shape: Message, x: str, level: int, field_path: str) -> str:
-        slow = f"{self._any_of(shape, field_path)}({x}, depth - {level})"
+    def _message_expression(self, shape: Message, x: str, level: int, field_path: str) -> str:
+        slow = f"{self._any_converter_name(shape, field_path)}({x}, depth - {level})"
         if self._tables.only_tag(shape.bases) is None:
             return slow
         key, right = self._is_message(shape.bases[0], x)
@@ -102,29 +102,29 @@ class ExpressionWriter(ABC):
 
     def _many_messages(self, shape: Message, x: str, level: int, field_path: str) -> str:
         """Return the expression for a list of messages, optimised for equal classes."""
-        any_of = self._any_of(shape, field_path)
+        any_of = self._any_converter_name(shape, field_path)
         v, e, d = f"v{level}", f"e{level}", f"d{level}"
         key, right = self._is_message(shape.bases[0], v)
         element = f"{e}({v}, {d}) if {right} else {any_of}({v}, {d})"
         once = f"for {e}, {d} in (({self._messages}[{key}], depth - {level}),)"
         return f"[{element} {once} for {v} in {x}]"
 
-    def _any_of(self, shape: Message, field_path: str) -> str:
+    def _any_converter_name(self, shape: Message, field_path: str) -> str:
         return self._source.name(
             "any_of", partial(self._convert_any, self._tables, shape, field_path)
         )
 
-    def _union(self, shape: Union, x: str, level: int, field_path: str) -> str:
+    def _union_expression(self, shape: Union, x: str, level: int, field_path: str) -> str:
         members = [member for member in shape.members if member != Nothing()]
         if len(members) == 1:
             text = self.expression(members[0], x, level, field_path)
         else:
-            text = f"{self._refuse(shape, field_path)}({x})"
+            text = f"{self._refusal_name(shape, field_path)}({x})"
             for member, right in self._choices(shape, members, x):
                 text = f"({self.expression(member, x, level, field_path)} if {right} else {text})"
         return f"(None if {x} is None else {text})" if len(members) < len(shape.members) else text
 
-    def _container(
+    def _container_expression(
         self, shape: Sequence | FixedTuple | Mapping, x: str, level: int, field_path: str
     ) -> str:
         inside, v, k = f"{field_path}[]", f"v{level}", f"k{level}"
@@ -209,5 +209,5 @@ def _refuse_container(
     refuse(field_path, str(shape), value)
 
 
-def _too_deep(field_path: str) -> NoReturn:
+def _raise_too_deep(field_path: str) -> NoReturn:
     raise TooDeep(field_path)

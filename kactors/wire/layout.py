@@ -70,7 +70,7 @@ def message_layout(cls: type, tag: str, is_message: Callable[[type], bool]) -> L
     Raises:
         DeclarationError: a field has no wire form, or a name in an annotation means nothing.
     """
-    hints = _hints(cls)
+    hints = _type_hints(cls)
     fields: list[Field] = []
     for attribute in attrs.fields(cls):
         field_path = f"{cls.__qualname__}.{attribute.name}"
@@ -102,7 +102,7 @@ def record_layout(cls: type, is_message: Callable[[type], bool]) -> Layout:
     Raises:
         DeclarationError: a field has no wire form, or a name in an annotation means nothing.
     """
-    hints = _hints(cls)
+    hints = _type_hints(cls)
     names: tuple[str, ...] = getattr(cls, "_fields")  # noqa: B009 - known to tuples with names only
     defaults: Mapping[str, object] = getattr(cls, "_field_defaults")  # noqa: B009 - as above
     fields: list[Field] = []
@@ -123,7 +123,7 @@ def record_layout(cls: type, is_message: Callable[[type], bool]) -> Layout:
     return Layout(cls, None, tuple(fields))
 
 
-def _hints(cls: type) -> dict[str, Any]:
+def _type_hints(cls: type) -> dict[str, Any]:
     try:
         return typing.get_type_hints(cls)
     except NameError as error:

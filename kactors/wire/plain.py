@@ -34,11 +34,11 @@ def checked_plain(fail: Fail, location: str, value: Any, depth: int) -> Any:
         TooDeep: the nesting is deeper than permitted.
     """
     if type(value) not in LEAVES:
-        _check(fail, location, value, depth)
+        _check_plain(fail, location, value, depth)
     return value
 
 
-def _check(fail: Fail, field_path: str, value: Any, depth: int) -> None:
+def _check_plain(fail: Fail, field_path: str, value: Any, depth: int) -> None:
     if depth < 1:
         raise TooDeep(field_path)
     if type(value) is dict:
@@ -46,11 +46,11 @@ def _check(fail: Fail, field_path: str, value: Any, depth: int) -> None:
             if type(key) is not str:
                 fail(key)
             if type(child) is not str and type(child) not in LEAVES:
-                _check(fail, field_path, child, depth - 1)
+                _check_plain(fail, field_path, child, depth - 1)
     elif type(value) is list:
         for child in value:
             if type(child) is not str and type(child) not in LEAVES:
-                _check(fail, field_path, child, depth - 1)
+                _check_plain(fail, field_path, child, depth - 1)
     else:
         fail(value)
 

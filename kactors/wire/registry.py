@@ -82,8 +82,8 @@ class Registry:
                 f"digits, dots, dashes and underscores, as in 'etcd.put'"
             )
         before = self._tables.classes.get(tag)
-        if before is not None and _name(before) != _name(cls):
-            raise DuplicateTag(tag, first=_name(before), second=_name(cls))
+        if before is not None and _qualified_name(before) != _qualified_name(cls):
+            raise DuplicateTag(tag, first=_qualified_name(before), second=_qualified_name(cls))
         self._tables.classes[tag] = cls
         self._tables.tags[cls] = tag
         self._decoders.pop(tag, None)
@@ -109,7 +109,8 @@ class Registry:
             return self._tables.tags[cls]
         except KeyError:
             raise EncodeError(
-                f"{_name(cls)} is not registered: decorate it with @message or @remote_error"
+                f"{_qualified_name(cls)} is not registered: decorate it with @message or "
+                "@remote_error"
             ) from None
 
     def layout(self, cls: type) -> Layout:
@@ -236,7 +237,7 @@ class Registry:
         return unpackable(layout.cls.__qualname__, error)  # one array less was just not too deep
 
 
-def _name(cls: type) -> str:
+def _qualified_name(cls: type) -> str:
     return f"{cls.__module__}.{cls.__qualname__}"
 
 

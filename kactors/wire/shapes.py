@@ -277,7 +277,9 @@ class Parser:
             UnsupportedField: the type cannot be encoded.
         """
         if nesting > _NESTING_MAX:
-            raise self._unsupported(annotation, "it contains itself, use Any or a message class")
+            raise self._unsupported_error(
+                annotation, "it contains itself, use Any or a message class"
+            )
         deeper = nesting + 1
         origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
         if isinstance(annotation, NewType):
@@ -285,18 +287,18 @@ class Parser:
         elif type(annotation).__name__ == "TypeAliasType":  # `type X = ...`, Python 3.12
             shape = self.parse(getattr(annotation, "__value__", None), deeper)
         elif origin in (typing.Union, types.UnionType):
-            shape = self._union(
+            shape = self._build_union(
                 annotation, [self.parse(argument, deeper) for argument in arguments]
             )
         elif origin is Literal:
-            shape = self._literal(annotation, arguments)
+            shape = self._parse_literal(annotation, arguments)
         elif origin is not None and annotation != tuple[()]:
-            shape = self._generic(annotation, origin, arguments, deeper)
+            shape = self._parse_generic(annotation, origin, arguments, deeper)
         else:
-            shape = self._single(annotation)
+            shape = self._parse_non_generic(annotation)
         return shape
 
-    def _single(self, annotation: object) -> Shape:
+    def _parse_non_generic(self, annotation: object) -> Shape:
         if annotation is None or annotation is types.NoneType:
             return Nothing()
         if annotation is Any:
@@ -304,35 +306,35 @@ class Parser:
         if annotation == tuple[()]:
             return FixedTuple(())
         if isinstance(annotation, type):
-            return self._class(annotation)
-        raise self._unsupported(annotation, "use a class, a union or a container of these")
+            return self._parse_class(annotation)
+        raise self._unsupported_error(annotation, "use a class, a union or a container of these")
 
-    def _class(self, cls: type) -> Shape:
+    def _parse_class(self, cls: type) -> Shape:
         if cls in SCALAR_KINDS:
             return Scalar(cls)
         if cls in _INSTEAD:
-            raise self._unsupported(cls, _INSTEAD[cls])
+            raise self._unsupported_error(cls, _INSTEAD[cls])
         if issubclass(cls, Enum):
-            return self._choice(cls)
+            return self._parse_enum(cls)
         if issubclass(cls, tuple) and hasattr(cls, "_fields"):
             return Record(cls)
         if cls is object or self.is_message(cls) or issubclass(cls, BaseException) or _marks(cls):
             return Message((cls,))
         if attrs.has(cls):
-            raise self._unsupported(cls, "decorate that class with @message")
-        raise self._unsupported(
+            raise self._unsupported_error(cls, "decorate that class with @message")
+        raise self._unsupported_error(
             cls,
             "use int, float, bool, str, bytes, an Enum, a NamedTuple, a @message class, or for any "
             "message of a family a base class with `__slots__ = ()` and nothing else",
         )
 
-    def _generic(
+    def _parse_generic(
         self, annotation: object, origin: object, arguments: tuple[Any, ...], deeper: int
     ) -> Shape:
         if origin is list or origin is frozenset:
             element = self.parse(arguments[0], deeper)
             return Sequence(
-                origin, element if origin is list else self._hashed(annotation, element)
+                origin, element if origin is list else self._require_hashable(annotation, element)
             )
         if origin is tuple and len(arguments) == 2 and arguments[1] is Ellipsis:
             return Sequence(tuple, self.parse(arguments[0], deeper))
@@ -340,23 +342,25 @@ class Parser:
             return FixedTuple(tuple(self.parse(argument, deeper) for argument in arguments))
         if origin is dict:
             key, value = (self.parse(argument, deeper) for argument in arguments)
-            return Mapping(self._hashed(annotation, key), value)
+            return Mapping(self._require_hashable(annotation, key), value)
         if origin is set:
-            raise self._unsupported(annotation, _INSTEAD[set])
+            raise self._unsupported_error(annotation, _INSTEAD[set])
         if isinstance(origin, type) and origin.__module__ != "collections.abc":
-            return self._class(origin)
-        raise self._unsupported(annotation, "use list, tuple, dict or frozenset")
+            return self._parse_class(origin)
+        raise self._unsupported_error(annotation, "use list, tuple, dict or frozenset")
 
-    def _choice(self, enum: type[Enum]) -> Shape:
+    def _parse_enum(self, enum: type[Enum]) -> Shape:
         values = [member.value for member in enum]
         scalars = {type(value) for value in values}
         if issubclass(enum, Flag):
-            raise self._unsupported(enum, "flags combine into values without a name, use int")
+            raise self._unsupported_error(enum, "flags combine into values without a name, use int")
         if scalars not in ({int}, {str}):
-            raise self._unsupported(enum, "the values of its members must be all int or all str")
+            raise self._unsupported_error(
+                enum, "the values of its members must be all int or all str"
+            )
         return Choice(enum, type(values[0]))
 
-    def _literal(self, annotation: object, values: tuple[Any, ...]) -> Shape:
+    def _parse_literal(self, annotation: object, values: tuple[Any, ...]) -> Shape:
         shapes: list[Shape] = [
             Constant(scalar, mine)
             for scalar in (bool, int, str, bytes)
@@ -365,10 +369,10 @@ class Parser:
         if None in values:
             shapes.append(Nothing())
         if any(isinstance(value, Enum) for value in values):
-            raise self._unsupported(annotation, "use the enumeration itself")
-        return self._union(annotation, shapes)
+            raise self._unsupported_error(annotation, "use the enumeration itself")
+        return self._build_union(annotation, shapes)
 
-    def _union(self, annotation: object, members: Iterable[Shape]) -> Shape:
+    def _build_union(self, annotation: object, members: Iterable[Shape]) -> Shape:
         shapes: list[Shape] = []
         bases: list[type] = []
         for member in members:
@@ -383,21 +387,21 @@ class Parser:
         for shape in shapes:
             for kind in shape.kinds:
                 if (other := carried.setdefault(kind, shape)) is not shape:
-                    raise self._unsupported(
+                    raise self._unsupported_error(
                         annotation,
                         f"{other} and {shape} are both a msgpack {kind}, and a reader could not "
                         f"tell which is meant; wrap one of them in a @message class",
                     )
         return shapes[0] if len(shapes) == 1 else Union(tuple(shapes))
 
-    def _hashed(self, annotation: object, shape: Shape) -> Shape:
+    def _require_hashable(self, annotation: object, shape: Shape) -> Shape:
         if (part := unhashable_part(shape)) is not None:
-            raise self._unsupported(
+            raise self._unsupported_error(
                 annotation, f"{part} has no hash; use scalars, tuples or NamedTuples of them"
             )
         return shape
 
-    def _unsupported(self, annotation: object, instead: str) -> UnsupportedField:
+    def _unsupported_error(self, annotation: object, instead: str) -> UnsupportedField:
         plain = isinstance(annotation, type) and not typing.get_args(annotation)
         name = str(getattr(annotation, "__qualname__", annotation) if plain else annotation)
         return UnsupportedField(self.where, found=name, instead=instead)

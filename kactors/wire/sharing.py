@@ -34,11 +34,11 @@ _MESSAGES_MAX: Final = 256
 
 def shared(data: bytes) -> bytes:
     """Return an object equal to ``data``, usually the same one for all callers."""
-    return _first(data) if _LEAST_BYTES <= len(data) <= _MOST_BYTES else data
+    return _first_equal_bytes(data) if _LEAST_BYTES <= len(data) <= _MOST_BYTES else data
 
 
 @lru_cache(maxsize=_REMEMBERED)
-def _first(data: bytes) -> bytes:
+def _first_equal_bytes(data: bytes) -> bytes:
     return data
 
 

@@ -208,9 +208,9 @@ class _Builder:
         line = event.start_mark.line + self.first_line
         self.line = self.line or line
         if isinstance(event, yaml.ScalarEvent):
-            self._scalar(event, line)
+            self._add_scalar(event, line)
         elif isinstance(event, yaml.AliasEvent):
-            self._alias(event.anchor or "", line)
+            self._add_alias(event.anchor or "", line)
         elif isinstance(event, yaml.CollectionStartEvent):
             if len(self.frames) >= DEPTH_MAX:
                 raise MalformedDocument(f"values are nested more than {DEPTH_MAX} deep", line)
@@ -222,7 +222,7 @@ class _Builder:
                 self.anchors[frame.anchor] = (frame.value, frame.size)
             self._attach(frame.value, frame.size, frame.line)
 
-    def _alias(self, anchor: str, line: int) -> None:
+    def _add_alias(self, anchor: str, line: int) -> None:
         if anchor not in self.anchors:
             inside = any(frame.anchor == anchor for frame in self.frames)
             fault = "contains itself" if inside else "names nothing before it"
@@ -251,7 +251,7 @@ class _Builder:
         frame = self.frames[-1] if self.frames else None
         return frame is not None and isinstance(frame.value, dict) and frame.key is None
 
-    def _scalar(self, event: Any, line: int) -> None:
+    def _add_scalar(self, event: Any, line: int) -> None:
         plain = bool(event.implicit[0]) and not event.tag
         if not self._expects_key():
             value = _scalar_value(event, plain, line)

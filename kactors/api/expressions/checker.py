@@ -167,6 +167,7 @@ class _Checker:
         return variable_type or ERROR
 
     def _structure(self, node: CreateStruct) -> Type:
+        """Check the construction of a struct, and return its type."""
         for entry in node.entries:
             self.check(entry.value)
         if self._variable_type(node.name.partition(".")[0]) is None:

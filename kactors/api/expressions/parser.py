@@ -443,6 +443,7 @@ class _Parser:
         return CreateMap(entries, offset=sign.offset)
 
     def _structure(self, name: str) -> Node:
+        """Parse the construction of a struct."""
         sign = self._take_token()
         entries: list[MapEntry] = []
         for _ in self._items("}"):

@@ -208,6 +208,7 @@ class EtcdReflector:
                 self._watch = self._watching = None
 
     def _apply(self, event: Event) -> None:
+        """Apply an event of etcd to the cache of its resource."""
         kv = event.kv
         prefix = self._prefix_of(kv.key)
         # A new cache begins one revision earlier, so that its watches include this event.
@@ -217,6 +218,7 @@ class EtcdReflector:
             cache.apply(kv.key, kv.mod_revision, written)
 
     def _advance(self, revision: int) -> None:
+        """Raise the revision, and wake the reads that wait for it."""
         self.revision = max(self.revision, revision)
         while self._waiting and self._waiting[0][0] <= self.revision:
             heappop(self._waiting)[2].wake(True)

@@ -288,6 +288,7 @@ class HttpFront(Actor):
     async def _watch(
         self, exchange: Exchange, watch: ApiWatch, wanted: AnswerOptions
     ) -> Response | None:
+        """Serve a watch request, from a shared watch where possible."""
         wall_ns, request = self.host.clock.wall_ns, exchange.request
         alone = wanted.form is not PLAIN or wanted.resource is None or request.upgrade
         if alone or not request.chunks:

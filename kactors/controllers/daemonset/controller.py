@@ -248,6 +248,7 @@ class DaemonSetController(ObjectController):
     async def _create(
         self, key: str, daemon_set: Object, digest: str, nodes: tuple[str, ...]
     ) -> None:
+        """Create the DaemonSet's pods on the given nodes."""
         expectations = self.expectations
         expectations.expect_creations(key, len(nodes))
         accounted = 0

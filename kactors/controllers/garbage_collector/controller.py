@@ -287,5 +287,6 @@ class _Grow:
         self._add(self.graph.remove(uid))
 
     def _add(self, uids: Iterable[str]) -> None:
+        """Queue objects by their UIDs."""
         for uid in uids:
             self.queue.add(uid)

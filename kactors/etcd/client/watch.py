@@ -92,6 +92,7 @@ class ClientWatch:
             self._session.turn_away(self._stream.target, silent=True)
 
     def _begin(self, response: WatchResponse) -> None:
+        """Take the start revision from the first response, unless it is known."""
         if not self.next_revision:
             self.next_revision = response.header.revision + 1
 
@@ -112,6 +113,7 @@ class ClientWatch:
             return None
 
     async def _open(self) -> StreamReader[WatchResponse]:
+        """Open the watch stream at the next revision."""
         request = evolve(self._request, start_revision=self.next_revision, fragment=True)
         self.asked_at = current_time()
         self._stack = AsyncExitStack()

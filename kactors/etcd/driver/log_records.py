@@ -184,6 +184,7 @@ def _entries_record(entries: Sequence[Entry]) -> tuple[int, Record]:
 
 
 def _extend(entries: list[Entry], batch: Sequence[Entry]) -> None:
+    """Append entries, replacing those from the batch's first index on."""
     first = batch[0].index
     if entries and first <= entries[0].index:
         entries.clear()

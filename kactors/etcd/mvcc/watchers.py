@@ -130,6 +130,7 @@ class Watcher:
         return batches
 
     def _compacted(self, revision: int) -> WatchResponse:
+        """Cancel the watcher, and return the response that reports the compaction."""
         self._watchers.cancel(self)
         return WatchResponse(
             self._watchers.header(self._watchers.mvcc.revision),
@@ -301,6 +302,7 @@ def _from_log(mvcc: Mvcc, spec: WatchSpec, revision: int, scan_max: int) -> tupl
 
 
 def _batches(spec: WatchSpec, changes: Sequence[Change], compacted: int) -> Iterator[Batch]:
+    """Yield the matching events, one batch for each revision."""
     events: list[Event] = []
     revision = 0
     for change in changes:

@@ -89,6 +89,7 @@ class Applier:
             batch.end()
 
     def _apply(self, entries: Sequence[Entry]) -> None:
+        """Apply committed entries, and wake their proposers."""
         store, waiting = self.store, self.pending
         for entry in entries:
             index, term = entry.index, entry.term

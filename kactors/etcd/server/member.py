@@ -110,6 +110,7 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
                 nursery.start_soon(self._look_for_corruption, name="corruption")
 
     def _put_together(self, storage: MemberStorage) -> Parts:
+        """Build the member's components on the opened storage."""
         config, head = self.config, storage.head
         store = storage.store
         store.cluster_id, store.member_id = head.cluster_id, head.member_id

@@ -155,6 +155,7 @@ def _split_by_size(versions: Iterable[KeyValue]) -> Iterator[tuple[KeyValue, ...
 
 
 def _frame(part: object) -> bytes:
+    """Encode a part of a snapshot, with its length in front."""
     data = encode(part)
     return len(data).to_bytes(_LENGTH_BYTES, "big") + data
 
@@ -240,6 +241,7 @@ class SnapshotReader:
         return store
 
     def _take(self, frame: bytes) -> None:
+        """Decode one frame, and add its content to the state."""
         try:
             part = decode(frame[_LENGTH_BYTES:])
         except WireError as problem:

@@ -206,6 +206,8 @@ async def _was_seen(actor: Actor, config: MemberConfig, log: Callable[[str], Non
 async def _ask_all(
     actor: Actor, others: Sequence[Address], me: int, answers: dict[Address, bool | None]
 ) -> None:
+    """Ask all other members whether this one has run before."""
+
     async def ask(address: Address) -> None:
         try:
             answer = await actor.request(address, HasStarted(me), timeout=_ASK_SECONDS / 2)

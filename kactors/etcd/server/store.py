@@ -203,6 +203,7 @@ class Store:
     # Commands ---------------------------------------------------------------------------------
 
     def _put(self, command: Put) -> PutResponse:
+        """Apply a put command."""
         return self._writer.put(command)
 
     def _delete_range(self, command: DeleteRange) -> DeleteRangeResponse:

@@ -131,6 +131,7 @@ class Writer:
             raise KeyNotFound
 
     def _put(self, request: Put) -> PutResponse:
+        """Apply a put, and return its response."""
         change = self._put_key(request)
         previous = change.previous if request.prev_kv else None
         return _make_put_response(self.header(change.kv.mod_revision), previous)
@@ -185,6 +186,7 @@ class Writer:
                     self._apply_txn_writes(operation, path)
 
     def _txn(self, request: Txn, path: Iterator[bool]) -> TxnResponse:
+        """Apply a transaction along ``path``, and return its response."""
         taken = next(path)
         responses: list[OperationResponse] = []
         for operation in request.success if taken else request.failure:

@@ -74,7 +74,7 @@ def admit(
             f"{asked}, used: {taken}, capacity: {capacity}",
         )
     if not RequiredNodeAffinity.of_pod(pod).matches(labels_of(node), name_of(node)):
-        return _predicate("NodeAffinity")
+        return _predicate_rejection("NodeAffinity")
     ports = host_ports(pod["spec"])
     if any(
         ports_conflict(mine, taken)
@@ -82,13 +82,13 @@ def admit(
         for other in used
         for taken in host_ports(other["spec"])
     ):
-        return _predicate("NodePorts")
+        return _predicate_rejection("NodePorts")
     tolerations = pod["spec"].get("tolerations") or ()
     taints = ((node.get("spec") or {}).get("taints")) or ()
     # Only NoExecute counts here: NoSchedule is the scheduler's matter, and a pod with nodeName may
     # ignore it. Static pods are exempt, as upstream.
-    if not _is_static(pod) and find_untolerated(taints, tolerations, _executes) is not None:
-        return _predicate("TaintToleration")
+    if not _is_static(pod) and find_untolerated(taints, tolerations, _is_no_execute) is not None:
+        return _predicate_rejection("TaintToleration")
     if features.without_apparmor and _requires_apparmor(pod):
         return Rejection("AppArmor", f"Cannot enforce AppArmor: {features.without_apparmor}")
     return None
@@ -120,11 +120,11 @@ def _is_static(pod: Object) -> bool:
     return annotations_of(pod).get(_SOURCE, "api") != "api"
 
 
-def _executes(taint: Object) -> bool:
+def _is_no_execute(taint: Object) -> bool:
     return taint.get("effect") == NO_EXECUTE
 
 
-def _predicate(name: str) -> Rejection:
+def _predicate_rejection(name: str) -> Rejection:
     return Rejection(name, f"Predicate {name} failed: {_PREDICATES[name]}")
 
 

@@ -47,14 +47,14 @@ class BackOff:
             now: the present time on the same clock.
         """
         entry = self._entries.get(key)
-        if entry is None or self._expired(entry, since):
+        if entry is None or self._is_expired(entry, since):
             return 0.0
         return max(0.0, since + entry.seconds - now)
 
     def next(self, key: str, since: float, now: float) -> None:
         """Record another attempt after the failure at ``since``."""
         entry = self._entries.get(key)
-        if entry is None or self._expired(entry, since):
+        if entry is None or self._is_expired(entry, since):
             self._entries[key] = _Entry(self.first, now)
         else:
             entry.seconds = min(2 * entry.seconds, self.longest)
@@ -70,7 +70,7 @@ class BackOff:
         for key in [key for key in self._entries if key.startswith(prefix)]:
             del self._entries[key]
 
-    def _expired(self, entry: _Entry, since: float) -> bool:
+    def _is_expired(self, entry: _Entry, since: float) -> bool:
         return since - entry.updated > 2 * self.longest
 
 

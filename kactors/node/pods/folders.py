@@ -98,7 +98,7 @@ def resolve_part(volume: Path, part: str, mount: str, container: str) -> str:
         )
     inside = _resolved(volume, part)
     if inside is None:
-        raise _outside(mount, container)
+        raise _sub_path_error(mount, container)
     parts = inside.split("/") if inside else []
     path = volume.joinpath(*parts)
     if not path.exists():
@@ -111,7 +111,7 @@ def resolve_part(volume: Path, part: str, mount: str, container: str) -> str:
     return "/".join(parts)
 
 
-def _outside(mount: str, container: str) -> ContainerNotStarted:
+def _sub_path_error(mount: str, container: str) -> ContainerNotStarted:
     return ContainerNotStarted(
         _REASON, f'failed to prepare subPath for volumeMount "{mount}" of container "{container}"'
     )
@@ -226,12 +226,12 @@ def write_atomically(directory: Path, files: Mapping[str, bytes], modes: FileMod
     number = int(before.removeprefix("..") or 0) + 1
     fresh = directory / f"..{number}"
     shutil.rmtree(fresh, ignore_errors=True)
-    _make(fresh, modes)
+    _make_directory(fresh, modes)
     for name, data in files.items():
         path = fresh / name
         for parent in reversed(path.relative_to(fresh).parents[:-1]):
             if not (fresh / parent).exists():
-                _make(fresh / parent, modes)
+                _make_directory(fresh / parent, modes)
         path.write_bytes(data)
         mode = modes.special.get(name, modes.default)
         if modes.group >= 0:
@@ -255,7 +255,7 @@ def write_atomically(directory: Path, files: Mapping[str, bytes], modes: FileMod
         shutil.rmtree(directory / before, ignore_errors=True)
 
 
-def _make(directory: Path, modes: FileModes) -> None:
+def _make_directory(directory: Path, modes: FileModes) -> None:
     directory.mkdir()
     if modes.group >= 0:
         os.chown(directory, -1, modes.group)

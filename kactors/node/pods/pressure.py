@@ -77,7 +77,7 @@ def shortage_of(
         percent = text.endswith("%")
         wanted = int(capacity * float(text[:-1]) / 100) if percent else value(text)
         if available < wanted:
-            return Shortage(resource, _bytes(wanted), available)
+            return Shortage(resource, _bytes_text(wanted), available)
     return None
 
 
@@ -110,14 +110,14 @@ def rank(
 
 def message_of(shortage: Shortage, pod: Object, usage: Usage) -> str:
     """Return the message for an evicted pod."""
-    resource, available = shortage.resource, _bytes(shortage.available)
+    resource, available = shortage.resource, _bytes_text(shortage.available)
     text = (
         f"The node was low on resource: {resource}. "
         f"Threshold quantity: {shortage.threshold}, available: {available}. "
     )
     own = ((pod["spec"].get("resources") or {}).get("requests") or {}).get(resource)
     if resource == MEMORY and own is not None:
-        together = _bytes(sum(usage.values()))
+        together = _bytes_text(sum(usage.values()))
         text += (
             f"Pod {name_of(pod)} was using {together}, request is {own}, has larger consumption of "
             f"{resource}. "
@@ -129,7 +129,7 @@ def message_of(shortage: Shortage, pod: Object, usage: Usage) -> str:
         requests = (containers[name].get("resources") or {}).get("requests") or {}
         if used > amount_of(resource, requests.get(resource, 0)):
             text += (
-                f"Container {name} was using {_bytes(used)}, request is "
+                f"Container {name} was using {_bytes_text(used)}, request is "
                 f"{requests.get(resource, 0)}, has larger consumption of {resource}. "
             )
     return text
@@ -205,7 +205,7 @@ def admit_under(pressure: Sequence[str], pod: Object) -> Rejection | None:
     return Rejection(EVICTED, f"The node had condition: [{' '.join(pressure)}]. ")
 
 
-def _bytes(amount: int) -> str:
+def _bytes_text(amount: int) -> str:
     return str(Quantity(amount * 10**9, Format.BINARY))
 
 
@@ -235,7 +235,7 @@ def pods_to_preempt(
     """
     by_class: dict[str, list[Object]] = {name: [] for name in _CLASSES}
     for other_pod in others:
-        if _preemptable(pod, other_pod):
+        if _may_preempt(pod, other_pod):
             by_class[qos_class(other_pod)].append(other_pod)
     if _left(missing, [candidate for pods in by_class.values() for candidate in pods]):
         return []
@@ -246,21 +246,21 @@ def pods_to_preempt(
     return chosen
 
 
-def _preemptable(pod: Object, other: Object) -> bool:
+def _may_preempt(pod: Object, other: Object) -> bool:
     if is_critical(pod) and not is_critical(other):
         return True
     mine, theirs = (field(compared, "spec", "priority", default=None) for compared in (pod, other))
     return mine is not None and theirs is not None and bool(mine > theirs)
 
 
-def _requests(pod: Object) -> Amounts:
+def _requests_with_pod_count(pod: Object) -> Amounts:
     return {**pod_requests(pod), "pods": 1}
 
 
 def _left(missing: Mapping[str, int], ended: Iterable[Object]) -> Amounts:
     """Return the amounts still missing after some pods have ended."""
     left = dict(missing)
-    for requests in map(_requests, ended):
+    for requests in map(_requests_with_pod_count, ended):
         left = {name: amount - requests.get(name, 0) for name, amount in left.items()}
     return {name: amount for name, amount in left.items() if amount > 0}
 
@@ -269,7 +269,7 @@ def _nearest(pods: list[Object], missing: Mapping[str, int]) -> list[Object]:
     """Return pods that free the missing amounts, each time the closest match."""
 
     def key(pod: Object) -> tuple[float, int, int]:
-        requests = _requests(pod)
+        requests = _requests_with_pod_count(pod)
         shares = (max(0.0, 1 - requests.get(name, 0) / amount) for name, amount in missing.items())
         return sum(share**2 for share in shares), requests.get("memory", 0), requests.get("cpu", 0)
 

@@ -172,7 +172,10 @@ def resize_message(beginning: str, pod: Object, error: str = "") -> str:
     for part in ("initContainers", "containers"):
         if containers := pod["spec"].get(part):
             summary[part] = [
-                {"name": container["name"], "resources": _ordered(container.get("resources") or {})}
+                {
+                    "name": container["name"],
+                    "resources": _limits_and_requests(container.get("resources") or {}),
+                }
                 for container in containers
             ]
     summary["generation"] = generation_of(pod)
@@ -181,7 +184,7 @@ def resize_message(beginning: str, pod: Object, error: str = "") -> str:
     return f"{beginning}: {json.dumps(summary, separators=(',', ':'))}"
 
 
-def _ordered(resources: Object) -> Object:
+def _limits_and_requests(resources: Object) -> Object:
     return {name: resources[name] for name in ("limits", "requests") if resources.get(name)}
 
 

@@ -84,7 +84,7 @@ def pod_phase(
             pending |= (end is None) if not runs else not (status.get("started") or initialised)
         elif runs or end is None:
             pending = True
-        elif end["exitCode"] != 0 and not _starts_again(pod, container, end):
+        elif end["exitCode"] != 0 and not _will_restart(pod, container, end):
             return "Failed"
     ends = []
     for container, status in zip(spec["containers"], containers, strict=True):
@@ -96,7 +96,7 @@ def pod_phase(
             ends.append((container, end))
     if pending:
         return "Failed" if over else "Pending"
-    if running or (not over and any(_starts_again(pod, *end) for end in ends)):
+    if running or (not over and any(_will_restart(pod, *end) for end in ends)):
         return "Running"
     codes = [
         (container["state"].get("terminated") or {}).get("exitCode") for container in containers
@@ -126,7 +126,7 @@ def _last_end(status: Object) -> Object | None:
     return end
 
 
-def _starts_again(pod: Object, container: Object, end: Object) -> bool:
+def _will_restart(pod: Object, container: Object, end: Object) -> bool:
     return end.get("reason") == RESTARTING_ALL.reason or should_restart(
         pod, container, end["exitCode"]
     )

@@ -69,7 +69,7 @@ def _sources(volume: Object) -> Iterator[Object]:
         yield volume
 
 
-def _reference(source: Object) -> tuple[Reference, Object] | None:
+def _source_reference(source: Object) -> tuple[Reference, Object] | None:
     for kind, resource, name in _SOURCES:
         if kind in source:
             settings = source[kind]
@@ -84,7 +84,7 @@ def references_of(pod: Object) -> tuple[Reference, ...]:
         pair[0]: None
         for volume in pod["spec"].get("volumes") or ()
         for source in _sources(volume)
-        if (pair := _reference(source)) is not None
+        if (pair := _source_reference(source)) is not None
     }
     return tuple(references)
 
@@ -92,14 +92,14 @@ def references_of(pod: Object) -> tuple[Reference, ...]:
 def tokens_of(pod: Object) -> tuple[TokenWanted, ...]:
     """Return the tokens in the volumes of a pod."""
     return tuple(
-        _token(source["serviceAccountToken"])
+        _token_request(source["serviceAccountToken"])
         for volume in pod["spec"].get("volumes") or ()
         for source in _sources(volume)
         if "serviceAccountToken" in source
     )
 
 
-def _token(source: Object) -> TokenWanted:
+def _token_request(source: Object) -> TokenWanted:
     seconds = source.get("expirationSeconds") or 3600
     return TokenWanted(source.get("audience") or "", seconds, source["path"])
 
@@ -136,11 +136,11 @@ def volume_files(
     """
     files: dict[str, bytes] = {}
     for source in _sources(volume):
-        pair = _reference(source)
+        pair = _source_reference(source)
         if pair is not None:
             files.update(_object_files(pod, *pair, find))
         elif "serviceAccountToken" in source:
-            wanted = _token(source["serviceAccountToken"])
+            wanted = _token_request(source["serviceAccountToken"])
             files[wanted.path] = token(wanted).encode()
         elif "downwardAPI" in source:
             for item in source["downwardAPI"].get("items") or ():

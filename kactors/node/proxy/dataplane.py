@@ -301,7 +301,7 @@ class DataPlane:
             self.count("refused")
             end_point = join_endpoint(destination.ip, destination.port)
             raise ConnectionRefused(f"{endpoint}: nothing listens on {end_point}")
-        return self._connected(destination, end)
+        return self._build_connection(destination, end)
 
     def source_for(self, source_ip: str, ip: str) -> str:
         """Return the client's address in the IP family of ``ip``."""
@@ -320,7 +320,7 @@ class DataPlane:
         port = sent.port, sent.protocol
         return await agent.allows(EGRESS, sent.source_ip, sent.ip, *port)
 
-    def _connected(self, destination: Destination, end: Connected) -> Connection:
+    def _build_connection(self, destination: Destination, end: Connected) -> Connection:
         meant = "" if destination.endpoint is None else destination.endpoint.pod_uid
         misrouted = bool(meant) and meant != end.pod_uid
         self.count("misrouted" if misrouted else "connected")
@@ -331,6 +331,7 @@ class DataPlane:
         )
 
     async def _time_out(self, endpoint: str, why: str, until: float) -> Connection:
+        """Wait until the deadline, then raise `ConnectionTimedOut`."""
         await sleep(max(0.0, until - current_time()))  # without an answer a client waits
         self.count("timed out")
         raise ConnectionTimedOut(f"{endpoint}: {why}")

@@ -76,13 +76,13 @@ def endpoints_of(
             if same and port.get("port"):
                 for item in endpoint_slice.get("endpoints") or ():
                     for ip in map(canonical_ip, (item.get("addresses") or ())[:1]):
-                        endpoint = _endpoint(item, ip, port["port"])
+                        endpoint = _parse_endpoint(item, ip, port["port"])
                         if (ip, endpoint.port) not in endpoints or not endpoint.terminating:
                             endpoints[ip, endpoint.port] = endpoint
-    return tuple(endpoints[key] for key in sorted(endpoints, key=_order))
+    return tuple(endpoints[key] for key in sorted(endpoints, key=_endpoint_sort_key))
 
 
-def _endpoint(item: Object, ip: str, port: int) -> Endpoint:
+def _parse_endpoint(item: Object, ip: str, port: int) -> Endpoint:
     conditions = item.get("conditions") or {}
     hints = item.get("hints") or {}
     target = item.get("targetRef") or {}
@@ -100,7 +100,7 @@ def _endpoint(item: Object, ip: str, port: int) -> Endpoint:
     )
 
 
-def _order(key: tuple[str, int]) -> tuple[tuple[int, str], int]:
+def _endpoint_sort_key(key: tuple[str, int]) -> tuple[tuple[int, str], int]:
     return address_order(key[0]), key[1]
 
 

@@ -153,10 +153,10 @@ class PolicyAgent:
         """Start the informer of NetworkPolicies if necessary, and return it."""
         if self._policies is None:
             self._policies = self._informers.informer("networkpolicies")
-            self._policies.add_handler(ResourceEventHandlerFuncs(add=self._policy_came))
+            self._policies.add_handler(ResourceEventHandlerFuncs(add=self._on_policy_added))
         return self._policies
 
-    def _policy_came(self, policy: Object) -> None:
+    def _on_policy_added(self, policy: Object) -> None:
         del policy
         self._read_pods()
 
@@ -165,7 +165,9 @@ class PolicyAgent:
             self._namespaces = self._informers.informer("namespaces")
             self._pods = self._informers.informer("pods")
             handler = ResourceEventHandlerFuncs(
-                add=self._take, update=lambda _, new: self._take(new), delete=self._forget
+                add=self._index_pod,
+                update=lambda _, new: self._index_pod(new),
+                delete=self._unindex_pod,
             )
             self._pods.add_handler(handler)
         return self._pods
@@ -205,21 +207,21 @@ class PolicyAgent:
             peer,
             (port, protocol),
             target=pod if direction == INGRESS else peer.pod,
-            namespace_labels=self._labels,
+            namespace_labels=self._namespace_labels,
         )
 
-    def _labels(self, namespace: str) -> Mapping[str, str]:
+    def _namespace_labels(self, namespace: str) -> Mapping[str, str]:
         obj = None if self._namespaces is None else self._namespaces.lister.get(namespace)
         return {} if obj is None else labels_of(obj)
 
-    def _take(self, pod: Object) -> None:
+    def _index_pod(self, pod: Object) -> None:
         ips = _ips_of(pod)
         if ips[:1] != [field(pod, "status", "hostIP")]:
             for ip in ips:
                 if ip not in self._by_ip or not is_being_deleted(pod):
                     self._by_ip[ip] = pod
 
-    def _forget(self, pod: Object) -> None:
+    def _unindex_pod(self, pod: Object) -> None:
         for ip in _ips_of(pod):
             if self._by_ip.get(ip, {}).get("metadata", {}).get("uid") == pod["metadata"]["uid"]:
                 del self._by_ip[ip]

@@ -68,9 +68,9 @@ class AffinityTable:
         """Assign an endpoint to a client for ``seconds`` after its last connection."""
         self._stays[key] = _Stay((endpoint.ip, endpoint.port), now, seconds)
         if len(self._stays) >= self._sweep_at:
-            self._sweep(now)
+            self._drop_expired(now)
 
-    def _sweep(self, now: float) -> None:
+    def _drop_expired(self, now: float) -> None:
         over = [key for key, stay in self._stays.items() if now - stay.seen > stay.seconds]
         for key in over:
             del self._stays[key]

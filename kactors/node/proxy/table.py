@@ -109,13 +109,13 @@ def service_ports(service: Object) -> tuple[ServicePort, ...]:
             port=port["port"],
             node_port=port.get("nodePort") or 0,
             cluster_ips=(canonical_ip(address),),
-            external_ips=_of_family(external, family),
+            external_ips=_addresses_of_family(external, family),
             affinity_seconds=seconds,
             internal_local=spec.get("internalTrafficPolicy") == "Local",
             external_local=spec.get("externalTrafficPolicy") == "Local",
             health_check_node_port=spec.get("healthCheckNodePort") or 0,
             family=family,
-            guarded_ips=_of_family(balancers, family) if ranges else (),
+            guarded_ips=_addresses_of_family(balancers, family) if ranges else (),
             source_ranges=ranges,
         )
         for address in spec.get("clusterIPs") or (cluster_ip,)
@@ -125,7 +125,7 @@ def service_ports(service: Object) -> tuple[ServicePort, ...]:
     )
 
 
-def _of_family(addresses: Iterable[str], family: str) -> tuple[str, ...]:
+def _addresses_of_family(addresses: Iterable[str], family: str) -> tuple[str, ...]:
     return tuple([canonical_ip(address) for address in addresses if family_of(address) == family])
 
 
@@ -164,18 +164,22 @@ def categorize_endpoints(
         near = _topology(endpoints, node, zone)
         cluster = tuple(endpoint for endpoint in endpoints if endpoint.ready and near(endpoint))
         if not cluster:
-            cluster = tuple(endpoint for endpoint in endpoints if _lingers(endpoint))
+            cluster = tuple(
+                endpoint for endpoint in endpoints if _serves_while_terminating(endpoint)
+            )
     anywhere = bool(cluster)
     if port.uses_local_endpoints:
-        anywhere = anywhere or any(endpoint.ready or _lingers(endpoint) for endpoint in endpoints)
+        anywhere = anywhere or any(
+            endpoint.ready or _serves_while_terminating(endpoint) for endpoint in endpoints
+        )
         mine = [endpoint for endpoint in endpoints if endpoint.node == node]
         local = tuple(endpoint for endpoint in mine if endpoint.ready)
         if not local:
-            local = tuple(endpoint for endpoint in mine if _lingers(endpoint))
+            local = tuple(endpoint for endpoint in mine if _serves_while_terminating(endpoint))
     return Categories(cluster, local, anywhere)
 
 
-def _lingers(endpoint: Endpoint) -> bool:
+def _serves_while_terminating(endpoint: Endpoint) -> bool:
     return endpoint.serving and endpoint.terminating and not endpoint.ready
 
 
@@ -273,11 +277,11 @@ class ServiceTable:
             return
         self.changes += 1
         for rule in before:
-            for location, _ in _locations(rule.port):
+            for location, _ in _frontends_of(rule.port):
                 if self._rules.get(location, (None,))[0] is rule:
                     del self._rules[location]
         for rule in rules:
-            for location, external in _locations(rule.port):
+            for location, external in _frontends_of(rule.port):
                 self._rules[location] = (rule, external)
         if rules:
             self._of_service[service] = tuple(rules)
@@ -291,7 +295,7 @@ class ServiceTable:
         return self._rules
 
 
-def _locations(port: ServicePort) -> list[tuple[Location, bool]]:
+def _frontends_of(port: ServicePort) -> list[tuple[Location, bool]]:
     locations = [((ip, port.port, port.protocol), False) for ip in port.cluster_ips]
     locations += [((ip, port.port, port.protocol), True) for ip in port.external_ips]
     if port.node_port:

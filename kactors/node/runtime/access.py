@@ -120,7 +120,7 @@ class SimulatedAccess:
         """See `ContainerAccess.log_of`."""
         return ContainerLog.of(pod, container)
 
-    def _shell(self, hostname: str, container: ContainerStatus, terminal: Terminal) -> Shell:
+    def _new_shell(self, hostname: str, container: ContainerStatus, terminal: Terminal) -> Shell:
         variables = self.runtime.environment(container.id)
         return Shell(
             self.runtime.files(container.id),
@@ -133,7 +133,7 @@ class SimulatedAccess:
 
     async def succeeds(self, container: ContainerStatus, command: Sequence[str]) -> bool:
         """Run a command without a terminal; return whether it succeeds. Unknown commands do."""
-        shell = self._shell("", container, _Nowhere())
+        shell = self._new_shell("", container, _Nowhere())
         try:
             return await shell.run(command) in {0, _NOT_FOUND}
         except CommandNotFound:
@@ -143,11 +143,11 @@ class SimulatedAccess:
         self, pod: Object, container: ContainerStatus, command: Sequence[str], terminal: Terminal
     ) -> int:
         """See `ContainerAccess.execute`."""
-        return await self._shell(name_of(pod), container, terminal).run(command)
+        return await self._new_shell(name_of(pod), container, terminal).run(command)
 
     async def attach(self, pod: Object, container: ContainerStatus, terminal: Terminal) -> int:
         """Connect a terminal to a shell; the container ends with it."""
-        status = await self._shell(name_of(pod), container, terminal).run(["sh"])
+        status = await self._new_shell(name_of(pod), container, terminal).run(["sh"])
         self.runtime.exit_container(container.id, status)
         return status
 
@@ -163,11 +163,11 @@ class SimulatedAccess:
                 parser.feed(data)
                 while parser.requests:
                     parser.requests.popleft()
-                    await terminal.write(_answer(body))
+                    await terminal.write(_http_ok_response(body))
         except MalformedMessage:
             return
 
 
-def _answer(body: bytes) -> bytes:
+def _http_ok_response(body: bytes) -> bytes:
     kind = (b"content-type", b"text/plain; charset=utf-8")
     return head_of(200, (kind, (b"content-length", b"%d" % len(body)))) + body

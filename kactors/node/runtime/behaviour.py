@@ -88,7 +88,7 @@ def parse_distribution(text: str) -> Distribution:
         MalformedBehaviour: the text is malformed.
     """
     try:
-        return _parse(text)
+        return _parse_distribution(text)
     except ValueError as error:
         raise MalformedBehaviour(
             f"{text!r} is no distribution ({error}): write a number, never, uniform(a,b), "
@@ -96,21 +96,23 @@ def parse_distribution(text: str) -> Distribution:
         ) from None
 
 
-def _parse(text: str) -> Distribution:
+def _parse_distribution(text: str) -> Distribution:
     if text.strip() == "never":
         return Distribution("constant", (inf,))
     match = _CALL.fullmatch(text)
     if match is None:
-        return Distribution("constant", (_number(text),))
+        return Distribution("constant", (_parse_non_negative(text),))
     kind, inside = match.groups()
     parts = inside.split(",")
     if kind == "choice":
         pairs = [part.partition(":") for part in parts]
-        weights = tuple(_number(weight) if colon else 1.0 for _, colon, weight in pairs)
+        weights = tuple(_parse_non_negative(weight) if colon else 1.0 for _, colon, weight in pairs)
         if not sum(weights) > 0:
             raise ValueError("all weights are 0")
-        return Distribution(kind, tuple(_number(value) for value, _, _ in pairs), weights)
-    values = tuple(_number(part) for part in parts)
+        return Distribution(
+            kind, tuple(_parse_non_negative(value) for value, _, _ in pairs), weights
+        )
+    values = tuple(_parse_non_negative(part) for part in parts)
     wanted = {"uniform": 2, "exponential": 1, "normal": 2}.get(kind)
     if len(values) != wanted:
         raise ValueError(f"{kind} with {len(values)} parameters is unknown")
@@ -119,7 +121,7 @@ def _parse(text: str) -> Distribution:
     return Distribution(kind, values)
 
 
-def _number(text: str) -> float:
+def _parse_non_negative(text: str) -> float:
     value = float(text)
     if not (isfinite(value) and value >= 0):
         raise ValueError(f"{text.strip()} is not a number from 0 on")

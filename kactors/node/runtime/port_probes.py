@@ -53,7 +53,9 @@ async def probe_port(
             if request is not None:
                 return await _get(network, request, host, port, seconds)
             if "grpc" in probe:
-                return await _check(network, probe["grpc"].get("service") or "", host, port)
+                return await _grpc_health_check(
+                    network, probe["grpc"].get("service") or "", host, port
+                )
             await (await network.connect(host, port)).aclose()
             return ""
     except TooSlowError:
@@ -64,15 +66,15 @@ async def probe_port(
         problem = f"dial tcp {endpoint}: connect: connection refused"
     except (StreamError, MalformedMessage) as error:
         problem = str(error)
-    return problem if request is None else f"{_describe(request, endpoint)}: {problem}"
+    return problem if request is None else f"{_request_text(request, endpoint)}: {problem}"
 
 
-async def _check(network: StreamNetwork, service: str, ip: str, port: int) -> str:
+async def _grpc_health_check(network: StreamNetwork, service: str, ip: str, port: int) -> str:
     from kactors.transport.grpc import GrpcClient, GrpcError  # few probes need HTTP/2
 
     stream = await network.connect(ip, port)
     name = service.encode()
-    request = b"\x0a" + _varint(len(name)) + name if name else b""
+    request = b"\x0a" + _encode_varint(len(name)) + name if name else b""
     try:
         async with GrpcClient.connected(stream, authority=join_endpoint(ip, port)) as client:
             answer = await client.call(_HEALTH, request)
@@ -85,8 +87,12 @@ async def _check(network: StreamNetwork, service: str, ip: str, port: int) -> st
     return f'service unhealthy (responded with "{_STATUSES.get(answer, "UNKNOWN")}")'
 
 
-def _varint(number: int) -> bytes:
-    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + _varint(number >> 7)
+def _encode_varint(number: int) -> bytes:
+    return (
+        bytes([number])
+        if number < 128
+        else bytes([number & 127 | 128]) + _encode_varint(number >> 7)
+    )
 
 
 @cache
@@ -126,12 +132,14 @@ async def _get(
             url = urlsplit(urljoin(url.geturl(), quote(location, _IN_TARGETS)))
             port = url.port or (443 if url.scheme == "https" else 80)
         except ValueError:
-            return f"{_describe(request, endpoint)}: failed to parse Location header {location!r}"
+            return (
+                f"{_request_text(request, endpoint)}: failed to parse Location header {location!r}"
+            )
         if url.hostname != host:
             return ""  # upstream does not follow it, and only warns
-    return f"{_describe(request, endpoint)}: stopped after {_REDIRECTS_MAX} redirects"
+    return f"{_request_text(request, endpoint)}: stopped after {_REDIRECTS_MAX} redirects"
 
 
-def _describe(request: Object, endpoint: str) -> str:
+def _request_text(request: Object, endpoint: str) -> str:
     scheme = (request.get("scheme") or "HTTP").lower()
     return f'Get "{scheme}://{endpoint}{request.get("path") or "/"}"'

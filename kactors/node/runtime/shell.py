@@ -90,11 +90,11 @@ class Shell:
         """
         name = command[0].rpartition("/")[2]
         if name in _SHELLS:
-            return await self._shell(command[1:])
+            return await self._run_shell(command[1:])
         if name in WEB_COMMANDS and self.web is not None:
             status, output, problem = await run_web_command(name, command[1:], self.web)
-            await self._say(output)
-            return await self._complain(problem, status) if problem else status
+            await self._print_line(output)
+            return await self._print_error(problem, status) if problem else status
         builtin: Callable[[Sequence[str]], Awaitable[int]] | None = getattr(
             self, f"_do_{name}", None
         )
@@ -104,19 +104,19 @@ class Shell:
         try:
             return await builtin(command[1:])
         except VolumeFailed as problem:
-            return await self._complain(f"{name}: {problem}")
+            return await self._print_error(f"{name}: {problem}")
 
-    async def _say(self, text: str) -> int:
+    async def _print_line(self, text: str) -> int:
         await self.terminal.write(text.encode())
         return 0
 
-    async def _complain(self, text: str, status: int = 1) -> int:
+    async def _print_error(self, text: str, status: int = 1) -> int:
         await self.terminal.write(f"{text}\n".encode(), error=True)
         return status
 
     # -- the shell itself ------------------------------------------------------------------
 
-    async def _shell(self, arguments: Sequence[str]) -> int:
+    async def _run_shell(self, arguments: Sequence[str]) -> int:
         if "-c" in arguments[:-1]:
             return await self._script(arguments[arguments.index("-c") + 1])
         status, rest = 0, b""
@@ -136,22 +136,22 @@ class Shell:
         try:
             words = list(lexer)
         except ValueError as problem:
-            return await self._complain(f"sh: syntax error: {problem}", 2)
+            return await self._print_error(f"sh: syntax error: {problem}", 2)
         status, wanted, command = 0, True, list[str]()
         for word in (*words, ";"):
             if word not in {";", "&&", "||"}:
                 command.append(word)
                 continue
             if command and wanted and self._exited is None:
-                status = await self._one([self._expanded(word) for word in command])
+                status = await self._run_command([self._expand_variables(word) for word in command])
             wanted = word == ";" or (status == 0) is (word == "&&")
             command = []
         return status if self._exited is None else self._exited
 
-    def _expanded(self, word: str) -> str:
+    def _expand_variables(self, word: str) -> str:
         return _VARIABLE.sub(lambda m: self.environment.get(m[1] or m[2], ""), word)
 
-    async def _one(self, command: list[str]) -> int:
+    async def _run_command(self, command: list[str]) -> int:
         if command[0] == "exit":
             digits = "".join(command[1:2])
             self._exited = int(digits) & 255 if digits.isdecimal() else 0
@@ -161,7 +161,7 @@ class Shell:
         try:
             return await self.run(command)
         except CommandNotFound:
-            return await self._complain(f"sh: {command[0]}: not found", _NOT_FOUND)
+            return await self._print_error(f"sh: {command[0]}: not found", _NOT_FOUND)
 
     async def _redirected(self, command: list[str]) -> int:
         """Run a command whose output is redirected to a file."""
@@ -174,13 +174,13 @@ class Shell:
         outside, inside = self.terminal, _Kept(self.terminal)
         self.terminal = inside
         try:
-            status = await self._one(command[:position])
+            status = await self._run_command(command[:position])
         finally:
             self.terminal = outside
         try:
             self.files.write(path, before + bytes(inside.kept))
         except VolumeFailed as problem:
-            return await self._complain(f"sh: can't create {path}: {problem}")
+            return await self._print_error(f"sh: can't create {path}: {problem}")
         return status
 
     # -- commands --------------------------------------------------------------------------
@@ -193,30 +193,30 @@ class Shell:
 
     async def _do_echo(self, arguments: Sequence[str]) -> int:
         if arguments[:1] == ["-n"]:
-            return await self._say(" ".join(arguments[1:]))
-        return await self._say(" ".join(arguments) + "\n")
+            return await self._print_line(" ".join(arguments[1:]))
+        return await self._print_line(" ".join(arguments) + "\n")
 
     async def _do_hostname(self, _: Sequence[str]) -> int:
-        return await self._say(f"{self.hostname}\n")
+        return await self._print_line(f"{self.hostname}\n")
 
     async def _do_whoami(self, _: Sequence[str]) -> int:
-        return await self._say("root\n")
+        return await self._print_line("root\n")
 
     async def _do_pwd(self, _: Sequence[str]) -> int:
-        return await self._say("/\n")
+        return await self._print_line("/\n")
 
     async def _do_date(self, _: Sequence[str]) -> int:
-        return await self._say(f"{format_time(self.wall_ns())}\n")
+        return await self._print_line(f"{format_time(self.wall_ns())}\n")
 
     async def _do_env(self, _: Sequence[str]) -> int:
         lines = (f"{name}={value}\n" for name, value in self.environment.items())
-        return await self._say("".join(lines))
+        return await self._print_line("".join(lines))
 
     async def _do_printenv(self, arguments: Sequence[str]) -> int:
         if not arguments:
             return await self._do_env(())
         value = self.environment.get(arguments[0])
-        return 1 if value is None else await self._say(f"{value}\n")
+        return 1 if value is None else await self._print_line(f"{value}\n")
 
     async def _do_sleep(self, arguments: Sequence[str]) -> int:
         try:
@@ -224,7 +224,7 @@ class Shell:
         except ValueError:
             seconds = -1.0
         if not 0 <= seconds <= _SECONDS_MAX:
-            return await self._complain(f"sleep: invalid number '{' '.join(arguments)}'")
+            return await self._print_error(f"sleep: invalid number '{' '.join(arguments)}'")
         await sleep(seconds)
         return 0
 
@@ -239,7 +239,7 @@ class Shell:
                 await self.terminal.write(self.files.read(path))
             except FileNotFoundError:
                 problem = f"cat: can't open '{path}': No such file or directory"
-                status = await self._complain(problem)
+                status = await self._print_error(problem)
         return status
 
     async def _do_ls(self, arguments: Sequence[str]) -> int:
@@ -248,13 +248,13 @@ class Shell:
             try:
                 self.files.read(path)
             except FileNotFoundError:
-                return await self._complain(f"ls: {path}: No such file or directory")
-            return await self._say(f"{path}\n")
+                return await self._print_error(f"ls: {path}: No such file or directory")
+            return await self._print_line(f"{path}\n")
         start = len(normpath(path).rstrip("/")) + 1
         names = dict.fromkeys(
             file_path[start:].partition("/")[0] for file_path in self.files.below(path)
         )
-        return await self._say("".join(f"{name}\n" for name in names))
+        return await self._print_line("".join(f"{name}\n" for name in names))
 
     async def _do_test(self, arguments: Sequence[str]) -> int:
         match arguments:
@@ -277,7 +277,7 @@ class Shell:
                     self.files.remove(file_path)
                 except FileNotFoundError:
                     problem = f"rm: can't remove '{path}': No such file or directory"
-                    status = await self._complain(problem)
+                    status = await self._print_error(problem)
         return status
 
     async def _do_mkdir(self, _: Sequence[str]) -> int:
@@ -286,9 +286,9 @@ class Shell:
     async def _do_tar(self, arguments: Sequence[str]) -> int:
         flags = arguments[0].lstrip("-") if arguments else ""
         if "x" in flags:
-            return await self._extract(arguments)
+            return await self._extract_tar(arguments)
         if "c" not in flags:
-            return await self._complain("tar: say 'cf -' or 'xf -'")
+            return await self._print_error("tar: say 'cf -' or 'xf -'")
         packed = BytesIO()
         paths = [argument for argument in arguments[1:] if not argument.startswith("-")]
         with tarfile.open(fileobj=packed, mode="w") as archive:
@@ -299,14 +299,14 @@ class Shell:
                         data = self.files.read(file_path)
                     except FileNotFoundError:
                         problem = f"tar: {path}: Cannot stat: No such file or directory"
-                        return await self._complain(problem, 2)
+                        return await self._print_error(problem, 2)
                     entry = tarfile.TarInfo(file_path.lstrip("/"))
                     entry.size, entry.mtime = len(data), self.wall_ns() // 10**9
                     archive.addfile(entry, BytesIO(data))
         await self.terminal.write(packed.getvalue())
         return 0
 
-    async def _extract(self, arguments: Sequence[str]) -> int:
+    async def _extract_tar(self, arguments: Sequence[str]) -> int:
         target = "/"
         if "-C" in arguments[:-1]:
             target = arguments[arguments.index("-C") + 1]
@@ -320,7 +320,7 @@ class Shell:
                     if content is not None:
                         self.files.write(join(target, entry.name), content.read())
         except tarfile.TarError as problem:
-            return await self._complain(f"tar: {problem}", 2)
+            return await self._print_error(f"tar: {problem}", 2)
         return 0
 
 

@@ -94,13 +94,13 @@ class SimulatedRuntime:
         self._containers: dict[str, SimulatedContainer] = {}
         self._of_pod: dict[str, dict[str, None]] = {}  # container ids by pod
         self._files: dict[str, ContainerFiles] = {}  # by id, made at the first access
-        self._images = ImageStore(machine.random, partial(self._use, 0))
+        self._images = ImageStore(machine.random, partial(self._add_peak_usage, 0))
         self._after: After | None = None
         self._notify: Callable[[str], None] | None = None
         self._numbers = 0
         self.simulated_access = SimulatedAccess(self, machine.clock.wall_ns)
         self.access: ContainerAccess = self.simulated_access
-        self.networks = PodNetworks(machine, self._answers, self.simulated_access.forward)
+        self.networks = PodNetworks(machine, self._has_tcp_listener, self.simulated_access.forward)
         self.web: Callable[[SandboxStatus], Web] | None = None
         self.on_start: Callable[[ContainerStatus, SandboxStatus], None] | None = None
         self.starts = 0
@@ -141,7 +141,7 @@ class SimulatedRuntime:
 
     def containers(self, pod_uid: str | None = None) -> tuple[ContainerStatus, ...]:
         """See `ContainerRuntime.containers`."""
-        now = self._now()
+        now = self._now_ns()
         ids = self._containers if pod_uid is None else self._of_pod.get(pod_uid, {})
         return tuple(self._containers[container_id].status(now) for container_id in ids)
 
@@ -165,7 +165,7 @@ class SimulatedRuntime:
         A container listens on the ports that it declares or probes, and on every port if there are
         none, unless it shares the ports of its pod with a program.
         """
-        now, shares = self._now(), self.networks.has_programs(pod_uid)
+        now, shares = self._now_ns(), self.networks.has_programs(pod_uid)
         for container_id in self._of_pod.get(pod_uid, {}):
             container = self._containers[container_id]
             listens = declares(container.ports, port, protocol) and (container.ports or not shares)
@@ -173,7 +173,7 @@ class SimulatedRuntime:
                 return container.status(now)
         return None
 
-    def _answers(self, pod_uid: str, port: int) -> bool:
+    def _has_tcp_listener(self, pod_uid: str, port: int) -> bool:
         return SimulatedRuntime.listener(self, pod_uid, port, "TCP") is not None
 
     def read_file(self, container_id: str, path: str) -> bytes:
@@ -196,11 +196,11 @@ class SimulatedRuntime:
         files = self._files.get(container_id)
         if files is None:
             mounts = self._containers[container_id].mounts
-            files = ContainerFiles(mounts, wrote=self._note_write)
+            files = ContainerFiles(mounts, wrote=self._mark_disk_written)
             self._files[container_id] = files
         return files
 
-    def _note_write(self) -> None:
+    def _mark_disk_written(self) -> None:
         self.writes = True
 
     def environment(self, container_id: str) -> Mapping[str, str]:
@@ -220,14 +220,14 @@ class SimulatedRuntime:
     def usage(self, container_id: str) -> tuple[int, int]:
         """See `ContainerRuntime.usage`."""
         container = self._containers.get(container_id)
-        if container is None or container.ends <= self._now():
+        if container is None or container.ends <= self._now_ns():
             return 0, 0
         return container.fate.cpu_milli, container.fate.memory_bytes
 
     def cpu_nanos(self, container_id: str) -> int:
         """See `ContainerRuntime.cpu_nanos`."""
         container = self._containers.get(container_id)
-        return 0 if container is None else container.cpu_nanos(self._now())
+        return 0 if container is None else container.cpu_nanos(self._now_ns())
 
     def written(self, container_id: str) -> int:
         """Return the disk usage of a container in bytes, even if it has ended."""
@@ -331,7 +331,7 @@ class SimulatedRuntime:
             raise NoSuchContainer(f"{name} cannot be started: {sandbox_id} is gone")
         self._numbers += 1
         self.starts += 1
-        now = self._now()
+        now = self._now_ns()
         started = SimulatedContainer(
             first=ContainerStatus(
                 id=f"container-{self._numbers}",
@@ -353,7 +353,7 @@ class SimulatedRuntime:
             exit_code=fate.exit_code,
             reason=fate.reason,
         )
-        self._use(fate.memory_bytes, fate.disk_bytes)
+        self._add_peak_usage(fate.memory_bytes, fate.disk_bytes)
         self.writes = self.writes or fate.disk_bytes > 0
         self._containers[started.first.id] = started
         self._of_pod.setdefault(uid, {})[started.first.id] = None
@@ -365,21 +365,21 @@ class SimulatedRuntime:
     def stop_container(self, container_id: str) -> None:
         """See `ContainerRuntime.stop_container`."""
         container = self._containers.get(container_id)
-        now = self._now()
+        now = self._now_ns()
         if container is None or time_after(container.started, container.fate.hangs) <= now:
             return  # a container that hangs ignores signals
         fate = container.fate
         ends = time_after(now, fate.stops)
         if ends < container.ends:
             reason = "Completed" if fate.term_exit_code == 0 else "Error"
-            self._end(container, ends, fate.term_exit_code, reason)
+            self._schedule_exit(container, ends, fate.term_exit_code, reason)
 
     def kill_container(self, container_id: str, reason: str = "Error") -> None:
         """See `ContainerRuntime.kill_container`; ``reason`` is that of the container's status."""
         container = self._containers.get(container_id)
-        now = self._now()
+        now = self._now_ns()
         if container is not None and container.ends > now:
-            self._end(container, now, 137, reason)
+            self._schedule_exit(container, now, 137, reason)
 
     def signal_process(
         self, container_id: str, pattern: str, number: int, on_signaled: Callable[[], None]
@@ -392,9 +392,11 @@ class SimulatedRuntime:
     def exit_container(self, container_id: str, exit_code: int) -> None:
         """End a container with an exit code; no effect if it has ended or does not exist."""
         container = self._containers.get(container_id)
-        now = self._now()
+        now = self._now_ns()
         if container is not None and container.ends > now:
-            self._end(container, now, exit_code, "Completed" if exit_code == 0 else "Error")
+            self._schedule_exit(
+                container, now, exit_code, "Completed" if exit_code == 0 else "Error"
+            )
 
     def remove_container(self, container_id: str) -> None:
         """See `ContainerRuntime.remove_container`."""
@@ -403,7 +405,7 @@ class SimulatedRuntime:
         if container is not None:
             container.disarm()
             fate = container.fate
-            self._use(-fate.memory_bytes, -fate.disk_bytes)
+            self._add_peak_usage(-fate.memory_bytes, -fate.disk_bytes)
             others = self._of_pod[container.first.pod_uid]
             del others[container_id]
             if not others:
@@ -431,7 +433,7 @@ class SimulatedRuntime:
     async def probe(self, container_id: str, kind: ProbeKind, probe: Object) -> bool:
         """See `ContainerRuntime.probe`."""
         container = self._containers.get(container_id)
-        return container is not None and await container.probe(kind, probe, self._now())
+        return container is not None and await container.probe(kind, probe, self._now_ns())
 
     def why_unhealthy(self, container_id: str, probe: Object) -> str:
         """See `ContainerRuntime.why_unhealthy`."""
@@ -439,12 +441,12 @@ class SimulatedRuntime:
         if container is None or container.first.sandbox_id not in self._sandboxes:
             return ""
         ip = self._sandboxes[container.first.sandbox_id].status.ip
-        return container.why_unhealthy(probe, ip, self._now())
+        return container.why_unhealthy(probe, ip, self._now_ns())
 
     async def run_hook(self, container_id: str, handler: Object) -> bool:
         """See `ContainerRuntime.run_hook`; unknown commands succeed."""
         container = self._containers.get(container_id)
-        if container is None or container.ends <= self._now():
+        if container is None or container.ends <= self._now_ns():
             return False
         if "sleep" in handler:
             await sleep(float(handler["sleep"].get("seconds") or 0))
@@ -460,19 +462,21 @@ class SimulatedRuntime:
         """See `ContainerRuntime.resize_container`; a container above its memory limit is killed."""
         running, limit = self._containers.get(container_id), memory_limit_of(pod, container)
         if running is not None and limit is not None and running.fate.memory_bytes > limit:
-            self._end(running, self._now() + NANOSECONDS, 137, "OOMKilled")
+            self._schedule_exit(running, self._now_ns() + NANOSECONDS, 137, "OOMKilled")
 
     # -- inside --------------------------------------------------------------------------
 
-    def _use(self, memory_bytes: int, disk_bytes: int) -> None:
+    def _add_peak_usage(self, memory_bytes: int, disk_bytes: int) -> None:
         self.used_at_most = (
             self.used_at_most[0] + memory_bytes, self.used_at_most[1] + disk_bytes,
         )  # fmt: skip
 
-    def _now(self) -> int:
+    def _now_ns(self) -> int:
         return self._clock.monotonic_ns()
 
-    def _end(self, container: SimulatedContainer, at: float, exit_code: int, reason: str) -> None:
+    def _schedule_exit(
+        self, container: SimulatedContainer, at: float, exit_code: int, reason: str
+    ) -> None:
         container.ends, container.exit_code, container.reason = at, exit_code, reason
         self._arm(container, ends_now=True)
 
@@ -484,13 +488,14 @@ class SimulatedRuntime:
         """
         container.disarm()
         if self._after is not None and container.ends < inf:
-            left = (container.ends - self._now()) / NANOSECONDS
+            left = (container.ends - self._now_ns()) / NANOSECONDS
             if left >= 0 or ends_now:
                 container.timer = self._after(max(left, _MOMENT), self._ended, container)
 
     def _ended(self, container: SimulatedContainer) -> None:
+        """Notify the kubelet that a container has ended, or set its timer again."""
         container.timer = None
-        if container.ends > self._now():
+        if container.ends > self._now_ns():
             self._arm(container)  # it was woken a nanosecond too early
         elif self._notify is not None:
             self._notify(container.first.pod_uid)

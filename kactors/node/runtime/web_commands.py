@@ -40,7 +40,7 @@ async def run_web_command(name: str, arguments: Sequence[str], web: Web) -> tupl
     if not operand:
         return 2, "", f"{name}: give a {'name' if name == 'nslookup' else 'URL'}"
     if name == "nslookup":
-        return await _look_up(operand, web)
+        return await _run_nslookup(operand, web)
     try:
         url = urlsplit(operand if "://" in operand else f"http://{operand}")
         host, port = url.hostname or "", url.port or 80
@@ -67,7 +67,7 @@ async def run_web_command(name: str, arguments: Sequence[str], web: Web) -> tupl
         return 28, "", f"curl: (28) Failed to connect to {host} port {port}: Connection timed out"
 
 
-async def _look_up(name: str, web: Web) -> tuple[int, str, str]:
+async def _run_nslookup(name: str, web: Web) -> tuple[int, str, str]:
     head = f"Server:\t\t{web.server}\nAddress:\t{web.server}:53\n\n"
     try:
         addresses = await web.addresses(name)

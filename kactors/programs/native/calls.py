@@ -23,7 +23,7 @@ COMPUTES_FOR_EVER: Final = 1
 
 
 @cache
-def _names() -> dict[int, str]:
+def _read_call_names() -> dict[int, str]:
     for header in _HEADERS:
         if Path(header).is_file():
             return {int(number): name for name, number in _LINE.findall(Path(header).read_text())}
@@ -32,7 +32,7 @@ def _names() -> dict[int, str]:
 
 def name_of_call(number: int) -> str:
     """Return the name of a system call; its number if there are no headers."""
-    return _names().get(number, f"system call {number}")
+    return _read_call_names().get(number, f"system call {number}")
 
 
 def as_lines(traced: bytes, up_ns: int) -> bytes:
@@ -54,9 +54,9 @@ def as_waits(rows: bytes, up_ns: int) -> list[str]:
     """Return a sentence for each thread in the rows of ``tell_waits`` in ``waits.c``."""
     lines = []
     for thread, call, since_ns, state in sorted(_WAIT.iter_unpack(rows)):
-        since = _time_of(since_ns, up_ns)
+        since = _uptime_text(since_ns, up_ns)
         if state == _RUNS:
-            lines.append(f"thread {thread} runs since {_after(call)} at {since}")
+            lines.append(f"thread {thread} runs since {_last_call_text(call)} at {since}")
         elif state == _STOPPED:
             lines.append(f"thread {thread} is stopped by a signal")
         else:
@@ -67,7 +67,7 @@ def as_waits(rows: bytes, up_ns: int) -> list[str]:
 def as_trouble(thread: int, trouble: int, about: bytes, up_ns: int) -> str:
     """Return a sentence about a thread that does not stop; see ``spins.c``."""
     call, since_ns, seconds = _COMPUTING.unpack(about)
-    since = f"since {_after(call)} at {_time_of(since_ns, up_ns)}"
+    since = f"since {_last_call_text(call)} at {_uptime_text(since_ns, up_ns)}"
     if trouble == _SPINS:
         return f"thread {thread} has waited in a loop for {seconds} virtual seconds, {since}"
     if trouble == _BLOCKS:
@@ -75,9 +75,9 @@ def as_trouble(thread: int, trouble: int, about: bytes, up_ns: int) -> str:
     return f"thread {thread} has computed for {seconds} real seconds without a system call, {since}"
 
 
-def _after(call: int) -> str:
+def _last_call_text(call: int) -> str:
     return "its start" if call < 0 else name_of_call(call)
 
 
-def _time_of(ns: int, up_ns: int) -> str:
+def _uptime_text(ns: int, up_ns: int) -> str:
     return f"{max(0, ns - up_ns) / 1e9:.3f} s"

@@ -45,7 +45,7 @@ def tracer() -> Path:
         with executable.with_name("compiler.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not executable.exists():
-                _compile([str(file) for file in sources if file.suffix == ".c"], executable)
+                _run_c_compiler([str(file) for file in sources if file.suffix == ".c"], executable)
     return executable
 
 
@@ -67,7 +67,7 @@ def _cache() -> Path:
     )
 
 
-def _compile(sources: Sequence[str], executable: Path) -> None:
+def _run_c_compiler(sources: Sequence[str], executable: Path) -> None:
     compiler = shutil.which("cc") or shutil.which("gcc") or shutil.which("clang")
     if compiler is None:
         raise NativeUnavailable(

@@ -138,14 +138,14 @@ class ContainerProcess(NativeProcess):
         if self._options.takes_input:
             yield "input", "1"
 
-    def _order(self, order: _Order, number: int = 0, data: bytes = b"") -> None:
+    def _send_order(self, order: _Order, number: int = 0, data: bytes = b"") -> None:
         if not self._ended:
             self._supervisor.tell(Tell.CONTAINER, order, number, data)
             self.wake()
 
     def queue_input(self, data: bytes) -> None:
         """Send input, which waits in the tracer while the pipe is full; empty bytes end it."""
-        self._order(_Order.TAKE_INPUT if data else _Order.END_INPUT, data=data)
+        self._send_order(_Order.TAKE_INPUT if data else _Order.END_INPUT, data=data)
 
     async def write(self, data: bytes) -> None:
         """Send input, and wait until it is in the program's pipe; empty bytes end the input."""
@@ -155,15 +155,15 @@ class ContainerProcess(NativeProcess):
 
     def resize(self, rows: int, columns: int) -> None:
         """Set the size of the program's terminal."""
-        self._order(_Order.RESIZE_TERMINAL, (rows & 0xFFFF) << 16 | columns & 0xFFFF)
+        self._send_order(_Order.RESIZE_TERMINAL, (rows & 0xFFFF) << 16 | columns & 0xFFFF)
 
     def hold_output(self, *, held: bool) -> None:
         """Stop or resume reading the output; the program blocks when its pipe is full."""
-        self._order(_Order.HOLD_OUTPUT, held)
+        self._send_order(_Order.HOLD_OUTPUT, held)
 
     def limit_memory(self, size: int) -> None:
         """Change the memory limit; 0 removes it."""
-        self._order(_Order.SET_MEMORY_LIMIT, size)
+        self._send_order(_Order.SET_MEMORY_LIMIT, size)
 
     def memory_bytes(self) -> int:
         """Return the anonymous memory of all its processes."""
@@ -174,7 +174,7 @@ class ContainerProcess(NativeProcess):
     def signal_one(self, pattern: str, number: int, on_signaled: Callable[[], None]) -> None:
         """Send a signal to a random process whose name matches; call back if there is one."""
         self._on_signaled.append(on_signaled)
-        self._order(_Order.SIGNAL_ONE, number, pattern.encode())
+        self._send_order(_Order.SIGNAL_ONE, number, pattern.encode())
 
     async def _take_turn(self) -> None:
         if not self._ended:  # another task may have ended it after this one was woken
@@ -214,7 +214,7 @@ class ContainerProcess(NativeProcess):
 
     def kill(self) -> None:
         """Kill all its processes in its next turn, in which `run` returns."""
-        self._order(_Order.END_PROCESSES)
+        self._send_order(_Order.END_PROCESSES)
 
     def retire(self) -> bool:
         """See `NativeProcess.retire`."""

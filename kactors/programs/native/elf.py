@@ -23,6 +23,8 @@ def loader_paths(file: Path) -> list[str]:
 
 
 def _paths(stream: BinaryIO) -> list[str]:
+    """Return the paths that an ELF file names: its interpreter and library folders."""
+
     def read(offset: int, size: int) -> bytes:
         stream.seek(offset)
         return stream.read(min(size, _MOST_BYTES))

@@ -97,9 +97,9 @@ class Installation:
     def _place(self, file: Path, name: str) -> Path:
         """Give the folder of an executable that stands alone a path on the host."""
         real = file.resolve()
-        if _prefix_of(file) or _prefix_of(real) or _is_in(file, (*SYSTEM, self._start)):
+        if _prefix_of(file) or _prefix_of(real) or _is_inside_any(file, (*SYSTEM, self._start)):
             return file
-        if _is_in(real, (*SYSTEM, self._start)):
+        if _is_inside_any(real, (*SYSTEM, self._start)):
             return real
         if real.parent == Path("/"):
             self._show(real)
@@ -119,7 +119,7 @@ class Installation:
     def _show(self, path: Path) -> None:
         """Show a file or folder at its own path, unless every host has that."""
         path = _normalized(str(path))
-        is_own = str(path)[1:] in ("", *OWN_FOLDERS) or _is_in(path, SYSTEM)
+        is_own = str(path)[1:] in ("", *OWN_FOLDERS) or _is_inside_any(path, SYSTEM)
         if not is_own and _exists(path):
             self._shown[path] = path
 
@@ -131,11 +131,11 @@ class Installation:
         prefix = _prefix_of(file)
         if prefix is not None and prefix != self._start:
             self._add_prefix(prefix)
-            if not _is_in(file, SYSTEM):
+            if not _is_inside_any(file, SYSTEM):
                 self._search[str(file.parent)] = None
         if file.is_symlink():
             target = Path(os.path.normpath(file.parent / file.readlink()))
-            if file.readlink().is_absolute() or not _is_in(target, (self._start,)):
+            if file.readlink().is_absolute() or not _is_inside_any(target, (self._start,)):
                 self._show(target)
             self._add_executable(target)
         elif file.is_file():
@@ -153,7 +153,11 @@ class Installation:
         seen = Path(os.path.normpath(self._as_seen(str(origin)) + path[start.end() :]))
         if real == seen:
             self._show(real)
-        elif real.is_dir() and not _is_in(real, (origin, self._start)) and len(seen.parts) > 2:
+        elif (
+            real.is_dir()
+            and not _is_inside_any(real, (origin, self._start))
+            and len(seen.parts) > 2
+        ):
             self._shown.setdefault(seen, real)
 
     def _add_prefix(self, prefix: Path) -> None:
@@ -163,7 +167,7 @@ class Installation:
         if prefix in {Path.home(), Path("/tmp")}:  # noqa: S108 - more than an installation
             for part in _PARTS:
                 self._show(prefix / part)
-        elif not _is_in(prefix, (self._start,)):
+        elif not _is_inside_any(prefix, (self._start,)):
             self._show(prefix)
         with suppress(OSError, ValueError):
             for line in (prefix / "pyvenv.cfg").read_text().splitlines():
@@ -171,7 +175,7 @@ class Installation:
                 if key.strip() == "home":
                     self._add_prefix(Path(value.strip()).parent)
         with suppress(OSError):
-            for path in () if _is_in(prefix, SYSTEM) else _editable_packages(prefix):
+            for path in () if _is_inside_any(prefix, SYSTEM) else _editable_packages(prefix):
                 self._show(path)
 
     def _add_script(self, file: Path) -> None:
@@ -191,7 +195,7 @@ class Installation:
             if interpreter.name == "env":
                 self._add_commands(" ".join(word for word in words[1:] if word[0] != "-"))
         is_shell = file.suffix == ".sh" or any(Path(word).name in _SHELLS for word in words)
-        if is_shell and not _is_in(file, SYSTEM):
+        if is_shell and not _is_inside_any(file, SYSTEM):
             self._add_commands(text)
 
     def _add_commands(self, script: str) -> None:
@@ -200,7 +204,7 @@ class Installation:
             file = executable_of(command)
             if file is not None and str(file.parent) not in SEARCH_PATH.split(":"):
                 self._search[str(file.parent)] = None
-                if not _is_in(file, (self._start,)):
+                if not _is_inside_any(file, (self._start,)):
                     self._show(file.parent)
                 self._add_executable(file)
 
@@ -208,7 +212,7 @@ class Installation:
         """Show the absolute paths in an argument, but not those of the machine's own services."""
         for match in (text, text.partition("=")[2], *_ABSOLUTE_PATH.findall(text)):
             path = _normalized(match)
-            if not path.is_absolute() or _is_in(path, (*_HOST_STATE, Path(HOME))):
+            if not path.is_absolute() or _is_inside_any(path, (*_HOST_STATE, Path(HOME))):
                 continue
             self._show(path)
             if _exists(path) and path.is_file() and os.access(path, os.X_OK):
@@ -255,7 +259,7 @@ def _exists(path: Path) -> bool:
     return os.path.exists(path)  # noqa: PTH110 - see above
 
 
-def _is_in(path: Path, folders: Sequence[Path]) -> bool:
+def _is_inside_any(path: Path, folders: Sequence[Path]) -> bool:
     return any(path.parts[: len(folder.parts)] == folder.parts for folder in folders)
 
 

@@ -46,7 +46,7 @@ class Journal:
             journal = _journals[host.kernel] = Journal()
         if host.name not in journal._hosts:
             journal._hosts.add(name := host.name)
-            host.on_close.append(lambda: journal._leave(name))
+            host.on_close.append(lambda: journal._remove_host(name))
         return journal
 
     @property
@@ -89,7 +89,7 @@ class Journal:
             del self._folders[number]
             (self.note if self.copied else self.do)(lambda: keeper().request("remove", number))
 
-    def _leave(self, host: str) -> None:
+    def _remove_host(self, host: str) -> None:
         self._hosts.discard(host)
         if self._hosts:
             return

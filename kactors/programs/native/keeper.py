@@ -60,8 +60,8 @@ class Keeper:
         self.forbidden = forbidden
         # Memory, if both serve equally well.
         ratings = {
-            _MEMORY: _rate(_MEMORY),
-            Path(tempfile.gettempdir()): _rate(tempfile.gettempdir()),
+            _MEMORY: _probe_file_system(_MEMORY),
+            Path(tempfile.gettempdir()): _probe_file_system(tempfile.gettempdir()),
         }
         parent = max(ratings, key=ratings.__getitem__)
         suitable = "yes" if ratings[parent].executes and ratings[parent].is_large else ""
@@ -85,7 +85,7 @@ class Keeper:
             )
         atexit.register(self.close)
         try:
-            users, _ = self._exchange(("landlock" if forbidden else "namespaces", suitable))
+            users, _ = self._send_and_receive(("landlock" if forbidden else "namespaces", suitable))
         except OSError:
             self.close()
             raise
@@ -109,8 +109,8 @@ class Keeper:
             OSError: the kernel has refused it.
         """
         while self.abandoned:
-            self._exchange(("remove", self.abandoned.pop()))
-        self._exchange(words)
+            self._send_and_receive(("remove", self.abandoned.pop()))
+        self._send_and_receive(words)
 
     def open(self, folder: str, path: str, use: str) -> int:
         """Return a descriptor of a file as a host's programs see it.
@@ -120,9 +120,9 @@ class Keeper:
             path: an absolute path of the host.
             use: "read", "write", or "folder" to make one.
         """
-        return self._exchange(("open", folder, path, use))[1][0]
+        return self._send_and_receive(("open", folder, path, use))[1][0]
 
-    def _exchange(self, words: tuple[str, ...]) -> tuple[str, list[int]]:
+    def _send_and_receive(self, words: tuple[str, ...]) -> tuple[str, list[int]]:
         with self._lock:
             try:
                 if self._unanswered:  # Ctrl-C has interrupted the last request
@@ -250,7 +250,7 @@ class _Rating(NamedTuple):
     is_large: bool = False
 
 
-def _rate(folder: Path | str) -> _Rating:
+def _probe_file_system(folder: Path | str) -> _Rating:
     has_attributes = False
     try:
         system = os.statvfs(folder)

@@ -67,7 +67,7 @@ class MachineDisk:
         """Return the disk of a host."""
         if host not in _disks:
             disk = _disks[host] = MachineDisk()
-            host.on_crash.append(partial(disk._crash, host))
+            host.on_crash.append(partial(disk._on_crash, host))
             host.on_close.insert(0, disk._end_tracers)  # before the files are deleted
         return _disks[host]
 
@@ -102,7 +102,7 @@ class MachineDisk:
                 del self._tracers[other]
                 other.end(power=False)
 
-    def _crash(self, host: Any) -> None:
+    def _on_crash(self, host: Any) -> None:
         if host.network.stack.answers:
             for process in tuple(self._tracers):
                 self.note_end(process)
@@ -147,7 +147,7 @@ def _fill(hostname: str, address: str, disk: Path) -> None:
                 os.chmod(name, 0o777, dir_fd=top)  # noqa: S103 - within a private folder
         for name, target in links.items():
             os.symlink(target, name, dir_fd=top)
-        for name, text in _settings(hostname, address).items():
+        for name, text in _etc_files(hostname, address).items():
             file = os.open(f"etc/{name}", os.O_WRONLY | os.O_CREAT, dir_fd=top)
             os.fchmod(file, 0o644)
             os.write(file, os.fsencode(text))
@@ -156,7 +156,7 @@ def _fill(hostname: str, address: str, disk: Path) -> None:
         os.close(top)
 
 
-def _settings(hostname: str, address: str) -> dict[str, str]:
+def _etc_files(hostname: str, address: str) -> dict[str, str]:
     return {
         "hostname": f"{hostname}\n",
         "hosts": f"127.0.0.1 localhost\n{address} {hostname}\n",

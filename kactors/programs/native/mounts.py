@@ -104,20 +104,20 @@ def layers_of(folder: Path) -> Iterator[tuple[str, Path]]:
     """
     folder = folder.resolve()
     points = _mount_points(Path("/proc/self/mounts").read_bytes())
-    return _layers(folder, "", [str(keeper().location), *points])
+    return _overlay_layers(folder, "", [str(keeper().location), *points])
 
 
 @lru_cache(maxsize=1)
 def _mount_points(table: bytes) -> tuple[str, ...]:
     points = (line.split(b" ")[1] for line in table.splitlines())
-    return tuple(os.fsdecode(re.sub(rb"\\(\d{3})", _unescape, point)) for point in points)
+    return tuple(os.fsdecode(re.sub(rb"\\(\d{3})", _unescape_octal, point)) for point in points)
 
 
-def _unescape(match: re.Match[bytes]) -> bytes:
+def _unescape_octal(match: re.Match[bytes]) -> bytes:
     return bytes([int(match[1], 8)])
 
 
-def _layers(source: Path, path: str, obstacles: list[str]) -> Iterator[tuple[str, Path]]:
+def _overlay_layers(source: Path, path: str, obstacles: list[str]) -> Iterator[tuple[str, Path]]:
     prefix = os.path.join(source, "")  # noqa: PTH118 - one slash at the end, also for /
     if not any(obstacle.startswith(prefix) for obstacle in obstacles):
         yield path, source
@@ -133,7 +133,7 @@ def _layers(source: Path, path: str, obstacles: list[str]) -> Iterator[tuple[str
         if entry in _KERNEL_FOLDERS or is_ours or os.path.lexists(copy / entry.name):
             continue
         if (entry.is_dir() and os.access(entry, os.R_OK | os.X_OK)) or entry.is_file():
-            yield from _layers(entry, f"{path}/{entry.name}", obstacles)
+            yield from _overlay_layers(entry, f"{path}/{entry.name}", obstacles)
 
 
 def _copy(source: Path, copy: Path, *, whole: bool) -> None:

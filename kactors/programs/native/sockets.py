@@ -84,14 +84,14 @@ class Sockets:
         self._changed: dict[Connection | Backlog, None] = {}
         self._incoming = 0
         self.handlers: dict[int, Callable[[int, int, bytes], None]] = {
-            Told.SENT: self._send,
-            Told.ENDED: self._end,
+            Told.SENT: self._on_send,
+            Told.ENDED: self._on_shutdown,
             Told.FULL: partial(self._set_full, full=True),
             Told.DRAINED: partial(self._set_full, full=False),
             Told.TIMEOUTS: self._set_timeouts,
-            Told.ACCEPTED: self._accept,
-            Told.CONNECT: self._connect,
-            Told.CLOSED: self._close,
+            Told.ACCEPTED: self._on_accept,
+            Told.CONNECT: self._on_connect,
+            Told.CLOSED: self._on_close,
             Told.SEND_TO: self._send_datagram,
             Told.GROUPS: self._join,
         }
@@ -108,7 +108,7 @@ class Sockets:
             if isinstance(subject, Connection):
                 subject.carry()
             elif subject in self._numbers:
-                self._welcome(subject)
+                self._announce_incoming(subject)
 
     def end(self) -> None:
         """Close all sockets after the end of the process."""
@@ -129,17 +129,17 @@ class Sockets:
         addresses = unpack_address(data), unpack_address(data, 1)
         details = _Details(*addresses, *_DETAILS.unpack_from(data, 2 * ADDRESS_SIZE))
         try:
-            result = self._decide(question, number, details)
+            result = self._answer_question(question, number, details)
         except AddressInUse:
             result = -errno.EADDRINUSE
         self._supervisor.answer(result)
 
-    def _decide(self, question: int, number: int, details: _Details) -> int:
+    def _answer_question(self, question: int, number: int, details: _Details) -> int:
         match question:
             case Question.BIND:
                 return self._bind(number, details)
             case Question.LISTEN:
-                return self._listen(number, details)
+                return self._handle_listen(number, details)
             case Question.CONNECT:
                 return self._find_listener(details)
             case Question.ASSOCIATE:
@@ -202,7 +202,7 @@ class Sockets:
         else:
             receiver.close()
 
-    def _listen(self, number: int, details: _Details) -> int:
+    def _handle_listen(self, number: int, details: _Details) -> int:
         binding = self._binding_of(number, details)
         if isinstance(binding, int):
             return binding
@@ -270,12 +270,12 @@ class Sockets:
 
     # -- connections ---------------------------------------------------------------------
 
-    def _add(self, number: int, endpoint: Endpoint, *, taken: bool) -> None:
+    def _add_connection(self, number: int, endpoint: Endpoint, *, taken: bool) -> None:
         self._connections[number] = Connection(
             self._supervisor, self._on_change, number, endpoint, taken=taken
         )
 
-    def _connect(self, number: int, _: int, data: bytes) -> None:
+    def _on_connect(self, number: int, _: int, data: bytes) -> None:
         own, (address, port) = unpack_address(data), unpack_address(data, 1)
         if not self._reaches(address):
             self._fail_to_connect(number, errno.ENETUNREACH, data)
@@ -288,17 +288,17 @@ class Sockets:
         endpoint.dialed, endpoint.address = (address, port), own[0]
         binding = self._bindings.get(number)
         endpoint.port = own[1] or (binding.port if binding else endpoint.port)
-        self._add(number, endpoint, taken=True)
+        self._add_connection(number, endpoint, taken=True)
 
     def _fail_to_connect(self, number: int, error: int, addresses: bytes) -> None:
         self._supervisor.tell(Tell.OPENED, number, error, addresses)
         self._wake()
 
-    def _welcome(self, backlog: Backlog) -> None:
+    def _announce_incoming(self, backlog: Backlog) -> None:
         names = self._stack.network.names
         while (endpoint := backlog.next()) is not None:
             self._incoming -= 1
-            self._add(self._incoming, endpoint, taken=False)
+            self._add_connection(self._incoming, endpoint, taken=False)
             self._unaccepted[self._incoming] = backlog
             backlog.held += 1
             client, own = endpoint.peer, self._stack.address_for(endpoint)
@@ -311,7 +311,7 @@ class Sockets:
         if (backlog := self._unaccepted.pop(number, None)) is not None:
             backlog.held -= 1
 
-    def _accept(self, number: int, _: int, __: bytes) -> None:
+    def _on_accept(self, number: int, _: int, __: bytes) -> None:
         self._leave_backlog(number)
         if (connection := self._connections.get(number)) is not None:
             connection.taken = True
@@ -319,11 +319,11 @@ class Sockets:
             if endpoint.unread or endpoint.ended or endpoint.error is not None:
                 connection.changed()
 
-    def _send(self, number: int, details: int, data: bytes) -> None:
+    def _on_send(self, number: int, details: int, data: bytes) -> None:
         if (connection := self._connections.get(number)) is not None:
             connection.send(data, details)
 
-    def _end(self, number: int, _: int, __: bytes) -> None:
+    def _on_shutdown(self, number: int, _: int, __: bytes) -> None:
         if (connection := self._connections.get(number)) is not None:
             connection.end()
 
@@ -337,7 +337,7 @@ class Sockets:
         if (connection := self._connections.get(number)) is not None:
             connection.set_timeouts(data)
 
-    def _close(self, number: int, resets: int, _: bytes) -> None:
+    def _on_close(self, number: int, resets: int, _: bytes) -> None:
         self._leave_backlog(number)
         if (connection := self._connections.pop(number, None)) is not None:
             self._changed.pop(connection, None)

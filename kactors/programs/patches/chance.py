@@ -41,18 +41,18 @@ def _chance_of(thread: "ProgramThread") -> random.Random:
     return thread.process.random
 
 
-def _method(name: str) -> Callable[..., Any]:
+def _simulated_method(name: str) -> Callable[..., Any]:
     def simulated(thread: "ProgramThread", *arguments: Any, **options: Any) -> Any:
         return getattr(_chance_of(thread), name)(*arguments, **options)
 
     return simulated
 
 
-def _urandom(thread: "ProgramThread", size: int) -> bytes:
+def _simulated_urandom(thread: "ProgramThread", size: int) -> bytes:
     return _chance_of(thread).randbytes(size)
 
 
-def _seed(
+def _simulated_seed(
     thread: "ProgramThread", generator: random.Random, a: Any = None, version: int = 2
 ) -> None:
     if a is None:
@@ -64,7 +64,7 @@ _original_seed = random.Random.seed
 _original_uuid1 = uuid.uuid1
 
 
-def _uuid1(
+def _simulated_uuid1(
     thread: "ProgramThread", node: int | None = None, clock_seq: int | None = None
 ) -> uuid.UUID:
     _uuid_module._last_timestamp = None  # kept by the module, over all runs
@@ -94,11 +94,13 @@ def replace_defaults() -> None:
             continue
         make: Any = writer.__init__
         for key, value in (make.__kwdefaults__ or {}).items():
-            make.__kwdefaults__[key] = _owned(value)
-        make.__defaults__ = tuple(_owned(value) for value in make.__defaults__ or ())
+            make.__kwdefaults__[key] = _per_process_generator(value)
+        make.__defaults__ = tuple(
+            _per_process_generator(value) for value in make.__defaults__ or ()
+        )
 
 
-def _owned(default: Any) -> Any:
+def _per_process_generator(default: Any) -> Any:
     return _OwnChance(default) if isinstance(default, random.Random) else default
 
 
@@ -137,10 +139,10 @@ def replacements() -> Iterator[Replacement]:
     shared = _random_module._inst
     for name, function in tuple(vars(random).items()):
         if getattr(function, "__self__", None) is shared:
-            yield random, name, for_programs(function, _method(name))
-    yield from replacements_in(os, {"urandom": _urandom})
-    yield from replacements_in(random.Random, {"seed": _seed})
-    yield from replacements_in(uuid, {"uuid1": _uuid1})
+            yield random, name, for_programs(function, _simulated_method(name))
+    yield from replacements_in(os, {"urandom": _simulated_urandom})
+    yield from replacements_in(random.Random, {"seed": _simulated_seed})
+    yield from replacements_in(uuid, {"uuid1": _simulated_uuid1})
     yield from replacements_in(asyncio, {"as_completed": _in_order, "all_tasks": _tasks_in_order})
     yield from replacements_in(
         asyncio.tasks, {"as_completed": _in_order, "all_tasks": _tasks_in_order}

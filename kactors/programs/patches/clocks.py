@@ -41,7 +41,7 @@ def monotonic(thread: "ProgramThread") -> float:
     return monotonic_ns(thread) / NANOSECONDS
 
 
-def _sleep(thread: "ProgramThread", seconds: float) -> None:
+def _simulated_sleep(thread: "ProgramThread", seconds: float) -> None:
     if seconds < 0:
         raise ValueError("sleep length must be non-negative")
     thread.sleep(seconds)
@@ -58,20 +58,20 @@ def _clock_gettime(thread: "ProgramThread", clock: int) -> float:
 _gmtime, _strftime, _asctime = time.gmtime, time.strftime, time.asctime
 
 
-def _time_tuple(thread: "ProgramThread", seconds: float | None = None) -> time.struct_time:
+def _simulated_gmtime(thread: "ProgramThread", seconds: float | None = None) -> time.struct_time:
     return _gmtime(wall(thread) if seconds is None else seconds)
 
 
-def _format(thread: "ProgramThread", form: str, when: Any = None) -> str:
-    return _strftime(form, _time_tuple(thread) if when is None else when)
+def _simulated_strftime(thread: "ProgramThread", form: str, when: Any = None) -> str:
+    return _strftime(form, _simulated_gmtime(thread) if when is None else when)
 
 
 def _as_text(thread: "ProgramThread", when: Any = None) -> str:
-    return _asctime(_time_tuple(thread) if when is None else when)
+    return _asctime(_simulated_gmtime(thread) if when is None else when)
 
 
 def _seconds_as_text(thread: "ProgramThread", seconds: float | None = None) -> str:
-    return _asctime(_time_tuple(thread, seconds))
+    return _asctime(_simulated_gmtime(thread, seconds))
 
 
 def replacements() -> Iterator[Replacement]:
@@ -91,10 +91,10 @@ def replacements() -> Iterator[Replacement]:
             "thread_time_ns": monotonic_ns,
             "clock_gettime": _clock_gettime,
             "clock_gettime_ns": _clock_gettime_ns,
-            "sleep": _sleep,
-            "gmtime": _time_tuple,
-            "localtime": _time_tuple,
-            "strftime": _format,
+            "sleep": _simulated_sleep,
+            "gmtime": _simulated_gmtime,
+            "localtime": _simulated_gmtime,
+            "strftime": _simulated_strftime,
             "asctime": _as_text,
             "ctime": _seconds_as_text,
         },
@@ -105,7 +105,7 @@ _now, _utcnow = datetime.__dict__["now"], datetime.__dict__["utcnow"]
 _today = date.__dict__["today"]
 
 
-def _seconds() -> float:
+def _wall_seconds() -> float:
     assert current.thread is not None, "only asked while a program runs"
     return wall_ns(current.thread) // 1_000 / 1e6
 
@@ -113,14 +113,14 @@ def _seconds() -> float:
 def _patched_now(cls: Any, tz: tzinfo | None = None) -> Any:
     if current.thread is None:
         return _now.__get__(None, cls)(tz)
-    moment = cls.fromtimestamp(_seconds(), tz or UTC)
+    moment = cls.fromtimestamp(_wall_seconds(), tz or UTC)
     return moment if tz is not None else moment.replace(tzinfo=None)
 
 
 def _patched_utcnow(cls: Any) -> Any:
     if current.thread is None:
         return _utcnow.__get__(None, cls)()
-    return cls.fromtimestamp(_seconds(), UTC).replace(tzinfo=None)
+    return cls.fromtimestamp(_wall_seconds(), UTC).replace(tzinfo=None)
 
 
 def _patched_today(cls: Any) -> Any:
@@ -128,7 +128,7 @@ def _patched_today(cls: Any) -> Any:
         return _today.__get__(None, cls)()
     if issubclass(cls, datetime):
         return cls.now()
-    return cls.fromordinal(datetime.fromtimestamp(_seconds(), UTC).toordinal())
+    return cls.fromordinal(datetime.fromtimestamp(_wall_seconds(), UTC).toordinal())
 
 
 def replace_dates() -> None:

@@ -34,7 +34,7 @@ class _Source:
         self._set = library.RAND_set_rand_method
         self._original = library.RAND_get_rand_method()
         self._fill_truly = _Fill(self._original.contents[_BYTES])
-        self._callback = _Fill(self._fill)
+        self._callback = _Fill(self._fill_random_bytes)
         self._method = _Method(*self._original.contents)
         address = ctypes.cast(self._callback, ctypes.c_void_p)
         self._method[_BYTES] = self._method[_PSEUDO_BYTES] = address
@@ -50,7 +50,7 @@ class _Source:
         finally:
             self._set(self._original)
 
-    def _fill(self, address: int, size: int) -> int:
+    def _fill_random_bytes(self, address: int, size: int) -> int:
         if current.thread is None:  # another thread of this process, with a real connection
             return int(self._fill_truly(address, size))
         # Counted by size, so that what OpenSSL draws only at its first use shifts nothing else.

@@ -15,11 +15,11 @@ if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
 
 
-def _number(thread: "ProgramThread") -> int:
+def _getpid(thread: "ProgramThread") -> int:
     return thread.process.number
 
 
-def _parent(_: "ProgramThread") -> int:
+def _getppid(_: "ProgramThread") -> int:
     return 1
 
 
@@ -27,30 +27,30 @@ def _nothing(_strand: "ProgramThread", *_arguments: Any) -> None:
     """Do nothing to the real environment, because `os.environ` belongs to the program."""
 
 
-def _hostname(thread: "ProgramThread") -> str:
+def _gethostname(thread: "ProgramThread") -> str:
     return thread.process.host.name
 
 
-def _resolve(
+def _getaddrinfo(
     thread: "ProgramThread", host: Any, port: Any, *rest: Any, **options: Any
 ) -> list[Any]:
     return resolve(thread.process, host, port, *rest, **options)
 
 
-def _address(thread: "ProgramThread", host: str) -> str:
+def _gethostbyname(thread: "ProgramThread", host: str) -> str:
     return addresses_of(thread.process, host)[0]
 
 
-def _entry(thread: "ProgramThread", host: str) -> tuple[str, list[str], list[str]]:
+def _gethostbyname_ex(thread: "ProgramThread", host: str) -> tuple[str, list[str], list[str]]:
     addresses = addresses_of(thread.process, host)
     return thread.process.stack.network.names.host(addresses[0]), [], addresses
 
 
-def _own_name(thread: "ProgramThread", name: str = "") -> str:
+def _getfqdn(thread: "ProgramThread", name: str = "") -> str:
     return name or thread.process.host.name
 
 
-def _name_of(thread: "ProgramThread", address: Any, _flags: int = 0) -> tuple[str, str]:
+def _getnameinfo(thread: "ProgramThread", address: Any, _flags: int = 0) -> tuple[str, str]:
     return thread.process.stack.network.names.host(address[0]), str(address[1])
 
 
@@ -95,18 +95,18 @@ def replacements() -> Iterator[Replacement]:
     """Yield replacements for names, addresses, process numbers and trusted authorities."""
     yield from _statistics()
     yield from replacements_in(
-        os, {"getpid": _number, "getppid": _parent, "putenv": _nothing, "unsetenv": _nothing}
+        os, {"getpid": _getpid, "getppid": _getppid, "putenv": _nothing, "unsetenv": _nothing}
     )
     yield from replacements_in(
         socket,
         {
-            "gethostname": _hostname,
-            "getfqdn": _own_name,
-            "getaddrinfo": _resolve,
-            "getnameinfo": _name_of,
-            "gethostbyname": _address,
-            "gethostbyname_ex": _entry,
-            "gethostbyaddr": _entry,
+            "gethostname": _gethostname,
+            "getfqdn": _getfqdn,
+            "getaddrinfo": _getaddrinfo,
+            "getnameinfo": _getnameinfo,
+            "gethostbyname": _gethostbyname,
+            "gethostbyname_ex": _gethostbyname_ex,
+            "gethostbyaddr": _gethostbyname_ex,
         },
     )
     authorities: dict[str, Any] = {

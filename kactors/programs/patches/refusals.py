@@ -28,24 +28,28 @@ _PROCESSES: Final = (
 )
 
 
-def _refuse(name: str, instead: str) -> Callable[..., Any]:
+def _unsupported_function(name: str, instead: str) -> Callable[..., Any]:
     def simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
         raise NotSimulated(f"{thread.process!r} calls {name}: {instead}")
 
     return simulated
 
 
-def _all(owner: Any, prefix: str, names: tuple[str, ...], instead: str) -> Iterator[Replacement]:
-    yield from replacements_in(owner, {name: _refuse(f"{prefix}{name}", instead) for name in names})
+def _refuse_functions(
+    owner: Any, prefix: str, names: tuple[str, ...], instead: str
+) -> Iterator[Replacement]:
+    yield from replacements_in(
+        owner, {name: _unsupported_function(f"{prefix}{name}", instead) for name in names}
+    )
 
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements that raise `NotSimulated`."""
     names = ("sendto", "recvfrom", "recvfrom_into", "recvmsg")
-    yield from _all(socket.socket, "socket.", names, _DATAGRAMS)
-    yield from _all(subprocess.Popen, "subprocess.Popen.", ("__init__",), _PROCESSES)
+    yield from _refuse_functions(socket.socket, "socket.", names, _DATAGRAMS)
+    yield from _refuse_functions(subprocess.Popen, "subprocess.Popen.", ("__init__",), _PROCESSES)
     processes = ("system", "fork", "forkpty", "posix_spawn", "posix_spawnp", "execv", "execve")
-    yield from _all(os, "os.", processes, _PROCESSES)
+    yield from _refuse_functions(os, "os.", processes, _PROCESSES)
 
 
 _CHANNELS: Final = ("insecure_channel", "secure_channel", "server")
@@ -91,13 +95,15 @@ def _change(module: ModuleType) -> None:
         original: Any = getattr(module, name, None)
         full_name = f"{module.__name__}.{name}"
         if inspect.isclass(original):
-            members = {"__init__": _refusing(vars(original)["__init__"], full_name, instead)}
+            members = {
+                "__init__": _refusing_in_programs(vars(original)["__init__"], full_name, instead)
+            }
             setattr(module, name, type(name, (original,), members))
         elif original is not None:
-            setattr(module, name, _refusing(original, full_name, instead))
+            setattr(module, name, _refusing_in_programs(original, full_name, instead))
 
 
-def _refusing(original: Any, name: str, instead: str) -> Any:
+def _refusing_in_programs(original: Any, name: str, instead: str) -> Any:
     def simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
         raise NotSimulated(
             f"{thread.process!r} calls {name}, which is written in C and would reach real "

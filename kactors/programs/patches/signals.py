@@ -16,54 +16,55 @@ if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
 
 
-def _handle(thread: "ProgramThread", number: int, handler: Any) -> Any:
-    before = _handler(thread, number)
+def _set_signal_handler(thread: "ProgramThread", number: int, handler: Any) -> Any:
+    before = _get_signal_handler(thread, number)
     thread.process.handlers[number] = handler
     return before
 
 
-def _handler(thread: "ProgramThread", number: int) -> Any:
+def _get_signal_handler(thread: "ProgramThread", number: int) -> Any:
     default = signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL
     return thread.process.handlers.get(number, default)
 
 
-def _kill(thread: "ProgramThread", target: int, number: int) -> None:
+def _simulated_kill(thread: "ProgramThread", target: int, number: int) -> None:
     if target not in {0, thread.process.number}:
         raise NotSimulated(
             f"{thread.process!r} signals process {target}: a program can only signal itself"
         )
-    _raise(thread, number)
+    _raise_signal(thread, number)
 
 
 def _kill_thread(thread: "ProgramThread", _thread: int, number: int) -> None:
-    _raise(thread, number)
+    _raise_signal(thread, number)
 
 
-def _raise(thread: "ProgramThread", number: int) -> None:
+def _raise_signal(thread: "ProgramThread", number: int) -> None:
     thread.process.signal(number)
     thread.process.handle_signals(thread)
 
 
 def _exit(thread: "ProgramThread", status: int) -> None:
+    """End the simulated process with a status, as ``os._exit``."""
     thread.process.exit(status)
 
 
-def _abort(thread: "ProgramThread") -> None:
+def _simulated_abort(thread: "ProgramThread") -> None:
     thread.process.exit(128 + signal.SIGABRT)
 
 
-def _no_timer(thread: "ProgramThread", *_: Any) -> Any:
+def _refuse_timer(thread: "ProgramThread", *_: Any) -> Any:
     raise NotSimulated(f"{thread.process!r} sets a timer for a signal: use `loop.call_later`")
 
 
-def _nothing(_strand: "ProgramThread", *_arguments: Any, **_options: Any) -> int:
+def _no_descriptor(_strand: "ProgramThread", *_arguments: Any, **_options: Any) -> int:
     return -1
 
 
 _open: Final[Any] = io.open
 
 
-def _opened(thread: "ProgramThread", file: Any, *rest: Any, **options: Any) -> Any:
+def _simulated_open(thread: "ProgramThread", file: Any, *rest: Any, **options: Any) -> Any:
     opened = _open(thread.process.files.real(file), *rest, **options)
     return opened if isinstance(file, int) else thread.process.files.opened(opened)
 
@@ -75,12 +76,14 @@ def _at_real_path(original: Any) -> Callable[..., Any]:
     return simulated
 
 
-def _register(thread: "ProgramThread", function: Callable[..., Any], *args: Any, **kw: Any) -> Any:
+def _register_at_exit(
+    thread: "ProgramThread", function: Callable[..., Any], *args: Any, **kw: Any
+) -> Any:
     thread.process.at_exit.append(partial(function, *args, **kw))
     return function
 
 
-def _unregister(thread: "ProgramThread", function: Callable[..., Any]) -> None:
+def _unregister_at_exit(thread: "ProgramThread", function: Callable[..., Any]) -> None:
     known = thread.process.at_exit
     known[:] = [handler for handler in known if getattr(handler, "func", None) != function]
 
@@ -90,21 +93,29 @@ def replacements() -> Iterator[Replacement]:
     yield from replacements_in(
         signal,
         {
-            "signal": _handle,
-            "getsignal": _handler,
-            "raise_signal": _raise,
+            "signal": _set_signal_handler,
+            "getsignal": _get_signal_handler,
+            "raise_signal": _raise_signal,
             "pthread_kill": _kill_thread,
-            "set_wakeup_fd": _nothing,
-            "siginterrupt": _nothing,
-            "alarm": _no_timer,
-            "setitimer": _no_timer,
+            "set_wakeup_fd": _no_descriptor,
+            "siginterrupt": _no_descriptor,
+            "alarm": _refuse_timer,
+            "setitimer": _refuse_timer,
         },
     )
     yield from replacements_in(
-        os, {"kill": _kill, "killpg": _kill, "_exit": _exit, "abort": _abort}
+        os,
+        {
+            "kill": _simulated_kill,
+            "killpg": _simulated_kill,
+            "_exit": _exit,
+            "abort": _simulated_abort,
+        },
     )
-    yield from replacements_in(io, {"open": _opened})
+    yield from replacements_in(io, {"open": _simulated_open})
     looks = {name: _at_real_path(getattr(os.path, name)) for name in ("exists", "isfile")}
     yield from replacements_in(os.path, looks)
     yield from replacements_in(Path, {"stat": _at_real_path(Path.stat)})
-    yield from replacements_in(atexit, {"register": _register, "unregister": _unregister})
+    yield from replacements_in(
+        atexit, {"register": _register_at_exit, "unregister": _unregister_at_exit}
+    )

@@ -19,7 +19,7 @@ _join: Final[Any] = threading.Thread.join
 _is_alive: Final[Any] = threading.Thread.is_alive
 
 
-def _start(thread: "ProgramThread", new: Any) -> None:
+def _start_thread(thread: "ProgramThread", new: Any) -> None:
     process = thread.process
     if not getattr(new, "_initialized", False):
         raise RuntimeError("thread.__init__() not called")
@@ -41,7 +41,7 @@ def _start(thread: "ProgramThread", new: Any) -> None:
     new._started.set()
 
 
-def _joined(thread: "ProgramThread", other: Any, timeout: float | None = None) -> None:
+def _join_thread(thread: "ProgramThread", other: Any, timeout: float | None = None) -> None:
     process = thread.process
     if other not in process.own_threads:
         _join(other, timeout)
@@ -51,16 +51,16 @@ def _joined(thread: "ProgramThread", other: Any, timeout: float | None = None) -
     process.own_threads[other].join(thread, -1 if timeout is None else max(0.0, timeout))
 
 
-def _alive(thread: "ProgramThread", other: Any) -> bool:
+def _is_thread_alive(thread: "ProgramThread", other: Any) -> bool:
     simulated = thread.process.own_threads.get(other)
     return bool(_is_alive(other)) if simulated is None else not simulated.ended
 
 
-def _identity(thread: "ProgramThread") -> int:
+def _get_ident(thread: "ProgramThread") -> int:
     return thread.number
 
 
-def _current(thread: "ProgramThread") -> Any:
+def _current_thread(thread: "ProgramThread") -> Any:
     if thread.python is None:
         if thread.number == thread.process.number:
             thread.python = threading.main_thread()
@@ -71,7 +71,7 @@ def _current(thread: "ProgramThread") -> Any:
     return thread.python
 
 
-def _all(thread: "ProgramThread") -> list[Any]:
+def _enumerate_threads(thread: "ProgramThread") -> list[Any]:
     own = thread.process.own_threads
     return [
         threading.main_thread(),
@@ -79,11 +79,11 @@ def _all(thread: "ProgramThread") -> list[Any]:
     ]
 
 
-def _count(thread: "ProgramThread") -> int:
-    return len(_all(thread))
+def _active_count(thread: "ProgramThread") -> int:
+    return len(_enumerate_threads(thread))
 
 
-def _cores(_: "ProgramThread") -> int:
+def _cpu_count(_: "ProgramThread") -> int:
     return _CORES
 
 
@@ -109,16 +109,16 @@ def replacements() -> Iterator[Replacement]:
     """Yield replacements for starting and identifying threads."""
     yield from replacements_in(
         threading.Thread,
-        {"start": _start, "join": _joined, "is_alive": _alive},
+        {"start": _start_thread, "join": _join_thread, "is_alive": _is_thread_alive},
     )
     yield from replacements_in(
         threading,
         {
-            "get_ident": _identity,
-            "get_native_id": _identity,
-            "current_thread": _current,
-            "enumerate": _all,
-            "active_count": _count,
+            "get_ident": _get_ident,
+            "get_native_id": _get_ident,
+            "current_thread": _current_thread,
+            "enumerate": _enumerate_threads,
+            "active_count": _active_count,
         },
     )
-    yield from replacements_in(os, {"cpu_count": _cores, "process_cpu_count": _cores})
+    yield from replacements_in(os, {"cpu_count": _cpu_count, "process_cpu_count": _cpu_count})

@@ -92,6 +92,7 @@ class LiveHost(HostState):
         return task
 
     async def _run(self, task: LiveTask, async_fn: AsyncFunction, args: tuple[Any, ...]) -> None:
+        """Run a task in its cancel scope, and record its result."""
         HOST.set(self)
         try:
             with task.scope:
@@ -114,6 +115,7 @@ class LiveHost(HostState):
             self.spawn(self._boot, self.boot, tuple(self._dying), name="boot")
 
     async def _boot(self, boot: AsyncFunction, dying: tuple[LiveTask, ...]) -> None:
+        """Wait until the previous incarnation's tasks have ended, then boot."""
         for task in dying:
             await task.ended.wait()
         await boot()
@@ -125,7 +127,7 @@ class LiveHost(HostState):
         self.up = False
         self._crashes += 1
         self._on_resume.clear()
-        self._thaw()
+        self._unpause()
         self._tell("crash")
         for hook in tuple(self.on_crash):
             hook()
@@ -153,7 +155,7 @@ class LiveHost(HostState):
     def resume(self) -> None:
         """Resume the host's tasks."""
         if self.paused:
-            self._thaw()
+            self._unpause()
             self._tell("resume")
             self._call_resumed()
 
@@ -173,7 +175,7 @@ class LiveHost(HostState):
         if self._crashes != crashes:  # what was held is dropped
             await trio.lowlevel.checkpoint_if_cancelled()
 
-    def _thaw(self) -> None:
+    def _unpause(self) -> None:
         self.paused = False
         self._resumed.set()
         self._resumed = trio.Event()

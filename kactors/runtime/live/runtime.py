@@ -70,9 +70,9 @@ class LiveWaiter:
         await trio.lowlevel.checkpoint_if_cancelled()
         if self._value is _NOTHING:
             self._task = trio.lowlevel.current_task()
-            await trio.lowlevel.wait_task_rescheduled(self._abort)
+            await trio.lowlevel.wait_task_rescheduled(self._abort_wait)
 
-    def _abort(self, _: object) -> trio.lowlevel.Abort:
+    def _abort_wait(self, _: object) -> trio.lowlevel.Abort:
         self._task = None
         self._value = _GIVEN_UP
         return trio.lowlevel.Abort.SUCCEEDED

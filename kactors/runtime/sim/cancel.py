@@ -57,7 +57,7 @@ class SimCancelScope:
     def __init__(self, kernel: Kernel, deadline: float = math.inf, *, shield: bool = False) -> None:
         self._kernel = kernel
         # Only nan differs from itself: any other deadline costs no call.
-        self._deadline = deadline if deadline == deadline else _checked(deadline)  # noqa: PLR0124 - false for NaN
+        self._deadline = deadline if deadline == deadline else _require_not_nan(deadline)  # noqa: PLR0124 - false for NaN
         self._shield = shield
         self._cancel_called = False
         self._entry: Entry | None = None
@@ -112,7 +112,7 @@ class SimCancelScope:
         if task.scope is not self or self._kernel.task is not task:
             return self._leave_out_of_order(task, exc)
         task.scope = parent
-        self._unlink(parent)
+        self._detach_from_parent(parent)
         if exc is None or not self.cancelled or (parent.cancelled and not self._shield):
             return exc
         if isinstance(exc, Cancelled):
@@ -130,7 +130,7 @@ class SimCancelScope:
         if task.done or self._left or self._kernel.task is None:
             # A crashed host's task, or one whose world has ended; or a scope whose outer one
             # was left before it, which has been reported.
-            self._disarm()
+            self._cancel_timer()
             return exc
         if self._kernel.task is not task:
             by = f"by {self._kernel.task!r}, but was entered by {task!r}"
@@ -143,7 +143,7 @@ class SimCancelScope:
             assert parent is not None
             task.scope = parent
             self.cancel("left before the scopes inside it")
-            self._unlink(parent)
+            self._detach_from_parent(parent)
         error = RuntimeError(
             f"a cancel scope or nursery is left {by}: use `with` blocks, and do not yield "
             "inside of one, except from a context manager"
@@ -151,11 +151,11 @@ class SimCancelScope:
         error.__context__ = exc
         return error
 
-    def _unlink(self, parent: SimCancelScope) -> None:
+    def _detach_from_parent(self, parent: SimCancelScope) -> None:
         self._left = True
         parent.children.pop(self, None)
         if self._entry is not None:
-            self._disarm()
+            self._cancel_timer()
 
     @property
     def cancel_called(self) -> bool:
@@ -173,8 +173,8 @@ class SimCancelScope:
 
     @deadline.setter
     def deadline(self, value: float) -> None:
-        self._deadline = _checked(value)
-        self._disarm()
+        self._deadline = _require_not_nan(value)
+        self._cancel_timer()
         if self.task is not None and not self._left:
             self._arm()
             self.refresh()
@@ -194,7 +194,7 @@ class SimCancelScope:
         if not self._cancel_called:
             self._cancel_called = True
             self.reason = reason
-            self._disarm()
+            self._cancel_timer()
             self.refresh()
 
     def effective_deadline(self) -> float:
@@ -222,15 +222,15 @@ class SimCancelScope:
             self.reason = "deadline"
             return
         deadline_ns = first_ns_at(self._deadline)
-        self._entry = self._kernel.at_local(host, deadline_ns, SimCancelScope._expire, self)
+        self._entry = self._kernel.at_local(host, deadline_ns, SimCancelScope._on_deadline, self)
 
-    def _disarm(self) -> None:
+    def _cancel_timer(self) -> None:
         entry = self._entry
         if entry is not None:
             self._entry = None
             self._kernel.call_off(entry)
 
-    def _expire(self) -> None:
+    def _on_deadline(self) -> None:
         self._entry = None
         self.cancel("deadline")
 
@@ -278,7 +278,7 @@ def raise_as_it_was(error: BaseException) -> NoReturn:
         del error
 
 
-def _checked(deadline: float) -> float:
+def _require_not_nan(deadline: float) -> float:
     if deadline != deadline:  # noqa: PLR0124 - the quickest way to know nan
         raise ValueError("a deadline is a number of seconds, not nan")
     return deadline

@@ -35,7 +35,7 @@ def kill(task: Task) -> None:
 def clean_up(task: Task) -> None:
     """Close the coroutine of a killed task, without any effect of its ``finally`` blocks."""
     try:
-        _run_aside(task.host.kernel, task, lambda: _close(task.coroutine))
+        _run_aside(task.host.kernel, task, lambda: _force_close(task.coroutine))
     except (KeyboardInterrupt, SystemExit, StepTooLong):
         raise
     except BaseException:  # noqa: BLE001, S110 - a dead host's last words
@@ -75,7 +75,7 @@ def _run_aside(kernel: Kernel, task: Task, work: Callable[[], object]) -> None:
         kernel.discarding = discarding
 
 
-def _close(coroutine: Any) -> None:
+def _force_close(coroutine: Any) -> None:
     for _ in range(CLOSINGS_MAX):
         try:
             coroutine.close()

@@ -229,7 +229,7 @@ class SimHardware(Hardware):
         self._waiters = 0
         self._timer: Entry | None = None
         self._booted_ns = 0
-        host.on_crash.append(self._crash)
+        host.on_crash.append(self._on_crash)
 
     def start_process(self, name: str) -> Process:
         """See `Hardware.start_process`."""
@@ -244,7 +244,7 @@ class SimHardware(Hardware):
         """See `Hardware.process`."""
         return self._processes.get(name, UNLIMITED_PROCESS)
 
-    def _crash(self) -> None:
+    def _on_crash(self) -> None:
         for process in tuple(self._processes.values()):
             self._end(process)
         self._booted_ns = self.host.kernel.now_ns + 1

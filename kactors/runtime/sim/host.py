@@ -133,7 +133,7 @@ class SimHost(HostState):
             else:
                 clean_up(task)
         if kernel.awaited in doomed:
-            kernel.call_at(kernel.now_ns, _halt, kernel)
+            kernel.call_at(kernel.now_ns, _halt_kernel, kernel)
 
     def restart(self) -> None:
         """Start the next incarnation, which runs `boot` with the remaining data on the disk."""
@@ -179,5 +179,5 @@ class SimHost(HostState):
         return scope
 
 
-def _halt(kernel: Kernel) -> None:
+def _halt_kernel(kernel: Kernel) -> None:
     kernel.halt()

@@ -59,6 +59,7 @@ def heap_ranges(maps: str) -> list[range]:
 
 
 def _collapse(ranges: list[range]) -> None:
+    """Ask the kernel to back address ranges with huge pages."""
     import ctypes  # few runs get here
 
     madvise = ctypes.CDLL(None).madvise

@@ -138,15 +138,15 @@ class Kernel(EventQueue):
         try:
             task.send(None)
         except StopIteration as stop:
-            self._end(task, stop.value, None)
+            self._finish_task(task, stop.value, None)
         except RUN_ENDS as exc:
             task.failure = exc
             if task is self.awaited:
                 self.awaited = None  # the error ends the run, not the end of the task
-            self._end(task, None, None)
+            self._finish_task(task, None, None)
             raise
         except BaseException as exc:  # noqa: BLE001 - whatever a task raises goes to its owner
-            self._end(task, None, exc)
+            self._finish_task(task, None, exc)
         finally:
             self.task = None
 
@@ -171,7 +171,7 @@ class Kernel(EventQueue):
         task.unpark()
         self.step(task)
 
-    def _end(self, task: Task, value: Any, error: BaseException | None) -> None:
+    def _finish_task(self, task: Task, value: Any, error: BaseException | None) -> None:
         if not task.done:
             task.done = True
             task.value = value
@@ -236,7 +236,7 @@ class Kernel(EventQueue):
             if self.ready:
                 repeated += self._run_batch()
                 if repeated > repeated_max:
-                    self._stuck(repeated)
+                    self._raise_livelock(repeated)
                 continue
             if not heap and not self._refill():
                 return False
@@ -257,7 +257,7 @@ class Kernel(EventQueue):
             else:
                 repeated += 1
                 if repeated > repeated_max:
-                    self._stuck(repeated)
+                    self._raise_livelock(repeated)
             callback(argument)
 
     def _run_batch(self) -> int:
@@ -309,7 +309,7 @@ class Kernel(EventQueue):
         """Return a counter that increases with every task step and every event."""
         return self.steps + self.sequence
 
-    def _stuck(self, repeated: int) -> None:
+    def _raise_livelock(self, repeated: int) -> None:
         name = repr(self.ready[0]) if self.ready else "a task"
         raise LivelockError(self.now_ns, repeated, name)
 

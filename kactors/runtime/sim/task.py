@@ -105,9 +105,9 @@ class Task:
     def throw_when_resumed(self, error: BaseException) -> None:
         """Raise ``error`` in the task when it next runs."""
         self._error = error
-        self.send = self._throw
+        self.send = self._throw_pending_error
 
-    def _throw(self, _: None) -> object:
+    def _throw_pending_error(self, _: None) -> object:
         error, self._error = self._error, None
         assert error is not None
         self.send = self.coroutine.send

@@ -39,7 +39,7 @@ class Simulation:
     def __init__(self, seed: int = 0, **limits: Any) -> None:
         self.kernel = Kernel(seed, **limits)
         self.hosts: dict[str, SimHost] = {}
-        self._finalizer = weakref.finalize(self, _close, self.kernel, self.hosts)
+        self._finalizer = weakref.finalize(self, _close_world, self.kernel, self.hosts)
 
     @property
     def seed(self) -> int:
@@ -142,7 +142,7 @@ class Simulation:
         ]
 
 
-def _close(kernel: Kernel, hosts: dict[str, SimHost]) -> None:
+def _close_world(kernel: Kernel, hosts: dict[str, SimHost]) -> None:
     for host in hosts.values():
         host.close()
     kernel.close()

@@ -94,7 +94,7 @@ def _latest_error(view: View, since_s: float) -> str:
     return ""
 
 
-def _no_clients(view: View) -> str:
+def _missing_clients_message(view: View) -> str:
     if view.api_clients or view.operations:
         return ""
     return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
@@ -116,7 +116,7 @@ class ApiAnswers(Predicate):
 
     def missing(self, view: View) -> str:
         """Return how many requests were answered, and why not more."""
-        if none := _no_clients(view):
+        if none := _missing_clients_message(view):
             return none
         since_s = max(view.since_s, view.now_s - self.over_s)
         count = sum(
@@ -150,7 +150,7 @@ class NoWriteAcknowledged(Predicate):
 
     def missing(self, view: View) -> str:
         """Return the latest write that was acknowledged."""
-        if none := _no_clients(view):
+        if none := _missing_clients_message(view):
             return none
         for operation in _answered(view, view.now_s - self.over_s):
             if not isinstance(operation.action, Get) and operation.result is not False:

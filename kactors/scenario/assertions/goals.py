@@ -15,7 +15,7 @@ class _Goal:
     predicate: Predicate = attrs.field()
 
     @predicate.validator
-    def _check(self, attribute: object, value: object) -> None:
+    def _require_predicate(self, attribute: object, value: object) -> None:
         del attribute
         if not isinstance(value, Predicate):
             raise InvalidScenario(

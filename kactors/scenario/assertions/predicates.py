@@ -54,7 +54,7 @@ def _joined(separator: str, texts: Iterable[str]) -> str:
     return Undecided(joined) if any(isinstance(part, Undecided) for part in parts) else joined
 
 
-def _flat(predicates: tuple[Predicate, ...]) -> tuple[Predicate, ...]:
+def _predicate_tuple(predicates: tuple[Predicate, ...]) -> tuple[Predicate, ...]:
     return tuple(predicates)
 
 
@@ -62,7 +62,7 @@ def _flat(predicates: tuple[Predicate, ...]) -> tuple[Predicate, ...]:
 class AllOf(Predicate):
     """All of several predicates hold."""
 
-    predicates: tuple[Predicate, ...] = attrs.field(converter=_flat)
+    predicates: tuple[Predicate, ...] = attrs.field(converter=_predicate_tuple)
 
     def missing(self, view: View) -> str:
         """Return what is missing for each that does not hold."""
@@ -75,7 +75,7 @@ class AllOf(Predicate):
 class AnyOf(Predicate):
     """At least one of several predicates holds."""
 
-    predicates: tuple[Predicate, ...] = attrs.field(converter=_flat)
+    predicates: tuple[Predicate, ...] = attrs.field(converter=_predicate_tuple)
 
     def missing(self, view: View) -> str:
         """Return what is missing for each, if none holds."""
@@ -126,7 +126,11 @@ class Ready(Predicate):
             name = "desiredNumberScheduled" if kind == "daemonsets" else "replicas"
             part = "status" if kind == "daemonsets" else "spec"
             wanted = int(field(workload, part, name, default=1))
-        ready = self._ready_of_image(view, workload) if self.image else self._ready(kind, workload)
+        ready = (
+            self._ready_of_image(view, workload)
+            if self.image
+            else self._ready_count(kind, workload)
+        )
         if ready >= wanted:
             return ""
         image = f" with image {self.image}" if self.image else ""
@@ -152,7 +156,7 @@ class Ready(Predicate):
         return self.kind, None
 
     @staticmethod
-    def _ready(kind: str, workload: Object) -> int:
+    def _ready_count(kind: str, workload: Object) -> int:
         name = "numberReady" if kind == "daemonsets" else "readyReplicas"
         return int(field(workload, "status", name, default=0))
 

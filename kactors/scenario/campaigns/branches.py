@@ -105,7 +105,7 @@ class Branches:
         scenario = scenario.drawn(seed)
         environment, shared = self._environment, True
         if environment is None or not environment.suits(scenario, seed):
-            environment, shared = self._come_up(scenario, seed), False
+            environment, shared = self._boot_cluster(scenario, seed), False
         latest = self._latest(scenario, seed)
         if latest is not None:
             changes = _Changes(
@@ -135,7 +135,7 @@ class Branches:
         for branch in tuple(self.places):
             self.end(branch)
 
-    def _come_up(self, scenario: Scenario, seed: int) -> RunEnvironment:
+    def _boot_cluster(self, scenario: Scenario, seed: int) -> RunEnvironment:
         self._open.close()  # one cluster at a time
         self.places.clear()
         if self._copies_max:
@@ -182,11 +182,11 @@ class Branches:
             leaver = _Leaver(self._server.address, keep, moments)
         outcome = resume(environment, scenario, seed, leaver)
         if shared:
-            outcome = _without(outcome, environment.begun_s, environment.wall_s)
+            outcome = _minus_elapsed(outcome, environment.begun_s, environment.wall_s)
         return keep(outcome)
 
 
-def _without(outcome: Outcome, virtual_s: float, wall_s: float) -> Outcome:
+def _minus_elapsed(outcome: Outcome, virtual_s: float, wall_s: float) -> Outcome:
     return attrs.evolve(
         outcome, virtual_s=outcome.virtual_s - virtual_s, wall_s=outcome.wall_s - wall_s
     )
@@ -239,4 +239,4 @@ class _Leaver:
         self._moments, self._since_s = changes.moments, second
         virtual_s = course.environment.world.time
         course.replace(changes.made_to(course.scenario))
-        return self._keep(_without(course.go_on(), virtual_s, course.environment.wall_s))
+        return self._keep(_minus_elapsed(course.go_on(), virtual_s, course.environment.wall_s))

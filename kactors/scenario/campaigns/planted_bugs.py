@@ -152,7 +152,7 @@ def catching(
         yield missed
         yield missed
         return
-    path = folder / f"{planted.scenario.stem}_{_file_name(planted.id)}.py"
+    path = folder / f"{planted.scenario.stem}_{_safe_file_name(planted.id)}.py"
     faults = len(failure.scenario.plan)
 
     def keep(outcome: Outcome) -> Catch:
@@ -252,5 +252,5 @@ def _cpu_s() -> float:
     return times.user + times.system + times.children_user + times.children_system
 
 
-def _file_name(text: str) -> str:
+def _safe_file_name(text: str) -> str:
     return "".join(character if character.isalnum() else "_" for character in text)

@@ -102,7 +102,7 @@ def shrink(
     search = Search(outcome.scenario, outcome, again, runs_max - 1)
     complete = True
     try:
-        _search(search, minimise, lambda smaller: attempt(smaller, seed).signature)
+        _run_shrink_passes(search, minimise, lambda smaller: attempt(smaller, seed).signature)
     except KeyboardInterrupt:
         complete = False
     return Shrunk(search.found.scenario, search.found, runs_max - search.left, complete)
@@ -115,7 +115,7 @@ _PARTS: Final = (
 )
 
 
-def _search(
+def _run_shrink_passes(
     search: Search[Scenario, Outcome], minimise: Minimise, signature_of: Callable[[Scenario], str]
 ) -> None:
     _drop(search, minimise, lambda best: best.plan.faults, _with("faults", FaultPlan))
@@ -217,7 +217,9 @@ def _unless_missed(
             is_caused_by_faults = True
         elif not search.best.plan.faults and not search.best.script:
             # It fails without faults anyway: then in the same words.
-            is_caused_by_faults = _words(search.found) == _words(failure)
+            is_caused_by_faults = _violation_without_numbers(
+                search.found
+            ) == _violation_without_numbers(failure)
         elif search.left > 0:
             search.left -= 1
             calm = attrs.evolve(search.best, faults=FaultPlan(), script=())
@@ -228,7 +230,7 @@ def _unless_missed(
             search.best, search.found = best, failure
 
 
-def _words(outcome: Outcome) -> str:
+def _violation_without_numbers(outcome: Outcome) -> str:
     return re.sub(r"\d+", "0", outcome.violations[0].text)
 
 

@@ -14,10 +14,10 @@ Feature = tuple[str | int, ...]
 
 def features_of(environment: RunEnvironment) -> frozenset[Feature]:
     """Return the features of the present state of a cluster."""
-    return frozenset(_features(environment))
+    return frozenset(_state_features(environment))
 
 
-def _features(environment: RunEnvironment) -> Iterator[Feature]:
+def _state_features(environment: RunEnvironment) -> Iterator[Feature]:
     probes = environment.world.probes
     if probes is not None:
         yield from (("probe", name) for name, hits in probes.hits.items() if hits)

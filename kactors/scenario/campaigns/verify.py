@@ -97,7 +97,7 @@ def fingerprints(
             child.stdin.flush()
             inputs.append(child.stdin)  # stays open: its end would end the child
             child.stdin = None
-        return [_read(child.communicate()[0], path) for child in children]
+        return [_parse_fingerprint(child.communicate()[0], path) for child in children]
     finally:
         for child in children:
             child.kill()
@@ -107,7 +107,7 @@ def fingerprints(
             pipe.close()
 
 
-def _read(text: str, path: Path) -> Fingerprint:
+def _parse_fingerprint(text: str, path: Path) -> Fingerprint:
     try:
         report: dict[str, Any] = json.loads(text)
     except ValueError:
@@ -126,7 +126,7 @@ def _read(text: str, path: Path) -> Fingerprint:
     )
 
 
-def _answer(asked: dict[str, Any]) -> dict[str, Any]:
+def _fingerprint_report(asked: dict[str, Any]) -> dict[str, Any]:
     keep = None if asked["keep"] is None else (asked["keep"][0], asked["keep"][1])
     try:
         loaded = load(Path(asked["path"]), asked.get("images", ()))
@@ -242,4 +242,4 @@ if __name__ == "__main__":
     leave_signals_to_parent()
     asked = json.loads(sys.stdin.readline())
     end_with_parent(sys.stdin.fileno())
-    json.dump(_answer(asked), sys.stdout)
+    json.dump(_fingerprint_report(asked), sys.stdout)

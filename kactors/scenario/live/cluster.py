@@ -154,9 +154,9 @@ class LiveCluster:
         self.world = _World(self, {**hosts, ADMIN_HOST: _Outside(machine, self.main)}, seed)
         self.truth = LiveTruth(lambda: self.world.now_ns)
         self.observer = LiveObserver(self.truth, machine.clock.monotonic_ns)
-        control.on_change.append(self._changed)
+        control.on_change.append(self._on_host_event)
 
-    def _changed(self, host: str, event: str) -> None:
+    def _on_host_event(self, host: str, event: str) -> None:
         if event == "crash":
             self.observer.forget(host)
         for listener in self.world.hosts[host].machine.on_change:
@@ -203,6 +203,7 @@ async def call_service(traffic: Traffic, source: str, truth: LiveTruth) -> None:
 
 
 async def _call(traffic: Traffic, source: str, truth: LiveTruth) -> None:
+    """Call the traffic's target once, and record the outcome."""
     target, began_s = traffic.target, traffic.now()
     outcome, ticket = CallOutcome.TIMED_OUT, traffic.begin()
     name, _, namespace = target.name.partition(".")

@@ -72,7 +72,7 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
     script = [step for step in scenario.script if not isinstance(step, EtcdStep)]
     left_out += [f"{step!r}: etcd is changed through its own interface" for step in scenario.script
                  if isinstance(step, EtcdStep)]  # fmt: skip
-    left_out += list(_others(scenario))
+    left_out += list(_unsupported_parts(scenario))
     changes: dict[str, Any] = {
         "faults": FaultPlan(tuple(faults)), "goals": tuple(goals), "script": tuple(script),
         "controllers": (), "plugins": (), "programs": (), "clients": (), "load": (),
@@ -84,7 +84,7 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
     return attrs.evolve(scenario, **changes), left_out
 
 
-def _others(scenario: Scenario) -> Iterator[str]:
+def _unsupported_parts(scenario: Scenario) -> Iterator[str]:
     for name in ("controllers", "plugins", "programs", "clients", "load"):
         if getattr(scenario, name):
             yield f"{name}: they run on simulated hosts"

@@ -78,23 +78,23 @@ class LiveTruth:
     async def follow(self, informers: SharedInformerFactory) -> None:
         """Start to watch all resources; return when their objects were read."""
         for resource in _RESOURCES:
-            put, gone = partial(self._put, resource), partial(self._gone, resource)
-            changed = partial(self._changed_to, resource)
+            put, gone = partial(self._on_added, resource), partial(self._on_deleted, resource)
+            changed = partial(self._on_updated, resource)
             informers.informer(resource).add_handler(
                 ResourceEventHandlerFuncs(add=put, update=changed, delete=gone)
             )
         await informers.wait_for_cache_sync()
 
-    def _put(self, resource: str, obj: Object) -> None:
-        self._note(resource, obj, obj)
+    def _on_added(self, resource: str, obj: Object) -> None:
+        self._record_change(resource, obj, obj)
 
-    def _changed_to(self, resource: str, _old: Object, new: Object) -> None:
-        self._note(resource, new, new)
+    def _on_updated(self, resource: str, _old: Object, new: Object) -> None:
+        self._record_change(resource, new, new)
 
-    def _gone(self, resource: str, obj: Object) -> None:
-        self._note(resource, obj, None)
+    def _on_deleted(self, resource: str, obj: Object) -> None:
+        self._record_change(resource, obj, None)
 
-    def _note(self, resource: str, obj: Object, after: Object | None) -> None:
+    def _record_change(self, resource: str, obj: Object, after: Object | None) -> None:
         name = namespace_of(obj), name_of(obj)
         before = self._objects[resource].pop(name, None)
         if after is not None:

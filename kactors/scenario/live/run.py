@@ -210,6 +210,7 @@ class _Run:
         return outcomes[0]
 
     async def _work(self, supervisor: Supervisor) -> Outcome:
+        """Run the scenario against the live cluster, and return its outcome."""
         settings, scenario = self._data.settings(), self._scenario
         token = identities.admin_token(self._data.pki)
         config = ClientConfig(replicas=apiservers(settings.topology), token=token)
@@ -300,7 +301,7 @@ def as_real(obj: Object, given: Images | None = None) -> Object:
     return converted
 
 
-def _images(scenario: Scenario) -> Iterator[str]:
+def _image_names(scenario: Scenario) -> Iterator[str]:
     applied = [manifest for step in scenario.script if isinstance(step, Apply)
                for manifest in step.manifests]  # fmt: skip
     for obj in (*scenario.workload, *applied):
@@ -314,7 +315,7 @@ def write_images(directory: Path, scenario: Scenario) -> None:
     """Write the archives of a scenario's images, and one with busybox for all other names."""
     add_archives(directory, scenario.images)
     supplied = load_images(scenario.images)
-    others = (name for name in _images(scenario) if supplied.find(name) is None)
+    others = (name for name in _image_names(scenario) if supplied.find(name) is None)
     names: Iterable[str] = dict.fromkeys(map(full_reference, others))
     if not names:
         return

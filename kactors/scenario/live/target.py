@@ -190,7 +190,7 @@ class LiveRules:
         if self.packets is not None and has_live_form(rule):
             self.packets.set(owner, source, target, rule)
             return
-        wanted = DesiredRule(owner, self._names(source), self._names(target), rule)
+        wanted = DesiredRule(owner, self._host_names(source), self._host_names(target), rule)
         self.control.desired.rules.append(wanted)
         self.main.call(self.control.desired.changed)
 
@@ -215,7 +215,7 @@ class LiveRules:
         packets = 0 if self.packets is None else self.packets.felt(owner)
         return packets + self.control.felt(owner)
 
-    def _names(self, hosts: Hosts) -> tuple[str, ...]:
+    def _host_names(self, hosts: Hosts) -> tuple[str, ...]:
         if hosts == ANY:
             return self.hosts
         return (hosts,) if isinstance(hosts, str) else tuple(sorted(hosts))

@@ -104,6 +104,7 @@ class LoadRunner:
         self.refuse(InvalidScenario(text, literal=self.load.name))
 
     async def _run(self) -> None:
+        """Start and stop the load's clients until the load ends."""
         load = self.load
         await sleep(load.start_s)
         target = await self._prepare()
@@ -226,7 +227,7 @@ class _Client:
                 if isinstance(load, Watchers):
                     log.served.setdefault(self.key, False)
                 try:
-                    await self._act(load)
+                    await self._make_request(load)
                 except _WRONG as problem:
                     self.runner.wrong(problem)
                     return
@@ -239,7 +240,7 @@ class _Client:
                     backoff.reset()
                     await sleep(max(0.0, begun + period_s - current_time()))
 
-    async def _act(self, load: Load) -> None:
+    async def _make_request(self, load: Load) -> None:
         begun, log = current_time(), self.runner.log
         if isinstance(load, Writers):
             await self._write(load)
@@ -266,7 +267,7 @@ class _Client:
         system = self.cluster.world.hosts[host].system
         return system.ref(Address(self.replica, APISERVER), source=source)
 
-    def _query(self, load: Readers) -> dict[str, str]:
+    def _query_of(self, load: Readers) -> dict[str, str]:
         query = {DISCARD: "protobuf" if load.protobuf else "json"}
         if load.label_selector:
             query["labelSelector"] = load.label_selector
@@ -276,7 +277,7 @@ class _Client:
 
     async def _list(self, load: Readers, *, cached: bool, limit: int) -> int:
         """List the resource; return the revision. Raises: `ApiError`, `RequestError`."""
-        query = self._query(load)
+        query = self._query_of(load)
         if cached:
             query["resourceVersion"] = "0"
         if limit:
@@ -291,7 +292,7 @@ class _Client:
 
     async def _watch(self, load: Watchers) -> None:
         """Read one watch to its end. Raises: `ApiError`, `RequestError`."""
-        query = self._query(load)
+        query = self._query_of(load)
         query |= {"resourceVersion": str(self.revision), "allowWatchBookmarks": "true"}
         request = ApiWatch(*self.target.names, load.namespace, query, self.token, confirm=True)
         async with self._connection().open_stream(request) as batches:
@@ -313,14 +314,14 @@ class _Client:
         if name := manifest["metadata"].get("name"):
             patch = {"metadata": {"annotations": {"write": f"{self.number}.{self.writes}"}}}
             try:
-                await self._send("patch", namespace, name, patch)
+                await self._send_request("patch", namespace, name, patch)
             except NotFound:
                 pass
             else:
                 return
-        await self._send("create", namespace, "", load.padded)
+        await self._send_request("create", namespace, "", load.padded)
 
-    async def _send(self, verb: str, namespace: str, name: str, body: Object) -> None:
+    async def _send_request(self, verb: str, namespace: str, name: str, body: Object) -> None:
         request = ApiRequest(
             verb,
             *self.target.names,

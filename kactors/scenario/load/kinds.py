@@ -27,7 +27,7 @@ _PAUSE_MIN_S: Final = 0.01
 _PADDING_MAX: Final = 1_500_000
 
 
-def _number(least: float, most: float = inf, *, whole: bool = False) -> Any:
+def _number_validator(least: float, most: float = inf, *, whole: bool = False) -> Any:
     def check(instance: Any, attribute: "attrs.Attribute[float]", value: object) -> None:
         kinds = int if whole else (int, float)
         if not isinstance(value, kinds) or not least <= value <= most or value == inf:
@@ -62,16 +62,22 @@ class Load:
     """
 
     name: str = attrs.field()
-    count: int = attrs.field(default=1, kw_only=True, validator=_number(1, COUNT_MAX, whole=True))
-    pods_of: str = attrs.field(default="", kw_only=True)
-    start_s: float = attrs.field(default=0.0, kw_only=True, validator=_number(0))
-    until_s: float | None = attrs.field(
-        default=None, kw_only=True, validator=attrs.validators.optional(_number(0))
+    count: int = attrs.field(
+        default=1, kw_only=True, validator=_number_validator(1, COUNT_MAX, whole=True)
     )
-    ramp_s: float = attrs.field(default=0.0, kw_only=True, validator=_number(0))
-    timeout_s: float = attrs.field(default=60.0, kw_only=True, validator=_number(_PAUSE_MIN_S))
-    retry_s: float = attrs.field(default=1.0, kw_only=True, validator=_number(_PAUSE_MIN_S))
-    backoff_s: float = attrs.field(default=0.0, kw_only=True, validator=_number(0))
+    pods_of: str = attrs.field(default="", kw_only=True)
+    start_s: float = attrs.field(default=0.0, kw_only=True, validator=_number_validator(0))
+    until_s: float | None = attrs.field(
+        default=None, kw_only=True, validator=attrs.validators.optional(_number_validator(0))
+    )
+    ramp_s: float = attrs.field(default=0.0, kw_only=True, validator=_number_validator(0))
+    timeout_s: float = attrs.field(
+        default=60.0, kw_only=True, validator=_number_validator(_PAUSE_MIN_S)
+    )
+    retry_s: float = attrs.field(
+        default=1.0, kw_only=True, validator=_number_validator(_PAUSE_MIN_S)
+    )
+    backoff_s: float = attrs.field(default=0.0, kw_only=True, validator=_number_validator(0))
     admin: bool = attrs.field(default=False, kw_only=True)
 
     @name.validator
@@ -142,9 +148,13 @@ class Listers(Readers):
         page_size: the number of objects in each response from etcd; 0 for one response.
     """
 
-    period_s: float = attrs.field(default=60.0, kw_only=True, validator=_number(_PAUSE_MIN_S))
+    period_s: float = attrs.field(
+        default=60.0, kw_only=True, validator=_number_validator(_PAUSE_MIN_S)
+    )
     cached: bool = attrs.field(default=True, kw_only=True)
-    page_size: int = attrs.field(default=0, kw_only=True, validator=_number(0, whole=True))
+    page_size: int = attrs.field(
+        default=0, kw_only=True, validator=_number_validator(0, whole=True)
+    )
 
 
 @attrs.frozen(repr=False)
@@ -165,9 +175,11 @@ class Writers(Load):
     """
 
     manifest: Object = attrs.field()
-    period_s: float = attrs.field(default=1.0, kw_only=True, validator=_number(_PAUSE_MIN_S))
+    period_s: float = attrs.field(
+        default=1.0, kw_only=True, validator=_number_validator(_PAUSE_MIN_S)
+    )
     padding_bytes: int = attrs.field(
-        default=0, kw_only=True, validator=_number(0, _PADDING_MAX, whole=True)
+        default=0, kw_only=True, validator=_number_validator(0, _PADDING_MAX, whole=True)
     )
 
     @manifest.validator

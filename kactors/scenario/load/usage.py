@@ -57,12 +57,12 @@ class _Master:
         available_s = (hardware.updated_ns - since_ns) / 1e9 * hardware.cores
         cpu = (hardware.busy_s - busy_s) / available_s if available_s else 0.0
         peak_bytes, hardware.peak_bytes = hardware.peak_bytes, hardware.used_bytes
-        self._follow_cores(now_ns, saturated=cpu >= _SATURATED)
-        self._follow_kills(now_ns, serving=serving)
+        self._track_saturation(now_ns, saturated=cpu >= _SATURATED)
+        self._track_oom_kills(now_ns, serving=serving)
         hardware.demand.clear()
         return MasterSample(round(cpu, 3), round(peak_bytes / 2**30, 3))
 
-    def _follow_cores(self, now_ns: int, *, saturated: bool) -> None:
+    def _track_saturation(self, now_ns: int, *, saturated: bool) -> None:
         hardware, period = self._hardware, self._saturation
         if not saturated:
             if period is not None:
@@ -79,7 +79,7 @@ class _Master:
         if period.seconds == _SECONDS_MIN:
             self._periods.append(period)
 
-    def _follow_kills(self, now_ns: int, *, serving: bool) -> None:
+    def _track_oom_kills(self, now_ns: int, *, serving: bool) -> None:
         kills = self._hardware.kills
         for kill in kills[self._kills :]:
             if self._restart is not None:

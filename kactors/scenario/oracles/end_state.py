@@ -106,15 +106,15 @@ class SameEnd(EndRecorder):
             self.differences = self.references.differences(self.state)
         lost = [difference.text for difference in self.differences if difference.topic == "data"]
         if lost:
-            self.object_to("data was deleted", f"Data was deleted: {_listed(lost)}")
+            self.object_to("data was deleted", f"Data was deleted: {_join_first_few(lost)}")
         elif self.differences:
             text = (
                 "The cluster did not end as it does without faults, though it had time to recover"
             )
-            listing = _listed([difference.text for difference in self.differences])
+            listing = _join_first_few([difference.text for difference in self.differences])
             self.object_to("the end differs from that without faults", f"{text}: {listing}")
 
 
-def _listed(texts: list[str]) -> str:
+def _join_first_few(texts: list[str]) -> str:
     more = f"; and {len(texts) - _SHOWN_MAX} more" if len(texts) > _SHOWN_MAX else ""
     return "; ".join(texts[:_SHOWN_MAX]) + more

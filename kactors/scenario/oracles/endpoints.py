@@ -32,21 +32,21 @@ class EndpointsMatch(Oracle):
         """Return whether a core node's proxy is outdated, as after a disconnection."""
         return any(
             self._stale_table(service, self._slices_of(namespace, name))
-            for namespace, name, service in self._services()
+            for namespace, name, service in self._services_with_selector()
         )
 
     def finish(self, *, converged: bool) -> None:
         """Compare the ready pods with the EndpointSlices and proxy tables of core nodes."""
         if not converged:
             return
-        for namespace, name, service in self._services():
+        for namespace, name, service in self._services_with_selector():
             slices = self._slices_of(namespace, name)
             self._compare_pods(namespace, name, service, slices)
             stale = self._stale_table(service, slices)
             if stale:
                 self.object_to("a proxy is behind for good", stale)
 
-    def _services(self) -> Iterator[tuple[str, str, Object]]:
+    def _services_with_selector(self) -> Iterator[tuple[str, str, Object]]:
         for (namespace, name), service in self.scene.truth.objects("services").items():
             if field(service, "spec", "selector"):
                 yield namespace, name, service
@@ -98,7 +98,7 @@ class EndpointsMatch(Oracle):
         if not _PROXIED.matches(labels_of(service)):
             return ""
         wanted = {
-            name_of(endpoint_slice): _addresses([endpoint_slice]) for endpoint_slice in slices
+            name_of(endpoint_slice): _ready_addresses([endpoint_slice]) for endpoint_slice in slices
         }
         for node, table in self.scene.cluster.observer.proxy_tables().items():
             if node not in self.scene.core:
@@ -110,15 +110,15 @@ class EndpointsMatch(Oracle):
                     f"{name_of(service)}; kube-proxy should have written one for each"
                 )
             known = {
-                name_of(endpoint_slice): _addresses([endpoint_slice])
+                name_of(endpoint_slice): _ready_addresses([endpoint_slice])
                 for rule in rules
                 for endpoint_slice in rule.slices
             }
             if rules and known != wanted:
                 return (
                     f"Node {node} has an outdated rule for Service {name_of(service)}: it "
-                    f"sends traffic to {_listed(known)}, and the EndpointSlices list "
-                    f"{_listed(wanted)}; kube-proxy should have taken over the change"
+                    f"sends traffic to {_addresses_text(known)}, and the EndpointSlices list "
+                    f"{_addresses_text(wanted)}; kube-proxy should have taken over the change"
                 )
         return ""
 
@@ -131,12 +131,12 @@ class EndpointsMatch(Oracle):
         return f"{address}, which no pod has"
 
 
-def _listed(slices: dict[str, list[str]]) -> str:
+def _addresses_text(slices: dict[str, list[str]]) -> str:
     addresses = [address for addresses in slices.values() for address in addresses]
     return ", ".join(addresses[:3]) + (" ..." if len(addresses) > 3 else "") or "no address"
 
 
-def _addresses(slices: list[Object]) -> list[str]:
+def _ready_addresses(slices: list[Object]) -> list[str]:
     return sorted(
         address for endpoint in ready_endpoints(slices) for address in endpoint["addresses"]
     )

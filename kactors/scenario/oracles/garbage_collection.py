@@ -33,10 +33,10 @@ class GarbageCollection(Oracle):
         #: uid -> the object, for all that exist and have been seen to change.
         self._living: dict[str, Object] = {}
         self._deleted: OrderedDict[tuple[str, str, str], Object] = OrderedDict()
-        scene.truth.on_change.append(self._changed)
-        scene.cluster.observer.on_made.append(self._made)
+        scene.truth.on_change.append(self._on_change)
+        scene.cluster.observer.on_made.append(self._on_actor_created)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         if change.before is not None:
             self._living.pop(uid_of(change.before), None)
         if change.after is not None:
@@ -48,12 +48,12 @@ class GarbageCollection(Oracle):
             if len(self._deleted) > _REMEMBERED:
                 self._deleted.popitem(last=False)
 
-    def _made(self, host: str, actor: Actor) -> None:
+    def _on_actor_created(self, host: str, actor: Actor) -> None:
         del host
         if isinstance(actor, ApiServer):
-            actor.audit.append(self._answered)
+            actor.audit.append(self._check_delete_request)
 
-    def _answered(self, user: User, request: ApiRequest, response: ApiResponse) -> None:
+    def _check_delete_request(self, user: User, request: ApiRequest, response: ApiResponse) -> None:
         if request.verb != "delete" or response.code >= 300 or user.name != _COLLECTOR:
             return
         key = (request.resource, request.namespace, request.name)

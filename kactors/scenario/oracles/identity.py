@@ -21,9 +21,9 @@ class OneIdentity(Oracle):
         super().__init__(scene)
         #: namespace and name of every pod that ever belonged to a StatefulSet.
         self._stateful: dict[tuple[str, str], None] = {}
-        scene.truth.on_change.append(self._changed)
+        scene.truth.on_change.append(self._on_change)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         if change.resource == "pods" and change.before is None and change.after is not None:
             owner = owner_of_controller(change.after)
             if owner is not None and owner.get("kind") == "StatefulSet":

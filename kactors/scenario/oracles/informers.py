@@ -35,9 +35,9 @@ class Informers(Oracle):
         self._listened: dict[SharedInformer, None] = {}
         #: (resource, key) -> true time of the latest change.
         self._changed_ns: dict[tuple[str, str], int] = {}
-        scene.truth.on_change.append(self._changed)
+        scene.truth.on_change.append(self._on_change)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         obj = change.after or change.before
         assert obj is not None, "a change of nothing"
         self._changed_ns[change.resource, key_of(obj)] = change.at_ns
@@ -88,7 +88,7 @@ class Informers(Oracle):
             if mine != true and self._changed_ns.get((plural, key), 0) < late_ns:
                 subject = thing(plural, *split_key(key))
                 seconds = _UNDER_WAY_NS / 1e9
-                held, stored = _held(subject, mine), _stored(subject, true)
+                held, stored = _cached_text(subject, mine), _stored_text(subject, true)
                 return f"{held}, though for more than {seconds:g} s {stored}"
         return ""
 
@@ -107,17 +107,23 @@ class Informers(Oracle):
         }
 
 
-def _held(subject: str, revision: int | None) -> str:
+def _cached_text(subject: str, revision: int | None) -> str:
     return (
-        f"its copy lacks {subject}" if revision is None else f"it has {subject} of {_at(revision)}"
+        f"its copy lacks {subject}"
+        if revision is None
+        else f"it has {subject} of {_revision_text(revision)}"
     )
 
 
-def _stored(subject: str, revision: int | None) -> str:
-    return f"{subject} has been gone" if revision is None else f"{_at(revision)} has been stored"
+def _stored_text(subject: str, revision: int | None) -> str:
+    return (
+        f"{subject} has been gone"
+        if revision is None
+        else f"{_revision_text(revision)} has been stored"
+    )
 
 
-def _at(revision: int) -> str:
+def _revision_text(revision: int) -> str:
     return f"revision {revision}"
 
 
@@ -139,18 +145,18 @@ class _Order:
     def on_add(self, obj: Object, *, is_in_initial_list: bool) -> None:
         """Compare the revision with the last known one of this name."""
         del is_in_initial_list
-        self._compare(obj, self._gone.pop(key_of(obj), 0))
+        self._check_not_older(obj, self._gone.pop(key_of(obj), 0))
 
     def on_update(self, old: Object, new: Object) -> None:
         """Compare the revision with the last known one."""
-        self._compare(new, revision_of(old))
+        self._check_not_older(new, revision_of(old))
 
     def on_delete(self, obj: Object, *, final_state_unknown: bool) -> None:
         """Store the revision of the deletion, or the last known one."""
         del final_state_unknown
         self._gone[key_of(obj)] = revision_of(obj)
 
-    def _compare(self, obj: Object, before: int) -> None:
+    def _check_not_older(self, obj: Object, before: int) -> None:
         if revision_of(obj) < before:
             self.oracle.object_to(
                 "an informer goes back in time",

@@ -22,9 +22,9 @@ class JobCompletions(Oracle):
         super().__init__(scene)
         #: uid of a Job -> uids of its pods that were seen to succeed.
         self._succeeded: dict[str, dict[str, None]] = {}
-        scene.truth.on_change.append(self._changed)
+        scene.truth.on_change.append(self._on_change)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         obj = change.after
         if obj is None:
             return
@@ -33,9 +33,9 @@ class JobCompletions(Oracle):
             if owner is not None and owner.get("kind") == "Job":
                 self._succeeded.setdefault(owner["uid"], {})[uid_of(obj)] = None
         elif change.resource == "jobs":
-            self._check(change.name, obj)
+            self._check_completions(change.name, obj)
 
-    def _check(self, name: str, job: Object) -> None:
+    def _check_completions(self, name: str, job: Object) -> None:
         counted = field(job, "status", "succeeded", default=0)
         seen = len(self._succeeded.get(uid_of(job), {}))
         wanted = field(job, "spec", "completions")

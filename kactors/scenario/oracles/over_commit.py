@@ -22,7 +22,7 @@ class _Load:
     pods: dict[str, Resources] = attrs.field(factory=dict)
 
 
-def _amounts(resources: Resources) -> dict[str, int]:
+def _amounts_by_name(resources: Resources) -> dict[str, int]:
     return {
         "cpu": resources.cpu_milli,
         "memory": resources.memory_bytes,
@@ -44,23 +44,23 @@ class OverCommit(Oracle):
         super().__init__(scene)
         self._loads: dict[str, _Load] = {}
         self._reported: dict[str, None] = {}
-        scene.truth.on_change.append(self._changed)
+        scene.truth.on_change.append(self._on_change)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         if change.resource != "pods":
             return
         if change.before is not None:
-            self._remove(change.before)
+            self._remove_pod(change.before)
         if change.after is not None:
-            self._add(change.after)
+            self._add_pod(change.after)
 
-    def _remove(self, pod: Object) -> None:
+    def _remove_pod(self, pod: Object) -> None:
         load = self._loads.get(field(pod, "spec", "nodeName", default=""))
         asked = None if load is None else load.pods.pop(uid_of(pod), None)
         if load is not None and asked is not None:
-            load.amounts.subtract(_amounts(asked))
+            load.amounts.subtract(_amounts_by_name(asked))
 
-    def _add(self, pod: Object) -> None:
+    def _add_pod(self, pod: Object) -> None:
         node = field(pod, "spec", "nodeName", default="")
         if not node or field(pod, "status", "phase") in _FINAL:
             return
@@ -68,17 +68,17 @@ class OverCommit(Oracle):
         asked, _, _ = pod_requests(pod["spec"])
         fresh = uid_of(pod) not in load.pods
         load.pods[uid_of(pod)] = asked
-        load.amounts.update(_amounts(asked))
+        load.amounts.update(_amounts_by_name(asked))
         if fresh:
-            self._check(node, load, pod)
+            self._check_node(node, load, pod)
 
-    def _check(self, node: str, load: _Load, pod: Object) -> None:
+    def _check_node(self, node: str, load: _Load, pod: Object) -> None:
         node_object = self.scene.truth.get("nodes", "", node)
         if node_object is None or node in self._reported:
             return
         room = resources_of(field(node_object, "status", "allocatable", default={}))
         asked = {**load.amounts, "pods": len(load.pods)}
-        has = {**_amounts(room), "pods": room.pods}
+        has = {**_amounts_by_name(room), "pods": room.pods}
         over = [name for name, amount in asked.items() if amount > has.get(name, 0)]
         if over:
             self._reported[node] = None

@@ -40,9 +40,9 @@ class WatchCaches(Oracle):
         #: (replica, resource) -> how many changes it had been given, and up to which revision.
         self._checked: dict[tuple[str, str], tuple[object, int, int]] = {}
         self._latest: deque[Change] = deque()
-        scene.truth.on_change.append(self._changed)
+        scene.truth.on_change.append(self._on_change)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         if change.resource not in self._prefixes:
             return  # custom resources have caches of their own, which are not compared
         key = key_of(self._prefixes[change.resource], change.namespace, change.name)
@@ -58,19 +58,19 @@ class WatchCaches(Oracle):
             if replica.ready:
                 for resource in REGISTRY:
                     cache = replica.backend.cache_of(resource)
-                    self._compare(host, resource.plural, cache)
+                    self._compare_with_history(host, resource.plural, cache)
 
-    def _compare(self, host: str, plural: str, cache: WatchCache) -> None:
+    def _compare_with_history(self, host: str, plural: str, cache: WatchCache) -> None:
         cache_key = (host, plural)
         known, version, seen = self._checked.get(cache_key, (None, -1, 0))
         if known is cache and cache.version == version:
             return
         since = max(cache.floor, seen if known is cache else 0)
-        reported = [_told(event) for event in cache.since(since)]
+        reported = [_event_of(event) for event in cache.since(since)]
         last = reported[-1][0] if reported else since
         history = self._history[plural]
-        begin = bisect_right(history, since, key=_revision)
-        happened = history[begin : bisect_right(history, last, key=_revision)]
+        begin = bisect_right(history, since, key=_revision_of)
+        happened = history[begin : bisect_right(history, last, key=_revision_of)]
         # What began and ended within one revision may be left out; nothing here does that.
         if reported != happened:
             self.object_to(
@@ -127,13 +127,13 @@ class WatchCaches(Oracle):
         return ""
 
 
-def _told(change: Remembered) -> _Told:
+def _event_of(change: Remembered) -> _Told:
     entry = change.after or change.before
     assert entry is not None, "a change of nothing"
     return change.revision, entry.key, change.after is not None
 
 
-def _revision(event: _Told) -> int:
+def _revision_of(event: _Told) -> int:
     return event[0]
 
 

@@ -154,7 +154,7 @@ class _Campaign:
                 if monotonic() >= self.deadline:
                     return
                 begun.append((prepared, perturbed))
-                yield partial(self._run, prepared, perturbed)
+                yield partial(self._run_trial, prepared, perturbed)
 
         with closing(in_copies(functions(), self.processes)) as results:
             for number, trial in results:
@@ -238,15 +238,15 @@ class _Campaign:
             raise InvalidScenario(f"the process of {name} without faults {trial.why}")
         if trial.outcome.signature not in {"", "program: panics"}:
             text = f"{name} does not hold even without faults: {trial.outcome.violations[0].text}"
-            raise InvalidScenario(text + _last_lines(trial))
+            raise InvalidScenario(text + _log_tail(trial))
         if workload.needs_writes and not (trial.observed.writes or trial.outcome.violations):
             text = f"{stage.name} changes nothing in {name}: check its rights and its namespace"
-            raise InvalidScenario(text + _last_lines(trial))
+            raise InvalidScenario(text + _log_tail(trial))
         if replicas and len({write.host for write, _ in trial.observed.writes}) > 1:
             raise InvalidScenario(f"both replicas in {name} write: they may have one identity")
         return trial, [*trial.ends, *(end if isinstance(end, EndState) else None for end in varied)]
 
-    def _run(self, prepared: _Prepared, perturbed: Perturbed) -> Trial:
+    def _run_trial(self, prepared: _Prepared, perturbed: Perturbed) -> Trial:
         faultless = prepared.workload.scenario
         chaos_s = max(faultless.chaos_s, perturbed.chaos_s)
         scenario = attrs.evolve(faultless, faults=perturbed.plan, chaos_s=chaos_s)
@@ -287,7 +287,7 @@ class _Campaign:
         if monotonic() >= self.deadline or not faults:
             return False
         perturbed = attrs.evolve(finding.perturbed, plan=FaultPlan(faults))
-        trial = in_copy(partial(self._run, prepared, perturbed))
+        trial = in_copy(partial(self._run_trial, prepared, perturbed))
         if isinstance(trial, Death) or trial.outcome.signature != finding.outcome.signature:
             return False
         evidence = evidence_of(perturbed, trial, prepared.observed)
@@ -343,7 +343,7 @@ def _with_second_replica(prepared: _Prepared, name: str) -> Workload | None:
     return Workload(double, prepared.workload.since_s)
 
 
-def _last_lines(trial: Trial) -> str:
+def _log_tail(trial: Trial) -> str:
     return "".join(f"\n  {text[:300]}" for _, text in readable(trial.observed.log)[-_LAST_LINES:])
 
 

@@ -105,12 +105,12 @@ def evidence_of(perturbed: Perturbed, trial: Trial, faultless: Observed) -> Evid
             event for event in observed.events if (event.title, event.effect) == (title, "deleted")
         ]
         at_s = next((deletion.at_s for deletion in deletions if deletion.at_s >= at_s), at_s)
-    steps = sorted((step.at_s, _summary(step)) for step in trial.outcome.scenario.script)
+    steps = sorted((step.at_s, _step_summary(step)) for step in trial.outcome.scenario.script)
     history, usual = _history(observed, title), _history(faultless, title)
     return Evidence(subject, tuple(steps), history, usual, _around(observed.log, at_s))
 
 
-def _summary(step: AnyStep) -> str:
+def _step_summary(step: AnyStep) -> str:
     if not isinstance(step, Patch):
         return step.summary
     if isinstance(step.patch, dict):

@@ -75,9 +75,11 @@ class Installation:
         samples = self._samples_among(manifests, list(map(self._placed, own)))
         self.samples = tuple({json.dumps(obj, sort_keys=True): obj for obj in samples}.values())
         self._pod = None if workload is None else _pod_of(self._placed(workload))
-        installed = self._without_unserved([*self.definitions.values(), *self._needed(manifests)])
+        installed = self._without_unserved(
+            [*self.definitions.values(), *self._needed_manifests(manifests)]
+        )
         certificates = [
-            obj for obj in manifests if _group(obj) == GROUP and obj not in self.samples
+            obj for obj in manifests if _api_group_of(obj) == GROUP and obj not in self.samples
         ]
         self.controllers = (CertManager,) if cert_manager or certificates else ()
         if self.controllers:
@@ -99,7 +101,7 @@ class Installation:
         storage = {**default_storage_class(DEFAULT_STORAGE_CLASS), "allowVolumeExpansion": True}
         self.objects = _each_once(
             *installed,
-            *(_object("v1", "Namespace", name) for name in sorted(namespaces)),
+            *(_new_object("v1", "Namespace", name) for name in sorted(namespaces)),
             storage,
             *self._storage_classes(storage),
         )
@@ -121,14 +123,14 @@ class Installation:
 
     def definition_of(self, obj: Object) -> Object | None:
         """Return the definition of an object's kind; None if the operator has none."""
-        return self.definitions.get((_group(obj), kind_of(obj)))
+        return self.definitions.get((_api_group_of(obj), kind_of(obj)))
 
     def resource_of(self, sample: Object) -> str:
         """Return the name of a sample's resource, as steps take it."""
         if (definition := self.definition_of(sample)) is not None:
             return name_of(definition)
         built_in = REGISTRY.find_kind(sample["apiVersion"], kind_of(sample))
-        return built_in.plural if built_in else f"{kind_of(sample).lower()}.{_group(sample)}"
+        return built_in.plural if built_in else f"{kind_of(sample).lower()}.{_api_group_of(sample)}"
 
     def with_named(self, sample: Object) -> tuple[Object, ...]:
         """Return a sample, after those that it names or that define its kind, directly or not."""
@@ -146,14 +148,14 @@ class Installation:
 
     def _defines(self, sample: Object, obj: Object) -> bool:
         """Return whether the operator makes a definition for an object's kind from a sample."""
-        group = _group(obj)
+        group = _api_group_of(obj)
         if (
             self.definition_of(obj)
             or group == GROUP
             or REGISTRY.find_kind(obj["apiVersion"], kind_of(obj))
         ):
             return False
-        return {kind_of(obj), group} <= {*texts_in(sample.get("spec")), _group(sample)}
+        return {kind_of(obj), group} <= {*texts_in(sample.get("spec")), _api_group_of(sample)}
 
     def _samples_among(self, manifests: Sequence[Object], own: Sequence[Object]) -> list[Object]:
         defined = [obj for obj in manifests if self.definition_of(obj) is not None]
@@ -244,7 +246,7 @@ class Installation:
             return obj
         return {**obj, "metadata": {**obj["metadata"], "namespace": self._namespace}}
 
-    def _needed(self, manifests: Sequence[Object]) -> Iterator[Object]:
+    def _needed_manifests(self, manifests: Sequence[Object]) -> Iterator[Object]:
         named = set(texts_in([*self.samples, self._pod]))
         for obj in manifests:
             kind = kind_of(obj)
@@ -268,7 +270,7 @@ class Installation:
     def _account(self, pod: Object, installed: Sequence[Object]) -> Iterator[Object]:
         """Yield the pod's service account; with all rights, if no manifest gives it any."""
         name = pod["spec"].get("serviceAccountName") or "default"
-        yield _object("v1", "ServiceAccount", name, namespace=self._namespace)
+        yield _new_object("v1", "ServiceAccount", name, namespace=self._namespace)
         bindings = (obj for obj in installed if kind_of(obj) in _BINDINGS)
         if any(
             (subject.get("name"), subject.get("namespace") or namespace_of(binding))
@@ -281,7 +283,7 @@ class Installation:
             f"no manifest binds a role to {self._namespace}/{name}: it gets all rights"
         )
         yield {
-            **_object(f"{_RBAC}/v1", "ClusterRoleBinding", f"{name}-administrator"),
+            **_new_object(f"{_RBAC}/v1", "ClusterRoleBinding", f"{name}-administrator"),
             "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": "cluster-admin"},
             "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": self._namespace}],
         }
@@ -324,7 +326,7 @@ def texts_in(value: Any) -> Iterator[str]:
     return (member for _, member in leaves_of(value) if isinstance(member, str))
 
 
-def _group(obj: Object) -> str:
+def _api_group_of(obj: Object) -> str:
     return str(obj["apiVersion"]).rpartition("/")[0]
 
 
@@ -335,7 +337,7 @@ def _is_patch(obj: Object) -> bool:
     )
 
 
-def _object(version: str, kind: str, name: str, **metadata: str) -> Object:
+def _new_object(version: str, kind: str, name: str, **metadata: str) -> Object:
     return {"apiVersion": version, "kind": kind, "metadata": {"name": name, **metadata}}
 
 

@@ -171,8 +171,8 @@ class Observation:
         self._reads_caches = False
         self._log = _Log(environment)
         self._stream = io.TextIOWrapper(self._log, "utf-8", "replace", write_through=True)
-        environment.world.network.on_deliver.append(self._delivered)
-        environment.truth.on_change.append(self._changed)
+        environment.world.network.on_deliver.append(self._on_delivered)
+        environment.truth.on_change.append(self._on_change)
 
     @contextmanager
     def output_kept(self) -> Iterator[None]:
@@ -180,7 +180,7 @@ class Observation:
         with redirect_stdout(self._stream), redirect_stderr(self._stream):
             yield
 
-    def _delivered(self, envelope: Envelope) -> Verdict:
+    def _on_delivered(self, envelope: Envelope) -> Verdict:
         if (
             envelope.target.name == APISERVER
             and matches_address(self._component.writers, *envelope.source)
@@ -188,10 +188,10 @@ class Observation:
         ):
             request = wire.decode(envelope.payload)
             assert isinstance(request, ApiRequest), request
-            self._requested(request, client_host(self._environment.world, envelope, request))
+            self._record_request(request, client_host(self._environment.world, envelope, request))
         return Verdict.PASS
 
-    def _requested(self, request: ApiRequest, host: str) -> None:
+    def _record_request(self, request: ApiRequest, host: str) -> None:
         kind = (request.verb, request.resource)
         self._counts[kind] += self._environment.is_up  # as triggers count
         if self._hosts and host not in self._hosts:
@@ -215,7 +215,7 @@ class Observation:
             )
             self._unanswered.append(write)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         obj = change.after or change.before
         if obj is None:
             return

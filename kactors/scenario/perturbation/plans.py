@@ -121,19 +121,21 @@ class Planner:
         plans = [
             *self._pasts(moments),
             *self._unseen_steps(),
-            *map(self._crash, moments),
+            *map(self._crash_plan, moments),
             *self._unseen_objects(),
-            *map(self._stale, firsts),
-            *map(self._reordered, self.seen.resources if not self.since_s else ()),
-            *map(self._late, firsts),
-            *map(self._conflicts, updated),
+            *map(self._stale_cache_plan, firsts),
+            *map(self._reordered_list_plan, self.seen.resources if not self.since_s else ()),
+            *map(self._late_watch_plan, firsts),
+            *map(self._conflict_plan, updated),
         ]
         return sorted(plans, key=lambda plan: plan.rank)
 
     def leader_plans(self) -> list[Perturbed]:
         """Return the plans for two replicas: a write arrives when the other one has taken over."""
         return [
-            self._former_leader(moment) for moment in self._moments() if moment.rank <= Rank.LIKELY
+            self._former_leader_plan(moment)
+            for moment in self._moments()
+            if moment.rank <= Rank.LIKELY
         ]
 
     @property
@@ -184,22 +186,24 @@ class Planner:
         chaos_s = 0 if self.component.sort == "built-in" else ceil(span[1] + self._back_s)
         return Perturbed(pattern, text, FaultPlan(faults), rank, span[0], chaos_s)
 
-    def _arrival(self, write: Written, delay: float = 0.0) -> When:
+    def _write_trigger(self, write: Written, delay: float = 0.0) -> When:
         return written(self.component, write.verb, write.resource, write.occurrence, delay)
 
-    def _crash(self, moment: _Moment) -> Perturbed:
+    def _crash_plan(self, moment: _Moment) -> Perturbed:
         write = moment.write
-        faults = self.component.crash(self._arrival(write), _AWAY_S)
+        faults = self.component.crash(self._write_trigger(write), _AWAY_S)
         span = (write.at_s, write.at_s + _AWAY_S)
         plan = self._plan("crash", f"crash after {write}", moment.rank, span, *faults)
         return attrs.evolve(plan, between=tuple(filter(None, (moment.event, moment.following))))
 
-    def _stale(self, moment: _Moment) -> Perturbed:
+    def _stale_cache_plan(self, moment: _Moment) -> Perturbed:
         write, component = moment.write, self.component
-        stale: Fault = late_caches(self._arrival(write), _AWAY_S)
+        stale: Fault = late_caches(self._write_trigger(write), _AWAY_S)
         if component.sort == "program" and self.seen.reads_caches:
-            stale = StaleCaches(component.host, start=self._arrival(write), end=For(self._back_s))
-        restart = component.restarted(self._arrival(write, STORED_S))
+            stale = StaleCaches(
+                component.host, start=self._write_trigger(write), end=For(self._back_s)
+            )
+        restart = component.restarted(self._write_trigger(write, STORED_S))
         rank = Rank.POSSIBLE if moment.event.effect != "changed" else Rank.UNLIKELY
         span = (write.at_s, write.at_s + _AWAY_S)
         plan = self._plan("stale", f"stale caches after {write}", rank, span, stale, restart)
@@ -223,7 +227,9 @@ class Planner:
                 # The state before the first deletion of an attempt justifies the others, too.
                 rank = Rank.LIKELIEST if write.at_s - last_s >= _ATTEMPT_S else Rank.POSSIBLE
                 last_s = write.at_s
-                for plan in self._past(f"before {write}", rank, self._arrival(write), again[-1]):
+                for plan in self._past(
+                    f"before {write}", rank, self._write_trigger(write), again[-1]
+                ):
                     yield attrs.evolve(plan, between=(event,))
         for step_s in self._step_times[1:]:
             if step_s >= self.since_s:
@@ -292,7 +298,7 @@ class Planner:
                     "unseen", f"{text}, nor a replay", Rank.UNLIKELY, span, long, *forget
                 )
 
-    def _reordered(self, resource: str) -> Perturbed:
+    def _reordered_list_plan(self, resource: str) -> Perturbed:
         fields = {"verb": "list", "resource": resource}
         lists = Messages("api.request", self.component.readers, "*", fields)
         text = f"restarts, and gets its list of {resource} later than others"
@@ -301,15 +307,15 @@ class Planner:
         restart = self.component.restarted(At(1.1))
         return self._plan("reordered", text, Rank.UNLIKELY, (1.1, 1 + _LATE_S), late, restart)
 
-    def _late(self, moment: _Moment) -> Perturbed:
+    def _late_watch_plan(self, moment: _Moment) -> Perturbed:
         write = moment.write
-        late = late_watches(self.component, self._arrival(write))
+        late = late_watches(self.component, self._write_trigger(write))
         rank = Rank.POSSIBLE if moment.event.effect == "created" else Rank.UNLIKELY
         span = (write.at_s, write.at_s + _AWAY_S)
         plan = self._plan("late", f"watches are late after {write}", rank, span, late)
         return attrs.evolve(plan, between=(moment.event,))
 
-    def _conflicts(self, resource: str) -> Perturbed:
+    def _conflict_plan(self, resource: str) -> Perturbed:
         text = f"another client changes {resource} right before each update"
         until_s = self.scenario.chaos_s
         if self.component.sort != "built-in":
@@ -317,7 +323,7 @@ class Planner:
         fault = conflicts(self.component, resource, until_s)
         return self._plan("conflict", text, Rank.POSSIBLE, (self.since_s, until_s), fault)
 
-    def _former_leader(self, moment: _Moment) -> Perturbed:
+    def _former_leader_plan(self, moment: _Moment) -> Perturbed:
         write = moment.write
         fields = {"verb": write.verb, "resource": write.resource}
         route = ("api.request", self.component.writers, f"*/{APISERVER}*")

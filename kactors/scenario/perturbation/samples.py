@@ -114,13 +114,13 @@ class Samples:
         if not self.installation.samples:
             kinds = " or ".join(sorted(str(kind) for _, kind in self.installation.definitions))
             raise InvalidScenario(f"there is no {kinds} in {files}: add a file with a sample")
-        return [self._creation(sample) for sample in self.installation.samples]
+        return [self._creation_workload(sample) for sample in self.installation.samples]
 
-    def _creation(self, sample: Object) -> Workload:
+    def _creation_workload(self, sample: Object) -> Workload:
         workload = self._workload(sample, "create", "is created", ())
 
         def further(seen: Observed) -> list[Workload]:
-            return list(filter(self._is_wanted, self._after_creation(sample, seen)))
+            return list(filter(self._is_wanted, self._follow_up_workloads(sample, seen)))
 
         since_s = 0.0 if self._is_wanted(workload) else inf  # the others need its run in any case
         return Workload(workload.scenario, since_s, further, needs_writes=True)
@@ -128,7 +128,7 @@ class Samples:
     def _is_wanted(self, workload: Workload) -> bool:
         return not self.wanted or any(text in workload.scenario.name for text in self.wanted)
 
-    def _after_creation(self, sample: Object, seen: Observed) -> Iterator[Workload]:
+    def _follow_up_workloads(self, sample: Object, seen: Observed) -> Iterator[Workload]:
         gap_s = min(max(ceil(seen.quiet_s) - _CREATE_S + _MARGIN_S, _GAP_S[0]), _GAP_S[1])
         times = [_CREATE_S + gap_s * number for number in (1, 2, 3)]
         kind = self.installation.resource_of(sample)
@@ -140,7 +140,7 @@ class Samples:
             yield attrs.evolve(upgrade, since_s=times[0])
         stored = next((obj for obj in seen.custom if _identity(obj) == _identity(sample)), sample)
         for change in changes_of(stored):  # with the defaults of its definition
-            pointer = "".join(f"/{_escaped(key)}" for key in change.path)
+            pointer = "".join(f"/{_escape_pointer(key)}" for key in change.path)
             steps = [
                 Patch(
                     name_of(sample),
@@ -247,5 +247,5 @@ def _identity(obj: Object) -> tuple[str, str, str]:
     return kind_of(obj), namespace_of(obj), name_of(obj)
 
 
-def _escaped(key: str | int) -> str:
+def _escape_pointer(key: str | int) -> str:
     return str(key).replace("~", "~0").replace("/", "~1")

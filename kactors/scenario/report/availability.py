@@ -21,7 +21,11 @@ def availability_table(rows: Sequence[Availability], *, scenarios: Sequence[str]
     first = ("scenario",) if scenarios else ()
     head = "".join(tag("th", heading, scope="col") for heading in (*first, *_HEADINGS))
     lines = [
-        tag("tr", "".join([*_scenario(scenarios, number), *_cells(row)]), class_=_look(row))
+        tag(
+            "tr",
+            "".join([*_scenario(scenarios, number), *_table_cells(row)]),
+            class_=_row_css_class(row),
+        )
         + "".join(_problems(row, len(first)))
         for number, row in enumerate(rows)
     ]
@@ -37,7 +41,7 @@ def _scenario(scenarios: Sequence[str], number: int) -> list[str]:
     return [tag("td", "" if same else escape(scenarios[number]))]
 
 
-def _cells(row: Availability) -> list[str]:
+def _table_cells(row: Availability) -> list[str]:
     return [
         tag("th", escape(row.service), scope="row"),
         tag("td", f"{row.calls:,}", class_="number"),
@@ -55,5 +59,5 @@ def _problems(row: Availability, before: int) -> Iterator[str]:
         yield tag("tr", empty + text, class_="problem")
 
 
-def _look(row: Availability) -> str:
+def _row_css_class(row: Availability) -> str:
     return "" if row.served == row.calls else "lossy"

@@ -93,9 +93,11 @@ def overlay(
     shapes = [
         rect(axis.x(begin), axis.x(end), 0, 100, "shade") for begin, end in _union(axis, faults)
     ]
-    shapes += [_line(axis.x(at_s), "mark") for at_s in axis.marks()]
-    shapes += [_line(axis.x(at_s), "border") for name, at_s in phases.items() if name != "end"]
-    shapes += [_line(min(axis.x(at_s), WIDTH - 1), "finding") for at_s in broken]
+    shapes += [_vertical_line(axis.x(at_s), "mark") for at_s in axis.marks()]
+    shapes += [
+        _vertical_line(axis.x(at_s), "border") for name, at_s in phases.items() if name != "end"
+    ]
+    shapes += [_vertical_line(min(axis.x(at_s), WIDTH - 1), "finding") for at_s in broken]
     drawing = tag(
         "svg",
         "".join(shapes),
@@ -107,7 +109,7 @@ def overlay(
     return tag("div", drawing, class_="overlay", id="overlay", **span)
 
 
-def _line(x: float, look: str) -> str:
+def _vertical_line(x: float, look: str) -> str:
     return tag("line", x1=x, x2=x, y1=0, y2=100, class_=look)
 
 

@@ -39,10 +39,10 @@ def draw_campaign(campaign: Campaign, wall_s: float) -> str:
     return CAMPAIGN_PAGE.substitute(
         title=escape(held),
         style=_STYLE,
-        head=_head(campaign, held, wall_s),
-        failures=_failures(campaign),
+        head=_draw_header(campaign, held, wall_s),
+        failures=_draw_failures(campaign),
         rows="".join(rows),
-        legend=_legend(),
+        legend=_draw_legend(),
         clients=availability_table(
             [row for _, row in sorted(campaign.availability.items())],
             scenarios=[scenario for scenario, _ in sorted(campaign.availability)],
@@ -50,7 +50,7 @@ def draw_campaign(campaign: Campaign, wall_s: float) -> str:
     )
 
 
-def _head(campaign: Campaign, held: str, wall_s: float) -> str:
+def _draw_header(campaign: Campaign, held: str, wall_s: float) -> str:
     good = campaign.complete and not campaign.failures
     verdict = "✓ held" if good else "✗ violated" if campaign.failures else "○ incomplete"
     felt = sum(bool(counts.felt) for counts in campaign.faults.values())
@@ -72,17 +72,17 @@ def _head(campaign: Campaign, held: str, wall_s: float) -> str:
     return tag("header", "".join(parts), class_="good" if good else "bad")
 
 
-def _failures(campaign: Campaign) -> str:
+def _draw_failures(campaign: Campaign) -> str:
     if not campaign.failures:
         return ""
     return tag(
         "ol",
-        "".join(_failure(failure, campaign.unit) for failure in campaign.failures.values()),
+        "".join(_draw_failure(failure, campaign.unit) for failure in campaign.failures.values()),
         class_="violations",
     )
 
 
-def _failure(failure: Failure, unit: str) -> str:
+def _draw_failure(failure: Failure, unit: str) -> str:
     run = failure.run
     many = "1 run" if failure.count == 1 else f"{failure.count} runs"
     if len(failure.starts) < failure.count:
@@ -160,7 +160,7 @@ def _fault_rows(faults: Mapping[str, Counts]) -> Iterator[str]:
         text = f"{counts.felt:,} with effect, {counts.fired:,} started, {counts.armed:,} planned"
         if not counts.felt:
             text = f"✗ never had an effect: {text}"
-        yield _counted(kind, shapes, text, missing=not counts.felt)
+        yield _draw_count_row(kind, shapes, text, missing=not counts.felt)
     known = {fault.__name__ for fault in FAULTS}
     others = sorted(known - set(planned))
     if others and planned.keys() <= known:  # some subjects have faults of their own
@@ -172,7 +172,7 @@ def _probe_rows(probes: Mapping[str, int]) -> Iterator[str]:
     hit = {name: hits for name, hits in sorted(probes.items()) if hits}
     most = max(hit.values(), default=0)
     for name, hits in hit.items():
-        yield _counted(name, [_bar(hits, most, "served")], f"{hits:,}", missing=False)
+        yield _draw_count_row(name, [_bar(hits, most, "served")], f"{hits:,}", missing=False)
     never = [f"{name} (rare)" if is_rare(name) else name for name in sorted(probes.keys() - hit)]
     if never:
         yield _folded(f"{len(never)} probes were never hit", ", ".join(never))
@@ -185,7 +185,7 @@ def _folded(summary: str, text: str) -> str:
     )
 
 
-def _counted(name: str, shapes: Sequence[str], text: str, *, missing: bool) -> str:
+def _draw_count_row(name: str, shapes: Sequence[str], text: str, *, missing: bool) -> str:
     look = "bad chip" if missing else "chip"
     return row(name, plot(_HEIGHT, shapes, [text_at(4, 2, text, look)]), look="count")
 
@@ -195,7 +195,7 @@ def _bar(count: int, most: int, look: str) -> str:
     return rect(0, WIDTH * log10(1 + count) / log10(1 + most), 2, _HEIGHT - 2, look)
 
 
-def _legend() -> str:
+def _draw_legend() -> str:
     keys = [
         key("kept", "run held"),
         key("broken", "run violated something"),

@@ -27,7 +27,9 @@ def areas(
         if any(values):
             above = _steps(ends, [height * (1 - value / most) for value in upper])
             below = _steps(ends, [height * (1 - value / most) for value in base])
-            shapes.append(path(f"M{_points(above)}L{_points(reversed(below))}Z", look))
+            shapes.append(
+                path(f"M{_svg_path_points(above)}L{_svg_path_points(reversed(below))}Z", look)
+            )
         base = upper
     return shapes
 
@@ -45,11 +47,11 @@ def _steps(ends: Sequence[float], heights: Sequence[float]) -> list[Point]:
     return corners
 
 
-def _points(corners: Iterable[Point]) -> str:
-    return "L".join(f"{_short(x)} {_short(y)}" for x, y in corners)
+def _svg_path_points(corners: Iterable[Point]) -> str:
+    return "L".join(f"{_coord(x)} {_coord(y)}" for x, y in corners)
 
 
-def _short(value: float) -> str:
+def _coord(value: float) -> str:
     return f"{value:.1f}".removesuffix(".0")
 
 
@@ -68,8 +70,8 @@ def columns(
                 tall = max(height * value / most, 1.5)
                 wide = max(right - left - 0.4, 0.6)
                 boxes.append(
-                    f"M{_short(left)} {_short(bottom)}h{_short(wide)}v{_short(-tall)}"
-                    f"h{_short(-wide)}z"
+                    f"M{_coord(left)} {_coord(bottom)}h{_coord(wide)}v{_coord(-tall)}"
+                    f"h{_coord(-wide)}z"
                 )
             base[number] += value
             left = right
@@ -103,7 +105,7 @@ def lines(
             share = (log10(max(value, 10.0**low)) - low) / (high - low)
             y = height * (1 - min(share, 1.0))
             # A point of its own is a short line.
-            data += f"{'L' if joined else 'M'}{_short(x)} {_short(y)}" + ("" if joined else "h1")
+            data += f"{'L' if joined else 'M'}{_coord(x)} {_coord(y)}" + ("" if joined else "h1")
             joined = True
         if data:
             shapes.append(path(data, look))

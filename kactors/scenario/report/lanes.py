@@ -76,13 +76,13 @@ def fault_rows(axis: Axis, faults: Sequence[FaultSpan]) -> Iterator[str]:
     for fault in faults[:MOST_FAULTS]:
         kinds.setdefault(fault.kind, []).append(fault)
     for kind, spans in kinds.items():
-        yield row(kind, draw_labels(axis, [_fault(span) for span in spans]), look="fault")
+        yield row(kind, draw_labels(axis, [_fault_label(span) for span in spans]), look="fault")
     if len(faults) > MOST_FAULTS:
         left_out = f"{len(faults) - MOST_FAULTS} later faults are not drawn"
         yield row("faults", plot(_HEIGHT, (), [text_at(4, 2, left_out, "soft")]))
 
 
-def _fault(fault: FaultSpan) -> Label:
+def _fault_label(fault: FaultSpan) -> Label:
     hosts = " ".join(fault.hosts[:4]) + (" …" if len(fault.hosts) > 4 else "")
     mark = "" if fault.felt else "○ no effect"
     until = "for good" if fault.end_s is None else f"to {fault.end_s:.6g} s"
@@ -93,10 +93,10 @@ def _fault(fault: FaultSpan) -> Label:
 
 def step_row(axis: Axis, steps: Sequence[Performed]) -> str:
     """Return the row of the administrator's steps."""
-    return row("administrator", draw_labels(axis, [_step(step) for step in steps]))
+    return row("administrator", draw_labels(axis, [_step_label(step) for step in steps]))
 
 
-def _step(step: Performed) -> Label:
+def _step_label(step: Performed) -> Label:
     kind, _, rest = step.step.partition("(")
     target = rest.partition(",")[0].rstrip(")").strip("'\"")
     failed = "" if step.done else " ✗"
@@ -173,7 +173,7 @@ def host_rows(axis: Axis, timeline: Timeline, masters: Sequence[str]) -> Iterato
     """Yield the rows of masters, and an expandable group for affected nodes."""
     for host in timeline.hosts:
         if host in masters:
-            yield _lane(axis, timeline, host)
+            yield _host_lane(axis, timeline, host)
     nodes = [host for host in timeline.hosts if host not in masters]
     concerned = {span.host for span in timeline.host_spans}
     concerned |= {host for fault in timeline.faults for host in fault.hosts}
@@ -185,7 +185,7 @@ def host_rows(axis: Axis, timeline: Timeline, masters: Sequence[str]) -> Iterato
     summary = f"{len(nodes)} {'node' if len(nodes) == 1 else 'nodes'}: " + (
         affected if struck else "none affected"
     )
-    lanes = "".join(_lane(axis, timeline, host) for host in struck[:MOST_NODES])
+    lanes = "".join(_host_lane(axis, timeline, host) for host in struck[:MOST_NODES])
     if len(struck) > MOST_NODES:
         left_out = f"{len(struck) - MOST_NODES} more affected nodes are not drawn"
         lanes += row("…", plot(_HEIGHT, (), [text_at(4, 2, left_out, "soft")]))
@@ -196,16 +196,16 @@ def host_rows(axis: Axis, timeline: Timeline, masters: Sequence[str]) -> Iterato
     yield tag("details", tag("summary", escape(summary)) + lanes, class_="fold", **folded) + "\n"
 
 
-def _lane(axis: Axis, timeline: Timeline, host: str) -> str:
+def _host_lane(axis: Axis, timeline: Timeline, host: str) -> str:
     middle = _HEIGHT / 2
     struck = [fault for fault in timeline.faults if host in fault.hosts]
     shapes = [rect(0, WIDTH, middle - 1, middle + 1, "alive")]
-    shapes += [_struck(axis, fault) for fault in struck]
+    shapes += [_fault_rectangle(axis, fault) for fault in struck]
     texts = []
     for span in timeline.host_spans:
         if span.host == host:
             left, right = axis.x(span.begin_s), axis.x(span.end_s)
-            shapes.append(rect(left, right, 3, _HEIGHT - 3, span.what, _title(span)))
+            shapes.append(rect(left, right, 3, _HEIGHT - 3, span.what, _span_tooltip(span)))
             if right - left > _NAMED:
                 texts.append(text_at(left + 5, 2, span.what, f"in-{span.what}"))
     zone = timeline.zones.get(host, "")
@@ -213,12 +213,12 @@ def _lane(axis: Axis, timeline: Timeline, host: str) -> str:
     return row(host, plot(_HEIGHT, shapes, texts), details=details, look="host")
 
 
-def _struck(axis: Axis, fault: FaultSpan) -> str:
+def _fault_rectangle(axis: Axis, fault: FaultSpan) -> str:
     left, right = axis.x(fault.begin_s), axis.x(fault.end_s)
     return rect(left, right, 0, _HEIGHT, "struck", fault.fault)
 
 
-def _title(span: HostSpan) -> str:
+def _span_tooltip(span: HostSpan) -> str:
     until = "for good" if span.end_s is None else f"to {span.end_s:.6g} s"
     return f"{span.host} {span.what}, {span.begin_s:.6g} s {until}"
 

@@ -17,7 +17,7 @@ def tag(name: str, content: str = "", /, *, title: str = "", **attributes: objec
             are rounded.
     """
     written = "".join(
-        f' {attribute.rstrip("_").replace("_", "-")}="{_value(value)}"'
+        f' {attribute.rstrip("_").replace("_", "-")}="{_attribute_text(value)}"'
         for attribute, value in attributes.items()
         if value not in ("", None)
     )
@@ -28,7 +28,7 @@ def tag(name: str, content: str = "", /, *, title: str = "", **attributes: objec
     return f"<{name}{written}>{content}</{name}>"
 
 
-def _value(value: object) -> str:
+def _attribute_text(value: object) -> str:
     if isinstance(value, float):
         return f"{value:.2f}".rstrip("0").rstrip(".")
     return escape(str(value))

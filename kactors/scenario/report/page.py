@@ -33,8 +33,8 @@ def draw(outcome: Outcome) -> str:
         title=escape(f"{outcome.scenario.name}, seed {outcome.seed}: {outcome.verdict}"),
         style=STYLE,
         script=SCRIPT,
-        head=_head(outcome),
-        violations=_violations(outcome),
+        head=_draw_header(outcome),
+        violations=_draw_violations(outcome),
         clients=availability_table(timeline.availability),
         events=_event_list(axis, events_of(outcome)),
         overlay=overlay(
@@ -43,8 +43,8 @@ def draw(outcome: Outcome) -> str:
             timeline.phases,
             [violation.at_s for violation in outcome.violations],
         ),
-        rows="".join(_rows(outcome, axis, stretches)),
-        legend=_legend(),
+        rows="".join(_chart_rows(outcome, axis, stretches)),
+        legend=_draw_legend(),
         pods=_pod_section((*outcome.explanations, *outcome.pods)),
         plan=escape(_drawn(outcome)),
         readout=readout(axis, stretches),
@@ -59,10 +59,10 @@ def draw_chart(outcome: Outcome) -> str:
     broken = [violation.at_s for violation in outcome.violations]
     drawn = overlay(axis, timeline.faults, timeline.phases, broken)
     data = tag("script", readout(axis, stretches), type="application/json", id="data")
-    return drawn + "".join(_rows(outcome, axis, stretches)) + data
+    return drawn + "".join(_chart_rows(outcome, axis, stretches)) + data
 
 
-def _rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> list[str]:
+def _chart_rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> list[str]:
     timeline, scenario = outcome.timeline, outcome.scenario
     rows = [axis_row(axis, timeline.phases, faults=bool(timeline.faults or scenario.plan))]
     if outcome.violations:
@@ -81,7 +81,7 @@ def _rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> list[st
     return rows
 
 
-def _head(outcome: Outcome) -> str:
+def _draw_header(outcome: Outcome) -> str:
     held = outcome.verdict == "held"
     mark = "✓" if held else "✗" if outcome.violations else "○"
     verdict = tag("span", f"{mark} {outcome.verdict}", class_="verdict")
@@ -113,7 +113,7 @@ def _head(outcome: Outcome) -> str:
     return tag("header", "".join(parts), class_="good" if held else "bad")
 
 
-def _violations(outcome: Outcome) -> str:
+def _draw_violations(outcome: Outcome) -> str:
     if not outcome.violations:
         return ""
     items = [
@@ -135,7 +135,7 @@ def _drawn(outcome: Outcome) -> str:
     return outcome.scenario.plan.to_python() + (f"\n\nknobs={{{settings}\n}}" if knobs else "")
 
 
-def _legend() -> str:
+def _draw_legend() -> str:
     keys = [
         key("felt", "fault with an effect"),
         key("unfelt", "fault without effect"),
@@ -155,7 +155,7 @@ MOST_EVENTS: Final = 500
 
 def _event_list(axis: Axis, events: Sequence[RunEvent]) -> str:
     """Return the list of events, each with its relative position on the axis."""
-    items = [_item(axis, event) for event in events[:MOST_EVENTS]]
+    items = [_event_item(axis, event) for event in events[:MOST_EVENTS]]
     if len(events) > MOST_EVENTS:
         left = f"{len(events) - MOST_EVENTS} later events are left out: --json has all of them"
         items.append(tag("li", escape(left), class_="soft"))
@@ -163,7 +163,7 @@ def _event_list(axis: Axis, events: Sequence[RunEvent]) -> str:
     return tag("aside", tag("h2", "Events") + listed) + "\n"
 
 
-def _item(axis: Axis, event: RunEvent) -> str:
+def _event_item(axis: Axis, event: RunEvent) -> str:
     time = tag("time", f"{event.at_s:.1f} s")
     text = tag("span", escape(event.text))
     position = f"{axis.x(event.at_s) / WIDTH:.4f}"
@@ -172,14 +172,14 @@ def _item(axis: Axis, event: RunEvent) -> str:
 
 def _chains(explanations: Iterable[Explanation]) -> str:
     """Return explanations with their causes in order."""
-    return "".join(map(_chain, explanations))
+    return "".join(map(_draw_explanation, explanations))
 
 
-def _chain(explanation: Explanation) -> str:
+def _draw_explanation(explanation: Explanation) -> str:
     causes = [
         tag(
             "li",
-            tag("time", "" if cause.at_s is None else _time(cause.at_s))
+            tag("time", "" if cause.at_s is None else _time_text(cause.at_s))
             + tag("span", escape(cause.text), title=f"from: {cause.source}"),
         )
         for cause in explanation.causes
@@ -189,7 +189,7 @@ def _chain(explanation: Explanation) -> str:
     return tag("div", tag("p", escape(explanation.text)) + listed + remedy, class_="why")
 
 
-def _time(at_s: float) -> str:
+def _time_text(at_s: float) -> str:
     return f"{at_s:.1f} s" if at_s >= 0 else "at first"
 
 
@@ -204,12 +204,14 @@ def _pod_section(explanations: Sequence[Explanation]) -> str:
 
 def readout(axis: Axis, stretches: Sequence[Stretch]) -> str:
     """Return JSON for the page's script: pairs of a relative position and a text."""
-    pairs = [[round(axis.x(stretch.end_s) / WIDTH, 4), _text(stretch)] for stretch in stretches]
+    pairs = [
+        [round(axis.x(stretch.end_s) / WIDTH, 4), _readout_text(stretch)] for stretch in stretches
+    ]
     written = json.dumps(pairs, ensure_ascii=False, separators=(",", ":"))
     return written.replace("<", "\\u003c").replace("&", "\\u0026")
 
 
-def _text(stretch: Stretch) -> str:
+def _readout_text(stretch: Stretch) -> str:
     now = stretch.last
     term = max(now.terms.values(), default=0)
     pods = sum(count for phase, count in stretch.pods.items() if phase != "Ready")

@@ -52,12 +52,12 @@ def thin(samples: Sequence[Sample], most: int = _MOST) -> list[Stretch]:
     stretches = []
     before_s = samples[0].at_s - 1.0 if samples else 0.0
     for group in groups:
-        stretches.append(_stretch(group, group[-1].at_s - before_s))
+        stretches.append(_merge_samples(group, group[-1].at_s - before_s))
         before_s = group[-1].at_s
     return stretches
 
 
-def _stretch(samples: Sequence[Sample], seconds: float) -> Stretch:
+def _merge_samples(samples: Sequence[Sample], seconds: float) -> Stretch:
     calls: dict[str, Counter[str]] = {}
     for sample in samples:
         for service, outcomes in sample.calls.items():
@@ -69,7 +69,7 @@ def _stretch(samples: Sequence[Sample], seconds: float) -> Stretch:
         nodes_ready=min(sample.nodes_ready for sample in samples),
         pods=min(samples, key=lambda sample: sample.pods.get("Ready", 0)).pods,
         calls=calls,
-        api=_together([sample.api for sample in samples if sample.api is not None]),
+        api=_merge_api_samples([sample.api for sample in samples if sample.api is not None]),
         masters={
             name: MasterSample(
                 max(sample.masters[name].cpu for sample in samples),
@@ -78,13 +78,15 @@ def _stretch(samples: Sequence[Sample], seconds: float) -> Stretch:
             for name in samples[-1].masters
         },
         load={
-            name: _together([sample.load[name] for sample in samples if name in sample.load])
+            name: _merge_api_samples(
+                [sample.load[name] for sample in samples if name in sample.load]
+            )
             for name in samples[-1].load
         },
     )
 
 
-def _together(samples: Sequence[ApiSample]) -> ApiSample | None:
+def _merge_api_samples(samples: Sequence[ApiSample]) -> ApiSample | None:
     if not samples:
         return None
     return ApiSample(
@@ -127,24 +129,24 @@ def series_rows(axis: Axis, stretches: Sequence[Stretch]) -> Iterator[str]:
     # What is counted at an instant is taken for true until the next one; what has ended within a
     # stretch is drawn upon it.
     until = [*ends[1:], WIDTH]
-    yield _nodes(until, stretches)
-    yield _pods(until, stretches)
+    yield _nodes_row(until, stretches)
+    yield _pods_row(until, stretches)
     if any(stretch.api is not None for stretch in stretches):
         samples = [stretch.api for stretch in stretches]
         yield latency_row("API latency", ends, samples)
         yield requests_row("API operations", ends, stretches, samples)
     for service in sorted({service for stretch in stretches for service in stretch.calls}):
-        yield _calls(ends, stretches, service)
+        yield _calls_row(ends, stretches, service)
 
 
-def _nodes(ends: Sequence[float], stretches: Sequence[Stretch]) -> str:
+def _nodes_row(ends: Sequence[float], stretches: Sequence[Stretch]) -> str:
     values = [float(stretch.nodes_ready) for stretch in stretches]
     most = top_of(values)
     shapes = areas(ends, [("area ready", values)], most, 36)
-    return row("nodes ready", plot(36, shapes, [_tick(most)]))
+    return row("nodes ready", plot(36, shapes, [_scale_label(most)]))
 
 
-def _pods(ends: Sequence[float], stretches: Sequence[Stretch]) -> str:
+def _pods_row(ends: Sequence[float], stretches: Sequence[Stretch]) -> str:
     pods = [stretch.pods for stretch in stretches]
     values = {
         "ready": [float(counts.get("Ready", 0)) for counts in pods],
@@ -158,7 +160,7 @@ def _pods(ends: Sequence[float], stretches: Sequence[Stretch]) -> str:
     most = top_of(sum(layer) for layer in zip(*values.values(), strict=True))
     shapes = areas(ends, [(f"area {look}", values[look]) for look, _ in _PHASES], most, 110)
     keys = [key(look, name) for look, name in _PHASES if any(values[look])]
-    return row("pods", plot(110, shapes, [_tick(most)]), details=_keys(keys))
+    return row("pods", plot(110, shapes, [_scale_label(most)]), details=_draw_legend_keys(keys))
 
 
 def latency_row(name: str, ends: Sequence[float], samples: Sequence[ApiSample | None]) -> str:
@@ -169,7 +171,7 @@ def latency_row(name: str, ends: Sequence[float], samples: Sequence[ApiSample | 
     high = max(1, ceil(log10(max(known, default=10.0))))
     low = min(high - 1, int(log10(max(1.0, min(known, default=1.0)))))
     shapes = lines(ends, [("line p99", p99), ("line p50", p50)], (low, high), 88)
-    keys = _keys([key("p50", "median"), key("p99", "99th percentile")])
+    keys = _draw_legend_keys([key("p50", "median"), key("p99", "99th percentile")])
     return row(name, plot(88, shapes, decades((low, high), 88, "ms")), details=keys)
 
 
@@ -188,18 +190,19 @@ def requests_row(
         for look, count in (("done", "done"), ("refused", "failed"), ("unknown", "unknown"))
     }
     names = {"done": "answered", "refused": "failed", "unknown": "unknown to the client"}
-    return _columns(name, ends, values, names)
+    return _stacked_columns_row(name, ends, values, names)
 
 
-def _calls(ends: Sequence[float], stretches: Sequence[Stretch], service: str) -> str:
+def _calls_row(ends: Sequence[float], stretches: Sequence[Stretch], service: str) -> str:
     values = {
-        look: _rates(stretches, partial(_count, service, name)) for name, look in _CALLS.items()
+        look: _rates(stretches, partial(_call_count, service, name))
+        for name, look in _CALLS.items()
     }
     names = {look: name for name, look in _CALLS.items()}
-    return _columns(f"calls of {service}", ends, values, names)
+    return _stacked_columns_row(f"calls of {service}", ends, values, names)
 
 
-def _count(service: str, outcome: str, stretch: Stretch) -> int:
+def _call_count(service: str, outcome: str, stretch: Stretch) -> int:
     return stretch.calls[service][outcome] if service in stretch.calls else 0
 
 
@@ -208,7 +211,7 @@ def _rates(stretches: Sequence[Stretch], of: Callable[[Stretch], int]) -> list[f
     return [of(stretch) / stretch.seconds for stretch in stretches]
 
 
-def _columns(
+def _stacked_columns_row(
     name: str,
     ends: Sequence[float],
     values: dict[str, list[float]],
@@ -217,13 +220,13 @@ def _columns(
     most = top_of(sum(layer) for layer in zip(*values.values(), strict=True))
     shapes = columns(ends, [(f"area {look}", series) for look, series in values.items()], most, 70)
     keys = [key(look, names[look]) for look in values if any(values[look])]
-    texts = [_tick(most, "/s")]
-    return row(name, plot(70, shapes, texts), details=_keys(keys))
+    texts = [_scale_label(most, "/s")]
+    return row(name, plot(70, shapes, texts), details=_draw_legend_keys(keys))
 
 
-def _tick(most: int, unit: str = "") -> str:
+def _scale_label(most: int, unit: str = "") -> str:
     return text_at(0, 0, f"{most:,}{unit}", "tick")
 
 
-def _keys(keys: Sequence[str]) -> str:
+def _draw_legend_keys(keys: Sequence[str]) -> str:
     return tag("div", "".join(keys), class_="keys")

@@ -33,7 +33,7 @@ def availability_of(
     for service, calls in traffic.items():
         served = calls.counts[CallOutcome.SERVED]
         problems = {} if records is None else _call_problems(records, calls)
-        yield _row(service, calls.calls, served, calls.gaps(), clock, problems)
+        yield _availability_row(service, calls.calls, served, calls.gaps(), clock, problems)
     if operations:
         problems = {} if records is None else _api_problems(records, clock, operations)
         yield row_of_operations(API, operations, clock, problems)
@@ -51,9 +51,14 @@ def row_of_operations(
     for operation in sorted(operations, key=lambda operation: operation.call_ns):
         end_ns = operation.call_ns if operation.return_ns is None else operation.return_ns
         meter.add(
-            operation.client, operation.call_ns / 1e9, end_ns / 1e9, answered=_answered(operation)
+            operation.client,
+            operation.call_ns / 1e9,
+            end_ns / 1e9,
+            answered=_was_answered(operation),
         )
-    return _row(name, len(operations), sum(map(_answered, operations)), meter, clock, problems)
+    return _availability_row(
+        name, len(operations), sum(map(_was_answered, operations)), meter, clock, problems
+    )
 
 
 def _call_problems(records: Records, traffic: Traffic) -> dict[str, int]:
@@ -76,7 +81,7 @@ def _api_problems(
     records: Records, clock: ScenarioClock, operations: Sequence[Operation]
 ) -> dict[str, int]:
     """Return the problems of masters during failed requests, with their counts."""
-    lost = [operation for operation in operations if not _answered(operation)][:_WAYS_MAX]
+    lost = [operation for operation in operations if not _was_answered(operation)][:_WAYS_MAX]
     return most_frequent(
         (
             api_problem(
@@ -91,11 +96,11 @@ def _api_problems(
     )
 
 
-def _answered(operation: Operation) -> bool:
+def _was_answered(operation: Operation) -> bool:
     return operation.error is None and not operation.unknown
 
 
-def _row(
+def _availability_row(
     service: str,
     calls: int,
     served: int,

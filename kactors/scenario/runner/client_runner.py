@@ -91,21 +91,21 @@ class ClientRunner:
         while self._raised:
             self._environment.object_to(self._raised.pop(0))
         if not self._running and not self._environment.ends:
-            self._check()
+            self._check_histories()
 
     def finish(self, *, converged: bool) -> None:
         """Check the histories of clients that have not returned by the end of the run."""
         if not self._running:
             return
-        self._check()
+        self._check_histories()
         if converged:
             text = (
                 f"{', '.join(self._running)} had not returned at the end of the run: end loops "
                 "with history.in_chaos, give calls a timeout, or give the scenario more converge_s"
             )
-            self._object("liveness", "a client did not return", text)
+            self._report_violation("liveness", "a client did not return", text)
 
-    def _check(self) -> None:
+    def _check_histories(self) -> None:
         self._checked = True
         by_model: dict[Any, list[Operation]] = {}
         for clients, histories in self._histories.items():
@@ -114,17 +114,17 @@ class ClientRunner:
             if operations and not any(done.return_ns for done in operations):
                 problem = next(iter(self._problems(histories)), "no operation has ended")
                 text = f"no operation of {clients.name} was answered: {problem}"
-                self._object("client", f"{clients.name} got no answer", text)
+                self._report_violation("client", f"{clients.name} got no answer", text)
         for model, operations in by_model.items():
             try:
                 failure = check(operations, model()).failure
             except TypeError as problem:
                 text = f"the history cannot be checked with the model {model.__name__}: {problem}"
-                self._object("client", "an operation is not of the model", text)
+                self._report_violation("client", "an operation is not of the model", text)
                 continue
             if failure is not None:
                 signature = "the history of the application is not linearizable"
-                self._object("linearizability", signature, self._described(failure))
+                self._report_violation("linearizability", signature, self._described(failure))
 
     def _described(self, failure: Failure) -> str:
         """Return the contradicting operations, and the faults that began between them."""
@@ -149,7 +149,7 @@ class ClientRunner:
         more = f" and {len(faults) - _FAULTS_MAX} more" if len(faults) > _FAULTS_MAX else ""
         return f"{text}; faults in between: {', '.join(faults[:_FAULTS_MAX]) or 'none'}{more}"
 
-    def _object(self, by: str, signature: str, text: str) -> None:
+    def _report_violation(self, by: str, signature: str, text: str) -> None:
         now_s = self._environment.clock.now_s
         self._environment.object_to(Violation(by, f"{by}: {signature}", text, now_s))
 

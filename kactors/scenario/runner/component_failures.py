@@ -33,7 +33,11 @@ def bug_of(problem: Exception) -> Bug | None:
     """
     for cause in leaves(problem):
         for error in _chain(cause):
-            frames = [frame for frame in traceback.extract_tb(error.__traceback__) if _ours(frame)]
+            frames = [
+                frame
+                for frame in traceback.extract_tb(error.__traceback__)
+                if _is_kactors_frame(frame)
+            ]
             if frames and _in_world(error):
                 last = frames[-1]
                 location = f"{Path(last.filename).relative_to(_ROOT).as_posix()}:{last.name}"
@@ -50,7 +54,7 @@ def _chain(error: BaseException) -> Iterator[BaseException]:
     yield error
 
 
-def _ours(frame: traceback.FrameSummary) -> bool:
+def _is_kactors_frame(frame: traceback.FrameSummary) -> bool:
     return Path(frame.filename).is_relative_to(_ROOT)
 
 

@@ -59,7 +59,7 @@ def unsettled(view: View, goals: Iterable[Goal] = ()) -> Iterator[Awaited]:
     core = dict.fromkeys(view.core)
     yield from unready(view)
     excused = {uid for goal in goals for uid in _expected_pending(view, goal)}
-    for awaited in (*_workloads(view, core), *_pods(view, core)):
+    for awaited in (*_awaited_workloads(view, core), *_awaited_pods(view, core)):
         if awaited.obj is None or uid_of(awaited.obj) not in excused:
             yield awaited
     yield from _containers(view, core)
@@ -87,11 +87,11 @@ def _expected_pending(view: View, goal: Goal) -> Iterator[str]:
 
 def unready(view: View) -> Iterator[Awaited]:
     """Yield the missing leaders, apiservers and nodes."""
-    yield from _control_plane(view)
-    yield from _nodes(view, dict.fromkeys(view.core))
+    yield from _awaited_control_plane(view)
+    yield from _awaited_nodes(view, dict.fromkeys(view.core))
 
 
-def _control_plane(view: View) -> Iterator[Awaited]:
+def _awaited_control_plane(view: View) -> Iterator[Awaited]:
     hosts = view.cluster.world.hosts
     for name in view.core:
         machine = hosts[name].machine
@@ -106,7 +106,7 @@ def _control_plane(view: View) -> Iterator[Awaited]:
             yield Awaited(f"leader of {part}", f"{part} has no leader")
 
 
-def _nodes(view: View, core: Collection[str]) -> Iterator[Awaited]:
+def _awaited_nodes(view: View, core: Collection[str]) -> Iterator[Awaited]:
     nodes = view.truth.objects("nodes")
     for name in view.cluster.topology.node_names:
         node = nodes.get(("", name))
@@ -114,7 +114,7 @@ def _nodes(view: View, core: Collection[str]) -> Iterator[Awaited]:
             yield Awaited("nodes", f"node {name} is not ready")
 
 
-def _workloads(view: View, core: Collection[str]) -> Iterator[Awaited]:
+def _awaited_workloads(view: View, core: Collection[str]) -> Iterator[Awaited]:
     lost = sum(name not in core for name in view.cluster.topology.node_names)
     for resource in ("deployments", "statefulsets", "replicasets", "daemonsets", "jobs"):
         for obj in view.truth.objects(resource).values():
@@ -164,7 +164,7 @@ def _behind(resource: str, obj: Object, lost_nodes: int) -> str:
     return ""
 
 
-def _pods(view: View, core: Collection[str]) -> Iterator[Awaited]:
+def _awaited_pods(view: View, core: Collection[str]) -> Iterator[Awaited]:
     for pod in view.truth.objects("pods").values():
         node = field(pod, "spec", "nodeName", default="")
         if node and node not in core:

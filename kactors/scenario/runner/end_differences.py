@@ -51,12 +51,14 @@ def differences(
     lost = list(_lost_data(state, references[0]))
     titles = {difference.title for difference in lost}
     others = [
-        other for other in _of_objects(state, references, related) if other.title not in titles
+        other
+        for other in _object_differences(state, references, related)
+        if other.title not in titles
     ]
-    return sorted((*lost, *others), key=_order)
+    return sorted((*lost, *others), key=_difference_sort_key)
 
 
-def _order(difference: Difference) -> tuple[bool, int, str]:
+def _difference_sort_key(difference: Difference) -> tuple[bool, int, str]:
     follows = " of " in difference.title or difference.title.startswith(("pod ", "Endpoints "))
     return follows, _TOPICS.index(difference.topic), difference.title
 
@@ -78,7 +80,7 @@ def _lost_data(state: EndState, reference: EndState) -> Iterator[Difference]:
             yield Difference("data", title, text)
 
 
-def _of_objects(
+def _object_differences(
     state: EndState, references: Sequence[EndState], related: Sequence[EndState]
 ) -> Iterator[Difference]:
     stable = set(references[0].counts).intersection(*(other.counts for other in references))
@@ -125,7 +127,9 @@ def _other_value(facts: Facts, references: Sequence[Facts], varying: set[str]) -
     mine, usual = facts - first, first - facts
     for path in sorted({path for path, _ in mine + usual} - varying):
         if path in known or not path.startswith(open_ended):
-            return f"has {path} {_shown(mine, path)}; without faults {_shown(usual, path)}"
+            return (
+                f"has {path} {_values_text(mine, path)}; without faults {_values_text(usual, path)}"
+            )
     return ""
 
 
@@ -138,7 +142,7 @@ def _parent(path: str) -> str:
     return keyed[0] if keyed else f"{path.rpartition('.')[0] or path}."
 
 
-def _shown(facts: Facts, path: str) -> str:
+def _values_text(facts: Facts, path: str) -> str:
     text = ", ".join(sorted(value for fact_path, value in facts if fact_path == path)) or "None"
     return text if len(text) <= _SHOWN_MAX else f"{text[:_SHOWN_MAX]}..."
 

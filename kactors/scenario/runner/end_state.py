@@ -104,9 +104,9 @@ class History:
         self._mounted: set[str] = set()
         self._addresses: set[str] = set()
         self._living: set[str] = set()  # uids
-        truth.on_change.append(self._changed)
+        truth.on_change.append(self._on_change)
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         before, after = change.before, change.after
         obj = after or before
         if obj is None or _is_left_out(change.resource, obj):
@@ -190,7 +190,7 @@ class History:
     def _digest(self, encoded: str) -> str:
         """Return a stand-in for a value of a Secret, which reports must not show."""
         with suppress(ValueError):
-            encoded = self._masked(b64decode(encoded).decode())
+            encoded = self._mask_variable_parts(b64decode(encoded).decode())
         return f"<digest {blake2b(encoded.encode(), digest_size=4).hexdigest()}>"
 
     def _facts(self, path: str, value: Any, chosen: frozenset[str]) -> Iterator[tuple[str, str]]:
@@ -204,12 +204,12 @@ class History:
                 name = item.get("name", "") if isinstance(item, dict) else ""
                 yield from self._facts(f"{path}[{name}]", item, chosen)
         elif isinstance(value, str):
-            for line in self._masked(value).splitlines() or [""]:
+            for line in self._mask_variable_parts(value).splitlines() or [""]:
                 yield path, repr(line)
         elif value is not None:
             yield path, repr(value)
 
-    def _masked(self, text: str) -> str:
+    def _mask_variable_parts(self, text: str) -> str:
         if self._truth.get("nodes", "", text) is not None:
             return "<node>"
         text = _TIME.sub("<time>", _UID.sub("<uid>", text))

@@ -49,10 +49,10 @@ class RunEvent:
 def events_of(outcome: Outcome) -> list[RunEvent]:
     """Return the events from scenario time 0 on, in chronological order."""
     events = [
-        *_phases(outcome),
-        *_steps(outcome),
+        *_phase_events(outcome),
+        *_step_events(outcome),
         *cluster_events(outcome.timeline),
-        *_nodes(outcome.timeline.samples),
+        *_node_events(outcome.timeline.samples),
         *_gaps(outcome),
         *_goals(outcome),
         *(
@@ -67,19 +67,19 @@ def events_of(outcome: Outcome) -> list[RunEvent]:
 
 def cluster_events(timeline: Timeline) -> Iterator[RunEvent]:
     """Yield the begin and end of faults and host failures, and the changes of leaders."""
-    yield from _faults(timeline)
-    yield from _hosts(timeline)
+    yield from _fault_events(timeline)
+    yield from _host_events(timeline)
     yield from _overloads(timeline.overloads)
-    yield from _leaders(timeline)
+    yield from _leader_events(timeline)
 
 
-def _phases(outcome: Outcome) -> Iterator[RunEvent]:
+def _phase_events(outcome: Outcome) -> Iterator[RunEvent]:
     for name, at_s in outcome.timeline.phases.items():
         if name in _PHASES:
             yield RunEvent(at_s, "phase", _PHASES[name])
 
 
-def _faults(timeline: Timeline) -> Iterator[RunEvent]:
+def _fault_events(timeline: Timeline) -> Iterator[RunEvent]:
     for fault in timeline.faults:
         hosts = ", ".join(fault.hosts[:6]) + (", ..." if len(fault.hosts) > 6 else "")
         label = f"{fault.kind} {hosts}".strip()
@@ -92,7 +92,7 @@ def _faults(timeline: Timeline) -> Iterator[RunEvent]:
             yield RunEvent(fault.end_s, "fault", f"{label} ends")
 
 
-def _steps(outcome: Outcome) -> Iterator[RunEvent]:
+def _step_events(outcome: Outcome) -> Iterator[RunEvent]:
     for step in outcome.timeline.steps:
         label = step.summary or step.step
         if not step.done:
@@ -105,7 +105,7 @@ def _steps(outcome: Outcome) -> Iterator[RunEvent]:
             yield RunEvent(step.ended_s, "step", f"{label} done")
 
 
-def _hosts(timeline: Timeline) -> Iterator[RunEvent]:
+def _host_events(timeline: Timeline) -> Iterator[RunEvent]:
     again = {"down": "up again", "paused": "resumed"}
     for span in timeline.host_spans:
         yield RunEvent(span.begin_s, "host", f"{span.host} {span.what}")
@@ -125,7 +125,7 @@ def _overloads(overloads: Sequence[Overload]) -> Iterator[RunEvent]:
             yield RunEvent(end_s, "host", f"{overload.host} is no longer overloaded")
 
 
-def _leaders(timeline: Timeline) -> Iterator[RunEvent]:
+def _leader_events(timeline: Timeline) -> Iterator[RunEvent]:
     parts: dict[str, Callable[[Sample], str]] = {
         "etcd": lambda sample: sample.etcd,
         "scheduler": lambda sample: sample.scheduler,
@@ -141,7 +141,7 @@ def _leaders(timeline: Timeline) -> Iterator[RunEvent]:
             before = leader
 
 
-def _nodes(samples: Sequence[Sample]) -> Iterator[RunEvent]:
+def _node_events(samples: Sequence[Sample]) -> Iterator[RunEvent]:
     before: int | None = None
     for sample in samples:
         if before is not None and sample.nodes_ready != before:

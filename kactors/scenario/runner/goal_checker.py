@@ -70,37 +70,37 @@ class GoalChecker:
             match standing.goal:
                 case Always() as goal:
                     if standing.broken_at_s is None and goal.applies(now_s):
-                        self._always(standing, goal, view)
+                        self._check_always(standing, goal, view)
                 case Eventually() as goal:
                     if standing.met_at_s is None and goal.after <= now_s:
-                        self._eventually(standing, goal, view)
+                        self._check_eventually(standing, goal, view)
 
-    def _always(self, standing: _Standing, goal: Always, view: View) -> None:
-        missing = _ask(goal, view)
+    def _check_always(self, standing: _Standing, goal: Always, view: View) -> None:
+        missing = _evaluate_goal(goal, view)
         if isinstance(missing, Undecided):
             standing.missing = missing
         elif not missing:
             standing.held_once = True
         else:
             standing.broken_at_s, standing.missing = view.now_s, missing
-            self._violated(goal, f"{goal.name}: {missing}", view.now_s)
+            self._report_violation(goal, f"{goal.name}: {missing}", view.now_s)
 
-    def _eventually(self, standing: _Standing, goal: Eventually, view: View) -> None:
+    def _check_eventually(self, standing: _Standing, goal: Eventually, view: View) -> None:
         if standing.broken_at_s is not None:
             return
-        standing.missing = _ask(goal, view)
+        standing.missing = _evaluate_goal(goal, view)
         if not standing.missing:
             standing.met_at_s = view.now_s
         elif goal.is_late(view.now_s):
-            self._late(standing, goal, view.now_s)
+            self._report_late(standing, goal, view.now_s)
 
-    def _late(self, standing: _Standing, goal: Eventually, now_s: float) -> None:
+    def _report_late(self, standing: _Standing, goal: Eventually, now_s: float) -> None:
         standing.broken_at_s = now_s
         if self._liveness:
             span = "by the end" if goal.within is None else f"within {goal.within:g} s"
-            self._violated(goal, f"{goal.name}: not {span}: {standing.missing}", now_s)
+            self._report_violation(goal, f"{goal.name}: not {span}: {standing.missing}", now_s)
 
-    def _violated(self, goal: Goal, text: str, at_s: float) -> None:
+    def _report_violation(self, goal: Goal, text: str, at_s: float) -> None:
         self._report(Violation("goal", f"goal: {goal.name}", text, at_s))
 
     @property
@@ -122,12 +122,12 @@ class GoalChecker:
             if standing.undecided and isinstance(goal, Always) and self._liveness:
                 standing.broken_at_s = now_s
                 text = f"{goal.name}: it could not be judged: {standing.missing}"
-                self._violated(goal, text, now_s)
+                self._report_violation(goal, text, now_s)
             if not isinstance(goal, Eventually) or standing.met_at_s is not None:
                 continue
             if standing.broken_at_s is None:
                 standing.missing = standing.missing or "the run ended before it was asked"
-                self._late(standing, goal, now_s)
+                self._report_late(standing, goal, now_s)
 
     def outcomes(self) -> tuple[GoalOutcome, ...]:
         """Return the outcome of each goal."""
@@ -143,7 +143,7 @@ class GoalChecker:
         return tuple(outcomes)
 
 
-def _ask(goal: Goal, view: View) -> str:
+def _evaluate_goal(goal: Goal, view: View) -> str:
     view.since_s = goal.after
     try:
         return goal.predicate.missing(view)

@@ -103,7 +103,7 @@ class GroundTruth:
         self._written: OrderedDict[tuple[int, bytes], bytes | None] = OrderedDict()
         self._places: dict[str, tuple[object, int]] = {}
         self._changed: dict[str, int] = dict.fromkeys(self._objects, 0)
-        cluster.observer.on_made.append(self._made)
+        cluster.observer.on_made.append(self._on_actor_created)
 
     # -- reading -------------------------------------------------------------------------
 
@@ -139,7 +139,7 @@ class GroundTruth:
 
     # -- following -----------------------------------------------------------------------
 
-    def _made(self, host: str, actor: Actor) -> None:
+    def _on_actor_created(self, host: str, actor: Actor) -> None:
         if isinstance(actor, EtcdMember):
             actor.on_applied.append(partial(self.follow, host))
 
@@ -151,7 +151,7 @@ class GroundTruth:
             revision = 0
             if mvcc.revision > self.revision and mvcc.compacted > self.revision:
                 text = f"it begins at revision {mvcc.revision}, which no other member has reached"
-                self._contradict(host, text)
+                self._record_contradiction(host, text)
         elif mvcc.revision == revision:
             return
         known_revision = self.revision
@@ -168,25 +168,28 @@ class GroundTruth:
             self._written[identity] = value
             if len(self._written) > _REMEMBERED:
                 self._written.popitem(last=False)
-            self._change(kv, value)
+            self._apply_change(kv, value)
         elif identity not in self._written:
             oldest = next(iter(self._written))[0]
             if kv.mod_revision > oldest:
-                text = f"it changed {_shown(kv)}, which no other member has changed there"
-                self._contradict(host, text)
+                text = (
+                    f"it changed {_key_and_revision_text(kv)}, which no other member has changed "
+                    "there"
+                )
+                self._record_contradiction(host, text)
         elif self._written[identity] != value:
             verb = "deleted" if value is None else "wrote something else to"
-            text = f"it {verb} {_shown(kv)}"
-            self._contradict(host, text)
+            text = f"it {verb} {_key_and_revision_text(kv)}"
+            self._record_contradiction(host, text)
 
-    def _contradict(self, host: str, text: str) -> None:
+    def _record_contradiction(self, host: str, text: str) -> None:
         whole = (
             f"The etcd member on {host} has other data than the members before it: {text}; all "
             "must apply the same writes in the same order"
         )
         self.contradictions.append(Contradiction(self._now_ns(), host, whole))
 
-    def _change(self, kv: KeyValue, value: bytes | None) -> None:
+    def _apply_change(self, kv: KeyValue, value: bytes | None) -> None:
         resource = self._resource_of(kv.key)
         if resource is None:
             return
@@ -228,5 +231,5 @@ class GroundTruth:
         return None
 
 
-def _shown(kv: KeyValue) -> str:
+def _key_and_revision_text(kv: KeyValue) -> str:
     return f"{kv.key.decode(errors='replace')} at revision {kv.mod_revision}"

@@ -105,7 +105,9 @@ class Programs:
                 if member.program is None and custom.name not in host.system.cells:
                     self._start(member)
                 elif member.program is not None and custom.pod:
-                    for path, file in self._changed_files(member, self._pod(custom)).items():
+                    for path, file in self._changed_files(
+                        member, self._require_pod(custom)
+                    ).items():
                         member.program.mount(path, file)
             except (ConfigMissing, VolumeNotReady) as problem:
                 member.problem = str(problem)
@@ -121,9 +123,9 @@ class Programs:
         custom, command = member.custom, member.command
         options: dict[str, Any] = {}
         if custom.pod:
-            pod = self._pod(custom)
+            pod = self._require_pod(custom)
             container = pod["spec"]["containers"][0]
-            variables = environment_of(pod, container, self._finder(pod))
+            variables = environment_of(pod, container, self._object_finder(pod))
             account = pod["spec"].get("serviceAccountName") or "default"
             member.files.clear()
             options = {
@@ -140,7 +142,7 @@ class Programs:
             command, name=custom.name, restart_after=custom.restart_after, **options
         )
 
-    def _pod(self, custom: CustomProgram) -> Object:
+    def _require_pod(self, custom: CustomProgram) -> Object:
         namespace, _, name = custom.pod.rpartition("/")
         pod = self._truth.get("pods", namespace or "default", name)
         if pod is None or not (pod.get("status") or {}).get("podIP"):
@@ -149,13 +151,13 @@ class Programs:
             )
         return pod
 
-    def _finder(self, pod: Object) -> Callable[[Reference], Object | None]:
+    def _object_finder(self, pod: Object) -> Callable[[Reference], Object | None]:
         return lambda wanted: self._truth.get(wanted.resource, namespace_of(pod), wanted.name)
 
     def _changed_files(self, member: _Member, pod: Object) -> dict[str, str]:
         """Return real files with the new contents of mounted files, by their paths in the pod."""
         changed = {}
-        for path, content in list(self._mounted(pod)):
+        for path, content in list(self._mounted_files(pod)):
             if member.files.get(path) != content:
                 member.files[path] = content
                 # Copies of a run share the folder, so a file's name follows from its content.
@@ -165,13 +167,15 @@ class Programs:
                 changed[path] = str(file)
         return changed
 
-    def _mounted(self, pod: Object) -> Iterator[tuple[str, bytes]]:
+    def _mounted_files(self, pod: Object) -> Iterator[tuple[str, bytes]]:
         volumes = {volume["name"]: volume for volume in pod["spec"].get("volumes") or ()}
         for mount in pod["spec"]["containers"][0].get("volumeMounts") or ():
             volume, folder = volumes[mount["name"]], PurePosixPath(mount["mountPath"])
             if str(folder) == _ACCOUNT or not is_written_by_cluster(volume):
                 continue
-            for name, content in volume_files(pod, volume, self._finder(pod), lambda _: "").items():
+            for name, content in volume_files(
+                pod, volume, self._object_finder(pod), lambda _: ""
+            ).items():
                 if not mount.get("subPath"):
                     yield str(folder / name), content
                 elif mount["subPath"] == name:

@@ -278,7 +278,7 @@ class Course:
 
     def run(self) -> Outcome:
         """Run all phases, or until the first violation."""
-        return self._run(self._begin)
+        return self._run_phases(self._begin_chaos)
 
     def replace(self, scenario: Scenario) -> None:
         """Go on with another scenario that has been the same so far: see `is_alike_until`."""
@@ -288,9 +288,9 @@ class Course:
 
     def go_on(self) -> Outcome:
         """Run from the present second of the chaos phase to the end."""
-        return self._run(lambda: None)
+        return self._run_phases(lambda: None)
 
-    def _run(self, begin: Callable[[], None]) -> Outcome:
+    def _run_phases(self, begin: Callable[[], None]) -> Outcome:
         began = perf_counter()
         environment = self.environment
         with environment.bugs_found():
@@ -300,11 +300,11 @@ class Course:
                     self._converge()
             if environment.is_up and not environment.ends:
                 self.goal_checker.finish(self.clock.now_s)
-        return self._outcome(self.environment.wall_s + perf_counter() - began)
+        return self._build_outcome(self.environment.wall_s + perf_counter() - began)
 
     # -- the phases ------------------------------------------------------------------------
 
-    def _begin(self) -> None:
+    def _begin_chaos(self) -> None:
         environment = self.environment
         environment.timeline.phases["chaos"] = self.clock.now_s
         self._start_clients()
@@ -362,14 +362,14 @@ class Course:
             )
             if may_finish and not any(oracle.waits() for oracle in environment.oracles):
                 break
-        self._finish(converged=held >= _HELD_S)
+        self._finish_run(converged=held >= _HELD_S)
         if not waiting:
             text = f"it was settled for the last {held} s only: give the scenario more converge_s"
             waiting = [Awaited("time", text)]
         if held < _HELD_S and not environment.ends and self.liveness:
             environment.object_to_waiting("did not settle", waiting)
 
-    def _finish(self, *, converged: bool) -> None:
+    def _finish_run(self, *, converged: bool) -> None:
         environment = self.environment
         environment.timeline.phases["end"] = self.clock.now_s
         self.api_load.stop()
@@ -386,7 +386,7 @@ class Course:
 
     # -- the end ---------------------------------------------------------------------------
 
-    def _outcome(self, wall_s: float) -> Outcome:
+    def _build_outcome(self, wall_s: float) -> Outcome:
         environment, timeline, world = (
             self.environment,
             self.environment.timeline,

@@ -205,7 +205,7 @@ class Sampler:
             self._counted = changed
             nodes = truth.objects("nodes").values()
             self._nodes_ready = sum(is_true(node, "Ready") for node in nodes)
-            self._pods = _phases(view)
+            self._pods = _pods_by_phase(view)
         terms = {
             host: status.term
             for host, member in view.cluster.observer.of_kind(EtcdMember)
@@ -252,7 +252,7 @@ class Sampler:
         return ApiSample(len(took), failed, unknown, p50, p99)
 
 
-def _phases(view: View) -> dict[str, int]:
+def _pods_by_phase(view: View) -> dict[str, int]:
     pods = view.truth.objects("pods").values()
     counts = Counter(field(pod, "status", "phase", default="Pending") for pod in pods)
     counts["Ready"] = sum(is_true(pod, "Ready") for pod in pods)
@@ -273,9 +273,9 @@ class HostSpans:
 
     def follow(self, host: str) -> None:
         """Include another host."""
-        self._world.hosts[host].machine.on_change.append(partial(self._changed, host))
+        self._world.hosts[host].machine.on_change.append(partial(self._on_host_event, host))
 
-    def _changed(self, host: str, event: str) -> None:
+    def _on_host_event(self, host: str, event: str) -> None:
         now_ns = self._kernel.now_ns
         for ended in _ENDS.get(event, ()):
             begin_ns = self._open.pop((host, ended), None)

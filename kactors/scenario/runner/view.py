@@ -30,9 +30,9 @@ class ScenarioClock:
         self._zero_ns = 0
         self._last_write_ns = 0
         self.first_pods: Mapping[str, Name] = {}
-        truth.on_change.append(lambda change: self._written(change.at_ns))
+        truth.on_change.append(lambda change: self._record_write_time(change.at_ns))
 
-    def _written(self, at_ns: int) -> None:
+    def _record_write_time(self, at_ns: int) -> None:
         self._last_write_ns = at_ns
 
     def begin(self) -> None:

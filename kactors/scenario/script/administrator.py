@@ -95,6 +95,7 @@ class Administrator:
                 nursery.start_soon(self._perform, step)
 
     async def _perform(self, step: AnyStep) -> None:
+        """Perform a step at its time, with retries, and record it."""
         await sleep(step.at_s)
         begun_s = self._clock.now_s
         attempt = self._attempt_of(step)

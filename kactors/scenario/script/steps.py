@@ -78,7 +78,7 @@ class Step(ScriptStep, ABC):
         """Carry out the step. Raises: what the client raises."""
 
 
-def _tuple(objects: Object | Iterable[Object]) -> tuple[Object, ...]:
+def _object_tuple(objects: Object | Iterable[Object]) -> tuple[Object, ...]:
     return (objects,) if isinstance(objects, dict) else tuple(objects)
 
 
@@ -91,7 +91,7 @@ class Apply(Step):
         server_side: whether to use ``--server-side``, which fails on fields of other managers.
     """
 
-    manifests: tuple[Object, ...] = attrs.field(converter=_tuple)
+    manifests: tuple[Object, ...] = attrs.field(converter=_object_tuple)
     server_side: bool = attrs.field(default=False, kw_only=True)
 
     @property

@@ -137,24 +137,24 @@ def _of_part(
     led = creations if replicas else []
     updates = [pair for pair in known if pair[0].verb == "update" and pair[0].occurrence == 1]
     kinds: list[Iterator[Case]] = [
-        (_crash(part, step, target) for step, target in known),
+        (_crash_case(part, step, target) for step, target in known),
         (_lost_answer(part, step) for step in answers),
-        (_unnoticed(part, step, host) for step in gone for host in hosts),
-        (_stale(part, step, target) for step, target in creations),
-        (_late_watch(part, step, target) for step, target in known),
-        (_conflicts(part, step, target, steps[-1].at_s) for step, target in updates),
+        (_unnoticed_deletion_case(part, step, host) for step in gone for host in hosts),
+        (_stale_cache_case(part, step, target) for step, target in creations),
+        (_late_watch_case(part, step, target) for step, target in known),
+        (_conflict_case(part, step, target, steps[-1].at_s) for step, target in updates),
         (_two_leaders(part, step, target) for step, target in led),
     ]
     yield from (case for cases in zip_longest(*kinds) for case in cases if case is not None)
 
 
-def _name(step: ProgramStep) -> str:
+def _describe_step(step: ProgramStep) -> str:
     return f"{step.verb} {step.resource}, number {step.occurrence}"
 
 
-def _crash(part: int, step: ProgramStep, target: Target) -> Case:
+def _crash_case(part: int, step: ProgramStep, target: Target) -> Case:
     fault = target.away(written(target, step.verb, step.resource, step.occurrence), _AWAY_S)
-    text = f"{step.host} crashes after {_name(step)}, before it has an answer"
+    text = f"{step.host} crashes after {_describe_step(step)}, before it has an answer"
     return Case(part, text, FaultPlan((fault,)), step.at_s + _AWAY_S)
 
 
@@ -166,28 +166,30 @@ def _lost_answer(part: int, step: ProgramStep) -> Case:
     return Case(part, text, FaultPlan((fault,)), step.at_s + _AWAY_S)
 
 
-def _unnoticed(part: int, step: ProgramStep, host: str) -> Case:
+def _unnoticed_deletion_case(part: int, step: ProgramStep, host: str) -> Case:
     start = At(round(max(0.0, step.at_s - _UNNOTICED_S), 3))
     text = f"{host} is down while {step.resource} are deleted"
     fault = Bounce(host, start=start, end=For(_AWAY_S))
     return Case(part, text, FaultPlan((fault,)), start.seconds + _AWAY_S)
 
 
-def _stale(part: int, step: ProgramStep, target: Target) -> Case:
+def _stale_cache_case(part: int, step: ProgramStep, target: Target) -> Case:
     start = written(target, step.verb, step.resource, step.occurrence)
     answered = attrs.evolve(start, delay=_UNNOTICED_S)
-    text = f"{step.host} restarts after {_name(step)}, and reads caches that do not have it"
+    text = (
+        f"{step.host} restarts after {_describe_step(step)}, and reads caches that do not have it"
+    )
     plan = FaultPlan((late_caches(start, _LATE_S), target.restarted(answered)))
     return Case(part, text, plan, step.at_s + _LATE_S)
 
 
-def _late_watch(part: int, step: ProgramStep, target: Target) -> Case:
+def _late_watch_case(part: int, step: ProgramStep, target: Target) -> Case:
     start = written(target, step.verb, step.resource, step.occurrence)
-    text = f"the watches of {step.host} are late from {_name(step)} on"
+    text = f"the watches of {step.host} are late from {_describe_step(step)} on"
     return Case(part, text, FaultPlan((late_watches(target, start),)), step.at_s + _LATE_S)
 
 
-def _conflicts(part: int, step: ProgramStep, target: Target, last_s: float) -> Case:
+def _conflict_case(part: int, step: ProgramStep, target: Target, last_s: float) -> Case:
     lasts_s = last_s + _LATE_S
     text = f"another client changes {step.resource} right before each update by {step.host}"
     plan = FaultPlan((conflicts(target, step.resource, lasts_s),))
@@ -205,5 +207,7 @@ def _two_leaders(part: int, step: ProgramStep, target: Target) -> Case:
             Pause(step.host, start=At(round(step.at_s, 6)), end=For(_LEADER_AWAY_S)),
         )
     )
-    text = f"{step.host} stands still, and its {_name(step)} arrives {_TAKEOVER_S:g} s later"
+    text = (
+        f"{step.host} stands still, and its {_describe_step(step)} arrives {_TAKEOVER_S:g} s later"
+    )
     return Case(part, text, plan, step.at_s + _TAKEOVER_S)

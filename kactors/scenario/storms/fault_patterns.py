@@ -40,13 +40,13 @@ def _link(draw: Draw) -> tuple[str, str]:
     return "*", draw.host()
 
 
-def _cut(draw: Draw) -> tuple[Fault, ...]:
+def _draw_cut(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     one_way = bool(draw.chance.below(2))
     return (network.Cut(*_link(draw), start=begin, end=end, one_way=one_way),)
 
 
-def _isolate(draw: Draw) -> tuple[Fault, ...]:
+def _draw_isolate(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     direction = draw.pick(tuple(network.Direction))
     host = draw.pick((draw.host(), draw.master()))
@@ -75,7 +75,7 @@ def _partition(draw: Draw) -> tuple[Fault, ...]:
     return (network.Partition(groups, start=begin, end=end, one_way=one_way),)
 
 
-def _bridge(draw: Draw) -> tuple[Fault, ...]:
+def _draw_bridge(draw: Draw) -> tuple[Fault, ...]:
     masters = list(draw.topology.master_names)
     if len(masters) < 3:
         return ()
@@ -86,7 +86,7 @@ def _bridge(draw: Draw) -> tuple[Fault, ...]:
     return (network.Bridge(left, (middle,), right, start=begin, end=end),)
 
 
-def _ring(draw: Draw) -> tuple[Fault, ...]:
+def _draw_ring(draw: Draw) -> tuple[Fault, ...]:
     members = (*draw.topology.master_names, *draw.topology.node_names[:2])
     if len(members) < 3:
         return ()
@@ -94,7 +94,7 @@ def _ring(draw: Draw) -> tuple[Fault, ...]:
     return (network.Ring(members, start=begin, end=end),)
 
 
-def _delay(draw: Draw) -> tuple[Fault, ...]:
+def _draw_delay(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     mean = draw.pick((0.005, 0.05, 0.2, 0.5))
     choices: tuple[Latency, ...] = (Exponential(mean), LogNormal(mean, 1.0))
@@ -102,43 +102,43 @@ def _delay(draw: Draw) -> tuple[Fault, ...]:
     return (network.Delay(*_link(draw), latency, start=begin, end=end),)
 
 
-def _loss(draw: Draw) -> tuple[Fault, ...]:
+def _draw_loss(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     return (network.Loss(*_link(draw), draw.probability(), start=begin, end=end),)
 
 
-def _duplicate(draw: Draw) -> tuple[Fault, ...]:
+def _draw_duplicate(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     spread = draw.pick((0.01, 0.1, 1.0))
     link, share = _link(draw), draw.probability()
     return (network.Duplicate(*link, share, spread=spread, start=begin, end=end),)
 
 
-def _reorder(draw: Draw) -> tuple[Fault, ...]:
+def _draw_reorder(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     spread = draw.pick((0.01, 0.1, 1.0))
     link, share = _link(draw), draw.probability()
     return (network.Reorder(*link, share, spread=spread, start=begin, end=end),)
 
 
-def _throttle(draw: Draw) -> tuple[Fault, ...]:
+def _draw_throttle(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     rate = draw.pick((5e3, 2e4, 2e5))
     return (network.Throttle(*_link(draw), rate, start=begin, end=end),)
 
 
-def _clog(draw: Draw) -> tuple[Fault, ...]:
+def _draw_clog(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     one_way = bool(draw.chance.below(2))
     return (network.Clog(*_link(draw), start=begin, end=end, one_way=one_way),)
 
 
-def _swizzle(draw: Draw) -> tuple[Fault, ...]:
+def _draw_swizzle(draw: Draw) -> tuple[Fault, ...]:
     several = draw.pick((draw.topology.master_names, draw.topology.node_names))
     return swizzle_clog(draw.chance, several, at=draw.start(), seconds=draw.length() + 1.0)
 
 
-def _flapping(draw: Draw) -> tuple[Fault, ...]:
+def _draw_flapping(draw: Draw) -> tuple[Fault, ...]:
     times = 2 + draw.chance.below(6)
     down, up = draw.pick((0.2, 1.0, 3.0)), draw.pick((0.2, 1.0, 5.0))
     return flapping_link(*_link(draw), at=draw.start(), times=times, down=down, up=up)
@@ -156,15 +156,15 @@ def _down(draw: Draw, kind: Callable[..., Fault]) -> tuple[Fault, ...]:
     return (kind(host, start=begin, end=end),)
 
 
-def _bounce(draw: Draw) -> tuple[Fault, ...]:
+def _draw_bounce(draw: Draw) -> tuple[Fault, ...]:
     return _down(draw, hosts.Bounce)
 
 
-def _reboot(draw: Draw) -> tuple[Fault, ...]:
+def _draw_reboot(draw: Draw) -> tuple[Fault, ...]:
     return _down(draw, hosts.Reboot)
 
 
-def _lose_disk(draw: Draw) -> tuple[Fault, ...]:
+def _draw_lost_disk(draw: Draw) -> tuple[Fault, ...]:
     return _down(draw, disks.LoseDisk)
 
 
@@ -194,7 +194,7 @@ def _rolling(draw: Draw) -> tuple[Fault, ...]:
     )
 
 
-def _pause(draw: Draw) -> tuple[Fault, ...]:
+def _draw_pause(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     return (hosts.Pause(draw.pick((draw.host(), draw.master())), start=begin, end=end),)
 
@@ -209,12 +209,12 @@ def _kill_actor(draw: Draw) -> tuple[Fault, ...]:
     return (hosts.KillActor(f"{host}/{name}", start=At(begin)),)
 
 
-def _clock_jump(draw: Draw) -> tuple[Fault, ...]:
+def _draw_clock_jump(draw: Draw) -> tuple[Fault, ...]:
     seconds = draw.pick(_JUMPS_S) * draw.pick((1, -1))
     return (hosts.ClockJump(draw.host(), seconds, start=At(draw.start())),)
 
 
-def _clock_drift(draw: Draw) -> tuple[Fault, ...]:
+def _draw_clock_drift(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     ppm = draw.pick((100, 1_000, 10_000)) * draw.pick((1, -1))
     return (hosts.ClockDrift(draw.host(), ppm, start=begin, end=end),)
@@ -228,7 +228,7 @@ def _pods(draw: Draw) -> str:
     return f"*/?nodes={draw.pick(draw.topology.node_names)}&percent={draw.pick((1, 50, 100))}"
 
 
-def _kill_process(draw: Draw) -> tuple[Fault, ...]:
+def _draw_killed_process(draw: Draw) -> tuple[Fault, ...]:
     if not draw.topology.node_names:
         return ()
     return (services.KillProcess(_pods(draw), start=At(draw.start())),)
@@ -240,33 +240,33 @@ def _out_of_memory(draw: Draw) -> tuple[Fault, ...]:
     return (services.OutOfMemory(_pods(draw), start=At(draw.start())),)
 
 
-def _full_volume(draw: Draw) -> tuple[Fault, ...]:
+def _draw_full_volume(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span_of_chaos()
     # The claims of a StatefulSet end with the numbers of its pods.
     return (services.VolumeFull(draw.pick(("*", "*-0", "*-1")), start=begin, end=end),)
 
 
 POD_PATTERNS: Final[Mapping[str, FaultPattern]] = {
-    "kill-process": _kill_process,
+    "kill-process": _draw_killed_process,
     "out-of-memory": _out_of_memory,
-    "full-volume": _full_volume,
+    "full-volume": _draw_full_volume,
 }
 """Patterns for applications, by name; a storm uses them only if it names them."""
 
 FAULT_PATTERNS: Final[Mapping[str, FaultPattern]] = {
-    "cut": _cut,
-    "isolate": _isolate,
+    "cut": _draw_cut,
+    "isolate": _draw_isolate,
     "partition": _partition,
-    "bridge": _bridge,
-    "ring": _ring,
-    "delay": _delay,
-    "loss": _loss,
-    "duplicate": _duplicate,
-    "reorder": _reorder,
-    "throttle": _throttle,
-    "clog": _clog,
-    "swizzle-clog": _swizzle,
-    "flapping-link": _flapping,
+    "bridge": _draw_bridge,
+    "ring": _draw_ring,
+    "delay": _draw_delay,
+    "loss": _draw_loss,
+    "duplicate": _draw_duplicate,
+    "reorder": _draw_reorder,
+    "throttle": _draw_throttle,
+    "clog": _draw_clog,
+    "swizzle-clog": _draw_swizzle,
+    "flapping-link": _draw_flapping,
     "drop": message_fault_patterns.drop,
     "lost-answers": message_fault_patterns.lost_answers,
     "hold": message_fault_patterns.hold,
@@ -274,13 +274,13 @@ FAULT_PATTERNS: Final[Mapping[str, FaultPattern]] = {
     "late-cache": message_fault_patterns.late_cache,
     "late-informer": message_fault_patterns.late_informer,
     "crash": _crash,
-    "bounce": _bounce,
-    "reboot": _reboot,
+    "bounce": _draw_bounce,
+    "reboot": _draw_reboot,
     "rolling-bounce": _rolling,
-    "pause": _pause,
+    "pause": _draw_pause,
     "kill-actor": _kill_actor,
-    "clock-jump": _clock_jump,
-    "clock-drift": _clock_drift,
+    "clock-jump": _draw_clock_jump,
+    "clock-drift": _draw_clock_drift,
     "slow-disk": disk_fault_patterns.slow_disk,
     "stalled-disk": disk_fault_patterns.stalled_disk,
     "full-disk": disk_fault_patterns.full_disk,
@@ -288,7 +288,7 @@ FAULT_PATTERNS: Final[Mapping[str, FaultPattern]] = {
     "write-error": disk_fault_patterns.write_error,
     "sync-error": disk_fault_patterns.sync_error,
     "torn-write": disk_fault_patterns.torn_write,
-    "lose-disk": _lose_disk,
+    "lose-disk": _draw_lost_disk,
     "lost-write": disk_fault_patterns.lost_write,
     "misdirected-write": disk_fault_patterns.misdirected_write,
     "bit-rot": disk_fault_patterns.bit_rot,

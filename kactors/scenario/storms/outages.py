@@ -58,15 +58,15 @@ def outage(draw: Draw, moments: Sequence[Moment]) -> tuple[Fault, ...]:
     end_s = draw.chaos_s - draw.pick((0.0, _EARLY * left_s * draw.chance.random()))
     span = At(milliseconds(begin_s)), Until(milliseconds(end_s))
     if host:
-        return draw.pick((_node_down, _node_cut_off))(draw, host, *span)
+        return draw.pick((_node_down_faults, _node_cut_off))(draw, host, *span)
     kind: Callable[..., tuple[Fault, ...]] = draw.pick(
-        (_node_down, _node_cut_off, _nodes_cut_off, _apiserver_unaware, _master_cut_off)
+        (_node_down_faults, _node_cut_off, _nodes_cut_off, _apiserver_unaware, _master_cut_off)
     )
     nodes = draw.topology.node_names
     return kind(draw, draw.pick(nodes), *span) if nodes else _master_cut_off(draw, "", *span)
 
 
-def _node_down(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
+def _node_down_faults(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
     del draw
     return (Bounce(node, start=start, end=end),)
 

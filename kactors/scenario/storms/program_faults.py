@@ -114,7 +114,7 @@ Faults = tuple[Fault, ...]
 _Kind = Callable[[Random, Writer, Topology, float], Faults]
 
 
-def _seconds(chance: Random, most: float) -> float:
+def _draw_seconds(chance: Random, most: float) -> float:
     return round(most * (0.05 + 0.95 * chance.random()), 2)
 
 
@@ -129,46 +129,48 @@ def _write(chance: Random, writer: Writer) -> When:
     occurrence = 1 + int(_WRITES * chance.random() ** 3)
     if "create" in writer.verbs and chance.below(2):
         return When(writer.created(), occurrence, delay)
-    return When(writer.changes(_verb(chance, writer)), occurrence, delay or _HANDLED_S)
+    return When(writer.changes(_draw_verb(chance, writer)), occurrence, delay or _HANDLED_S)
 
 
-def _verb(chance: Random, writer: Writer) -> str:
+def _draw_verb(chance: Random, writer: Writer) -> str:
     return writer.verbs[chance.below(len(writer.verbs))]
 
 
 def _crash_after_write(chance: Random, writer: Writer, _: Topology, __: float) -> Faults:
-    return (Bounce(writer.host, start=_write(chance, writer), end=For(_seconds(chance, 3.0))),)
+    return (Bounce(writer.host, start=_write(chance, writer), end=For(_draw_seconds(chance, 3.0))),)
 
 
-def _crash(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
-    end = For(_seconds(chance, 3.0))
+def _draw_crash(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
+    end = For(_draw_seconds(chance, 3.0))
     return (Bounce(writer.host, start=_time(chance, chaos_s), end=end),)
 
 
 def _lost_answer(chance: Random, writer: Writer, topology: Topology, chaos_s: float) -> Faults:
     """Return a fault after a write that loses the response: a failure or a disconnection."""
     if not writer.over_http:
-        return (Isolate(writer.host, start=_write(chance, writer), end=For(_seconds(chance, 5.0))),)
+        return (
+            Isolate(writer.host, start=_write(chance, writer), end=For(_draw_seconds(chance, 5.0))),
+        )
     del chaos_s
     master = topology.master_names[chance.below(topology.masters)]
     return (KillActor(f"{master}/{HTTP_FRONT}", start=_write(chance, writer)),)
 
 
-def _cut_off(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
-    end = For(_seconds(chance, 8.0))
+def _draw_isolation(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
+    end = For(_draw_seconds(chance, 8.0))
     return (Isolate(writer.host, start=_time(chance, chaos_s), end=end),)
 
 
-def _pause(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
+def _draw_pause(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
     start = _write(chance, writer) if chance.below(2) else _time(chance, chaos_s)
-    return (Pause(writer.host, start=start, end=For(_seconds(chance, 5.0))),)
+    return (Pause(writer.host, start=start, end=For(_draw_seconds(chance, 5.0))),)
 
 
 def _late_cache(chance: Random, _: Writer, topology: Topology, chaos_s: float) -> Faults:
     """Return a fault that delays the cache of one apiserver."""
     master = topology.master_names[chance.below(topology.masters)]
     events = Messages("etcd.watch_response", f"*/{ETCD}", f"{master}/{APISERVER}")
-    return (Hold(events, start=_time(chance, chaos_s), end=For(_seconds(chance, 5.0))),)
+    return (Hold(events, start=_time(chance, chaos_s), end=For(_draw_seconds(chance, 5.0))),)
 
 
 def _stale_restart(chance: Random, writer: Writer, _: Topology, __: float) -> Faults:
@@ -182,12 +184,12 @@ def _stale_restart(chance: Random, writer: Writer, _: Topology, __: float) -> Fa
     asked = When(writer.changes("create"), occurrence)
     answered = When(writer.created(), occurrence, delay)
     return (
-        Hold(events, start=asked, end=For(_seconds(chance, 8.0) + 1.0)),
-        Bounce(writer.host, start=answered, end=For(_seconds(chance, 1.0))),
+        Hold(events, start=asked, end=For(_draw_seconds(chance, 8.0) + 1.0)),
+        Bounce(writer.host, start=answered, end=For(_draw_seconds(chance, 1.0))),
     )
 
 
-def _apiserver_ends(chance: Random, _: Writer, topology: Topology, chaos_s: float) -> Faults:
+def _draw_apiserver_kill(chance: Random, _: Writer, topology: Topology, chaos_s: float) -> Faults:
     master = topology.master_names[chance.below(topology.masters)]
     return (KillActor(f"{master}/{APISERVER}", start=_time(chance, chaos_s)),)
 
@@ -195,15 +197,15 @@ def _apiserver_ends(chance: Random, _: Writer, topology: Topology, chaos_s: floa
 def _late_watch(chance: Random, writer: Writer, _: Topology, __: float) -> Faults:
     """Return a fault that delays the watches of programs after one of their writes."""
     events = Messages("api.watch-batch", f"*/{APISERVER}*", writer.readers)
-    start = When(writer.changes(_verb(chance, writer)), 1 + int(3 * chance.random() ** 2))
-    return (Hold(events, start=start, end=For(1.0 + _seconds(chance, 7.0))),)
+    start = When(writer.changes(_draw_verb(chance, writer)), 1 + int(3 * chance.random() ** 2))
+    return (Hold(events, start=start, end=For(1.0 + _draw_seconds(chance, 7.0))),)
 
 
 def _late_write(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
     """Return a fault that delays a program's write by seconds, even past its restart."""
-    fields = {"verb": _verb(chance, writer)}
+    fields = {"verb": _draw_verb(chance, writer)}
     late = Messages("api.request", writer.writers, f"*/{APISERVER}*", fields)
-    return (Hold(late, start=_time(chance, chaos_s), end=For(1.0 + _seconds(chance, 7.0))),)
+    return (Hold(late, start=_time(chance, chaos_s), end=For(1.0 + _draw_seconds(chance, 7.0))),)
 
 
 def _after_event(chance: Random, writer: Writer, _: Topology, __: float) -> Faults:
@@ -212,7 +214,7 @@ def _after_event(chance: Random, writer: Writer, _: Topology, __: float) -> Faul
     delay = _HANDLING_S[chance.below(len(_HANDLING_S))]
     start = When(delivery, 1 + int(_WRITES * chance.random() ** 2), delay)
     kind = (Bounce, Isolate, Pause)[chance.below(3)]
-    return (kind(writer.host, start=start, end=For(0.5 + _seconds(chance, 4.5))),)
+    return (kind(writer.host, start=start, end=For(0.5 + _draw_seconds(chance, 4.5))),)
 
 
 _KINDS: Final[tuple[_Kind, ...]] = (
@@ -230,8 +232,8 @@ _KINDS: Final[tuple[_Kind, ...]] = (
     _late_cache,
     _stale_restart,
     _stale_restart,
-    _cut_off,
-    _crash,
-    _pause,
-    _apiserver_ends,
+    _draw_isolation,
+    _draw_crash,
+    _draw_pause,
+    _draw_apiserver_kill,
 )

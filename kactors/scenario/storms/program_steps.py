@@ -68,14 +68,14 @@ class ProgramSteps:
         self._caller = ""
         self._counts: dict[tuple[str, str], int] = {}
         self._began_ns = 0
-        world.network.on_deliver.append(self._delivered)
+        world.network.on_deliver.append(self._on_delivered)
         tcp: Any = world.network.tcp
         note = tcp.note
 
         def noted(source: Any, target: Any, segment: Any) -> None:
             note(source, target, segment)
             if segment.data:
-                self._sent(source, target)
+                self._on_sent(source, target)
 
         tcp.note = noted
 
@@ -88,17 +88,17 @@ class ProgramSteps:
     def changed(self, change: Change) -> None:
         """Record deleted objects."""
         if change.after is None and change.resource not in _UNIMPORTANT:
-            self._add("", GONE, change.resource)
+            self._add_step("", GONE, change.resource)
 
-    def _sent(self, source: Any, target: Any) -> None:
+    def _on_sent(self, source: Any, target: Any) -> None:
         asker, asked = target.stack.name, source.stack.name
         if asker in self._masters:
             self._caller = asked
         elif asked not in self._masters and target.port >= _FIRST_CLIENT_PORT > source.port:
-            self._add(asker, ANSWER, asked)
+            self._add_step(asker, ANSWER, asked)
             self.on_answer(asker, asked)
 
-    def _delivered(self, envelope: Envelope) -> Verdict:
+    def _on_delivered(self, envelope: Envelope) -> Verdict:
         if envelope.target.name == APISERVER and tag_of(envelope.payload) == "api.request":
             host, name = envelope.source
             caller = self._caller if name.startswith(HTTP_FRONT) else host
@@ -106,10 +106,10 @@ class ProgramSteps:
                 request = wire.decode(envelope.payload)
                 assert isinstance(request, ApiRequest), request
                 if request.verb in _WRITES and request.resource not in _UNIMPORTANT:
-                    self._add(caller, request.verb, request.resource)
+                    self._add_step(caller, request.verb, request.resource)
         return Verdict.PASS
 
-    def _add(self, host: str, verb: str, resource: str) -> None:
+    def _add_step(self, host: str, verb: str, resource: str) -> None:
         if not self.parts or len(self.parts[-1]) >= _MOST:
             return
         number = self._counts[verb, resource] = self._counts.get((verb, resource), 0) + 1

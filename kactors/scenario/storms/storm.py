@@ -58,7 +58,7 @@ class Drawn:
     knobs: tuple[tuple[str, Any], ...]
 
 
-def _names(names: Iterable[str]) -> tuple[str, ...]:
+def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(names)
 
 
@@ -74,7 +74,9 @@ class Storm:
         knobs: whether settings of the components may be turned, too.
     """
 
-    patterns: tuple[str, ...] = attrs.field(default=(*FAULT_PATTERNS, OUTAGE), converter=_names)
+    patterns: tuple[str, ...] = attrs.field(
+        default=(*FAULT_PATTERNS, OUTAGE), converter=_name_tuple
+    )
     most: int = attrs.field(default=24, kw_only=True)
     knobs: bool = attrs.field(default=True, kw_only=True)
 
@@ -149,9 +151,9 @@ class Storm:
             faults += outage(draw, moments)
             if only or draw.chance.chance(_ALONE):
                 return faults
-        return faults + self._usual(attrs.evolve(draw, chance=others))
+        return faults + self._draw_usual_faults(attrs.evolve(draw, chance=others))
 
-    def _usual(self, draw: Draw) -> list[Fault]:
+    def _draw_usual_faults(self, draw: Draw) -> list[Fault]:
         chance = draw.chance
         weights = self._weights(chance)
         length = min(self.most, _LENGTHS[chance.below(len(_LENGTHS))])

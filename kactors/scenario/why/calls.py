@@ -33,12 +33,16 @@ def call_problem(records: Records, call: Call) -> str:
             return _no_such_name(records, call.name)
         case CallOutcome.MISROUTED:
             return (
-                f"pod {_short(call.pod)} on {call.node} answered, which is not behind the Service:"
+                f"pod {_without_default_namespace(call.pod)} on {call.node} answered, which is "
+                "not behind the Service:"
                 f" {way.stale}"
             )
         case CallOutcome.FAILED:
             problem = attempt.problem or "the request failed"
-            return f"pod {_short(call.pod)} on {call.node} did not serve the page: {problem}"
+            return (
+                f"pod {_without_default_namespace(call.pod)} on {call.node} did not serve the "
+                f"page: {problem}"
+            )
         case CallOutcome.SERVED:
             return ""
     if not attempt.addresses and attempt.destination is not None:
@@ -74,7 +78,7 @@ def way_problem(records: Records, source: str, host: str, begin_s: float, end_s:
     return ""
 
 
-def _short(name: str) -> str:
+def _without_default_namespace(name: str) -> str:
     return name.removeprefix("default/")
 
 
@@ -124,14 +128,14 @@ class _Way:
             return self._no_address(destination.service)
         pod = self._pod_at(destination)
         if pod is None:
-            trouble = self._trouble(attempt.host)
+            trouble = self._path_problem(attempt.host)
             target = f"{destination.ip}:{destination.port}" if destination.ip else self._node
             return trouble or attempt.problem or f"{target}: {outcome.value}"
         name, host = name_of(pod), field(pod, "spec", "nodeName", default=attempt.host)
         gone = self._gone(pod)
         if gone:
             return f"pod {name} {gone}, and {self.stale} still led to it"
-        if trouble := self._trouble(host):
+        if trouble := self._path_problem(host):
             return f"pod {name} on {host} did not answer: {trouble}"
         if outcome is CallOutcome.REFUSED:
             why = problem_of(self._records, pod)
@@ -143,7 +147,7 @@ class _Way:
     def _no_address(self, service: str) -> str:
         """Return why the proxy table had no endpoint for a Service."""
         namespace, _, name = service.rpartition("/")
-        problem = f"no address behind Service {_short(service)}"
+        problem = f"no address behind Service {_without_default_namespace(service)}"
         pods = list(self._selected(namespace, name))
         ready = [
             name_of(pod) for pod in pods if is_true(pod, "Ready") and not is_being_deleted(pod)
@@ -155,7 +159,7 @@ class _Way:
         states = [state_of(self._records, pod) for pod in pods[:_NAMED_MAX]]
         return f"{problem}: no pod was ready: {'; '.join(states)}"
 
-    def _selector(self, namespace: str, service: str) -> Mapping[str, str]:
+    def _service_selector(self, namespace: str, service: str) -> Mapping[str, str]:
         history = self._records.history("services", namespace, service)
         selector: Mapping[str, str] | None = None
         if history:
@@ -164,7 +168,7 @@ class _Way:
 
     def _selected(self, namespace: str, service: str) -> Iterator[Object]:
         """Yield the pods of a Service at the time of the call."""
-        selector = self._selector(namespace, service)
+        selector = self._service_selector(namespace, service)
         for pod_namespace, name in self._records.names("pods"):
             if pod_namespace == namespace and selector:
                 pod = self._as_it_was(pod_namespace, name)
@@ -173,7 +177,7 @@ class _Way:
 
     def _last_selected(self, namespace: str, service: str) -> str:
         """Return what happened to the last pod of a Service without pods; empty if unknown."""
-        selector = self._selector(namespace, service)
+        selector = self._service_selector(namespace, service)
         ends = [
             (change.at_ns, name)
             for pod_namespace, name in self._records.names("pods")
@@ -210,5 +214,5 @@ class _Way:
                 return f"was deleted {at_text(at_s)}"
         return ""
 
-    def _trouble(self, host: str) -> str:
+    def _path_problem(self, host: str) -> str:
         return way_problem(self._records, self._node, host, self._begin_s, self._end_s)

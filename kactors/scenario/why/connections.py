@@ -93,9 +93,9 @@ class FailedConnections:
         self._records = records
         self._by_caller: dict[str, deque[FailedConnection]] = {}
         if network is not None:
-            network.on_failure.append(self._failed)
+            network.on_failure.append(self._on_call_failed)
 
-    def _failed(self, endpoint: Endpoint) -> None:
+    def _on_call_failed(self, endpoint: Endpoint) -> None:
         if endpoint.stack.router is None and (failure := FailedConnection.of(endpoint)):
             caller = _name_of(endpoint.stack)
             self._by_caller.setdefault(caller, deque(maxlen=_KEPT_MAX)).append(failure)

@@ -23,7 +23,9 @@ def taints(records: Records, node: str, at_ns: int) -> list[Cause]:
         if change.at_ns > at_ns:
             continue
         new = [
-            taint for taint in _no_execute(change.after) if taint not in _no_execute(change.before)
+            taint
+            for taint in _no_execute_taints(change.after)
+            if taint not in _no_execute_taints(change.before)
         ]
         if not new:
             continue
@@ -36,7 +38,7 @@ def taints(records: Records, node: str, at_ns: int) -> list[Cause]:
     return []
 
 
-def _no_execute(node: Object | None) -> list[Object]:
+def _no_execute_taints(node: Object | None) -> list[Object]:
     all_taints = field(node or {}, "spec", "taints", default=())
     return [taint for taint in all_taints if taint.get("effect") == _NO_EXECUTE]
 

@@ -153,7 +153,7 @@ def _collected(records: Records, change: Change, obj: Object, depth: int) -> lis
     """Return the causes of a deletion by the garbage collector, which follows that of an owner."""
     at_s, subject = records.seconds(change.at_ns), of_change(change)
     for owner in owners_of(obj):
-        owner_key = _place_of(owner, change.namespace)
+        owner_key = _owner_key(owner, change.namespace)
         gone = owner_key and _ended(*owner_key, records, change.at_ns, owner.get("uid", ""))
         if gone:
             text = (
@@ -163,7 +163,7 @@ def _collected(records: Records, change: Change, obj: Object, depth: int) -> lis
     return [Cause(at_s, f"the garbage collector deleted {subject}", "audit")]
 
 
-def _place_of(owner: Object, namespace: str) -> tuple[str, str, str] | None:
+def _owner_key(owner: Object, namespace: str) -> tuple[str, str, str] | None:
     resource = REGISTRY.find_kind(owner.get("apiVersion", ""), owner.get("kind", ""))
     if resource is None:  # a custom resource is stored under a name that is nearly always this
         return f"{owner.get('kind', '').lower()}s", namespace, owner.get("name", "")
@@ -203,7 +203,7 @@ def _decisions(records: Records, obj: Object, at_ns: int, depth: int = 0) -> lis
     """
     namespace = field(obj, "metadata", "namespace", default="")
     owner = next((owner for owner in owners_of(obj) if owner.get("controller")), None)
-    owner_key = owner and _place_of(owner, namespace)
+    owner_key = owner and _owner_key(owner, namespace)
     if owner is None or owner_key is None or depth > _DEPTH_MAX:
         return []
     created_ns = _created_ns(records, obj)
@@ -237,7 +237,10 @@ def _changed(records: Records, change: Change, depth: int) -> list[Cause]:
     author = records.author(change)
     before, after = change.before or {}, change.after or {}
     fields = list(differences(before.get("spec"), after.get("spec"), "spec"))
-    changes = [f"{path} from {_shown(old)} to {_shown(new)}" for path, old, new in fields[:2]]
+    changes = [
+        f"{path} from {_short_value_text(old)} to {_short_value_text(new)}"
+        for path, old, new in fields[:2]
+    ]
     more = f" and {len(fields) - 2} more fields" if len(fields) > 2 else ""
     text = f"{author_text(author)} changed {' and '.join(changes) or 'the spec'}{more}"
     cause = Cause(records.seconds(change.at_ns), f"{text} of {of_change(change)}", "audit")
@@ -259,7 +262,7 @@ def _autoscaled(records: Records, change: Change) -> Iterator[Cause]:
                 yield Cause(event.at_s, text, f"event {event.reason}")
 
 
-def _shown(value: Any) -> str:
+def _short_value_text(value: Any) -> str:
     text = "nothing" if value is None else str(value)
     return text if len(text) <= 60 else f"{text[:57]}..."
 

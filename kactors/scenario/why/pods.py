@@ -84,6 +84,7 @@ class _Life:
 
     @property
     def called(self) -> str:
+        """The pod's name, with its namespace unless that is the default."""
         namespace, name = namespace_of(self.last), name_of(self.last)
         return name if namespace in {"", "default"} else f"{namespace}/{name}"
 
@@ -97,7 +98,7 @@ class _Life:
         return next((change for change in self.changes if marks(change)), None)
 
 
-def _lives(records: Records, namespace: str, name: str) -> list[_Life]:
+def _incarnations_of(records: Records, namespace: str, name: str) -> list[_Life]:
     by_uid: dict[str, list[Change]] = {}
     for change in records.history("pods", namespace, name):
         by_uid.setdefault(uid_of(change.after or change.before or {}), []).append(change)
@@ -121,11 +122,11 @@ def explain(records: Records, name: str, namespace: str = "default") -> list[Exp
     )
     chosen = [name] if name in known else [pod for pod in known if pod.startswith(f"{name}-")]
     if not chosen:
-        raise NoSuchPod(_no_pod(records, namespace, name, known))
+        raise NoSuchPod(_missing_pod_text(records, namespace, name, known))
     explanations = [
         explanation
         for pod in chosen
-        for life in _lives(records, namespace, pod)
+        for life in _incarnations_of(records, namespace, pod)
         for explanation in _explained(records, life)
     ]
     missing = "" if chosen == [name] else not_created(records, namespace, name)
@@ -140,7 +141,7 @@ def troubled(records: Records, most: int) -> list[Explanation]:
     """
     explanations: list[Explanation] = []
     for namespace, name in records.names("pods"):
-        for life in _lives(records, namespace, name):
+        for life in _incarnations_of(records, namespace, name):
             if len(explanations) >= most:
                 return explanations
             if records.seconds(life.changes[-1].at_ns) > 0 and not _is_well(life):
@@ -160,7 +161,7 @@ def _is_well(life: _Life) -> bool:
     )
 
 
-def _no_pod(records: Records, namespace: str, name: str, known: Sequence[str]) -> str:
+def _missing_pod_text(records: Records, namespace: str, name: str, known: Sequence[str]) -> str:
     text = f"there was no pod {name!r} in namespace {namespace!r}"
     if reason := not_created(records, namespace, name):
         return f"{text}: {reason}"
@@ -180,7 +181,7 @@ def _explained(records: Records, life: _Life) -> Iterator[Explanation]:
     elif status.get("phase") == "Succeeded":
         yield Explanation(life.called, f"pod {life.called} has completed", fine=True)
     elif status.get("phase") != "Running" or not is_true(pod, "Ready"):
-        yield _not_ready(records, life)
+        yield _explain_not_ready(records, life)
     else:
         yield Explanation(life.called, f"pod {life.called} is ready on {life.node}", fine=True)
 
@@ -203,7 +204,7 @@ def _deleted(records: Records, life: _Life, mark: Change) -> Explanation:
             causes = _preemptor(records, life, at_s)
             verb, because = "preempted", f" on node {node}"
         case "EvictionByEvictionAPI":
-            causes = _cordoned(records, node, mark.at_ns)
+            causes = _cordon_causes(records, node, mark.at_ns)
             verb, because = "evicted", f" from node {node} by {author}"
         case "DeletionByPodGC":
             causes = gone(records, node, mark.at_ns)
@@ -244,7 +245,7 @@ def _preemptor(records: Records, life: _Life, at_s: float) -> list[Cause]:
     return []
 
 
-def _cordoned(records: Records, node: str, at_ns: int) -> list[Cause]:
+def _cordon_causes(records: Records, node: str, at_ns: int) -> list[Cause]:
     for change in reversed(records.history("nodes", "", node)):
         now = field(change.after or {}, "spec", "unschedulable", default=False)
         before = field(change.before or {}, "spec", "unschedulable", default=False)
@@ -334,7 +335,7 @@ def _restarted(
 # -- pods that do not run --------------------------------------------------------------------------
 
 
-def _not_ready(records: Records, life: _Life) -> Explanation:
+def _explain_not_ready(records: Records, life: _Life) -> Explanation:
     pod, node = life.last, life.node
     now_s = records.now_s
     trouble = node_trouble(records, node, now_s) if node else []

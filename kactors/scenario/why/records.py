@@ -101,8 +101,8 @@ class FaultPeriod:
         return any(
             (rule.cut or rule.clog or rule.loss >= 0.5)
             and any(
-                (_among(host, sources) and _among(other, targets))
-                or (_among(other, sources) and _among(host, targets))
+                (_host_matches(host, sources) and _host_matches(other, targets))
+                or (_host_matches(other, sources) and _host_matches(host, targets))
                 for other in others
                 if other != host
             )
@@ -110,7 +110,7 @@ class FaultPeriod:
         )
 
 
-def _among(host: str, hosts: object) -> bool:
+def _host_matches(host: str, hosts: object) -> bool:
     if isinstance(hosts, str):
         return hosts in {"*", host}
     return isinstance(hosts, Iterable) and host in hosts
@@ -144,7 +144,7 @@ def _state(resource: str, obj: Object) -> object:
                 [
                     container.get("restartCount"),
                     *(container.get("state") or {}),
-                    _waits_for(container),
+                    _waiting_reason(container),
                 ]
                 for part in ("initContainerStatuses", "containerStatuses")
                 for container in status.get(part) or ()
@@ -157,7 +157,7 @@ def _state(resource: str, obj: Object) -> object:
     return generation_of(obj), is_being_deleted(obj)
 
 
-def _waits_for(status: Object) -> str:
+def _waiting_reason(status: Object) -> str:
     waiting: Object = (status.get("state") or {}).get("waiting") or {}
     return str(waiting.get("reason", ""))
 
@@ -228,7 +228,7 @@ class Records:
         """Record a change that may affect pods."""
         resource = change.resource
         if resource == "events":
-            self._told(change)
+            self._record_event(change)
             return
         if resource in _LEFT_OUT:
             return
@@ -250,7 +250,7 @@ class Records:
                 del self._changes[oldest]
                 self._deletions.pop(oldest, None)
 
-    def _told(self, change: Change) -> None:
+    def _record_event(self, change: Change) -> None:
         event = change.after
         if event is None:
             return

@@ -74,11 +74,11 @@ def claim_problems(records: Records, pod: Object) -> list[tuple[str, str]]:
         wanted = field(claim, "spec", "storageClassName")
         events = records.events("PersistentVolumeClaim", namespace, name)
         detail = f": {events[-1].message}" if events else ""
-        problems.append((f"claim {name} is not bound{detail}", _for_claim(wanted)))
+        problems.append((f"claim {name} is not bound{detail}", _claim_remedy(wanted)))
     return problems
 
 
-def _for_claim(wanted: str | None) -> str:
+def _claim_remedy(wanted: str | None) -> str:
     if wanted:
         return f"create the StorageClass {wanted}, see to its provisioner, or name another class"
     if wanted == "":

@@ -95,8 +95,10 @@ class Allocator:
             SelectorError: a selector has no answer.
         """
         # Devices in use matter only to requests with admin access, or for all devices.
-        requests = [request for claim in claims for request in _requests(claim)]
-        every = any("firstAvailable" in request or _wants_every(request) for request in requests)
+        requests = [request for claim in claims for request in _device_requests(claim)]
+        every = any(
+            "firstAvailable" in request or _needs_all_devices(request) for request in requests
+        )
         in_use = self._inventory.in_use
         self._devices = [
             (pool, device)
@@ -105,7 +107,9 @@ class Allocator:
             if (every or device.capacity is not None or not in_use(device.id))
             and self._reaches(device)
         ]
-        wanted = [[self._read(claim, request) for request in _requests(claim)] for claim in claims]
+        wanted = [
+            [self._read(claim, request) for request in _device_requests(claim)] for claim in claims
+        ]
         rules = [claim["spec"]["devices"].get("constraints") or () for claim in claims]
         allocations: list[list[Chosen]] = [[] for _ in claims]
         return allocations if self._claim(wanted, rules, allocations, 0) else None
@@ -115,11 +119,13 @@ class Allocator:
         exactly = request.get("exactly")
         choices = (exactly,) if exactly is not None else request.get("firstAvailable") or ()
         return [
-            self._wanted(claim, request["name"], choice, alternative=exactly is None)
+            self._resolve_request(claim, request["name"], choice, alternative=exactly is None)
             for choice in choices
         ]
 
-    def _wanted(self, claim: Object, name: str, spec: Object, *, alternative: bool) -> _Wanted:
+    def _resolve_request(
+        self, claim: Object, name: str, spec: Object, *, alternative: bool
+    ) -> _Wanted:
         class_name = spec.get("deviceClassName") or ""
         device_class = self._class_of(class_name)
         if device_class is None:
@@ -190,7 +196,7 @@ class Allocator:
                 return False
             if self._devices_of(wanted, missing - 1, 0, mine, rules, then):
                 return True
-            self._give_back(pool, mine.pop())
+            self._release_device(pool, mine.pop())
             return False
         hopeless: set[tuple[str, bytes]] = set()
         for position in range(start, len(self._devices)):
@@ -213,7 +219,7 @@ class Allocator:
             next_place = position if device.capacity is not None else position + 1
             if self._devices_of(wanted, missing - 1, next_place, mine, rules, then):
                 return True
-            self._give_back(pool, mine.pop())
+            self._release_device(pool, mine.pop())
             if alike:
                 hopeless.add(kind)
         return False
@@ -259,7 +265,7 @@ class Allocator:
         mine.append(chosen)
         return chosen
 
-    def _give_back(self, pool: Pool, chosen: Chosen) -> None:
+    def _release_device(self, pool: Pool, chosen: Chosen) -> None:
         device = chosen.device
         if device.consumes:
             self._count(pool, device, -1)
@@ -303,12 +309,12 @@ class Allocator:
         return None if any(name not in taken for name in asked) else taken
 
 
-def _requests(claim: Object) -> Sequence[Object]:
+def _device_requests(claim: Object) -> Sequence[Object]:
     requests: Sequence[Object] = (claim["spec"].get("devices") or {}).get("requests") or ()
     return requests
 
 
-def _wants_every(request: Object) -> bool:
+def _needs_all_devices(request: Object) -> bool:
     exactly = request.get("exactly") or {}
     return bool(exactly.get("adminAccess")) or exactly.get("allocationMode") == "All"
 
@@ -351,14 +357,14 @@ def _keeps(rule: Object, chosen: Chosen, mine: Sequence[Chosen]) -> bool:
     name = equal or rule.get("distinctAttribute")
     if not name:
         raise AllocationError("a constraint has neither matchAttribute nor distinctAttribute")
-    value = _attribute(chosen.device, name)
+    value = _attribute_of(chosen.device, name)
     if value is None:
         return False
-    others = [_attribute(choice.device, name) for choice in mine if concerned(choice)]
+    others = [_attribute_of(choice.device, name) for choice in mine if concerned(choice)]
     return all((other == value) is bool(equal) for other in others)
 
 
-def _attribute(device: Device, name: str) -> Object | None:
+def _attribute_of(device: Device, name: str) -> Object | None:
     attributes: Object = device.obj.get("attributes") or {}
     value = attributes.get(name)
     domain, _, own = name.partition("/")

@@ -164,13 +164,13 @@ def selected(device: Device, selectors: Iterable[Object]) -> bool:
         if answer is None:
             if len(_answers) >= _KEPT_MAX:
                 _answers.clear()
-            answer = _answers[key] = _evaluate(expression, device)
+            answer = _answers[key] = _selector_matches(expression, device)
         if not answer:
             return False
     return True
 
 
-def _evaluate(expression: str, device: Device) -> bool:
+def _selector_matches(expression: str, device: Device) -> bool:
     simple = _OF_DRIVER.fullmatch(expression)
     if simple is not None:
         return simple[2] == device.id[0]

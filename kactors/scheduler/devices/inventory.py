@@ -44,9 +44,9 @@ class Inventory:
         self.touched: dict[str, None] = {}
         self.answers: dict[str, dict[object, Any]] = {}
         self._view = view
-        self._begin()
+        self._rebuild()
 
-    def _begin(self) -> None:
+    def _rebuild(self) -> None:
         self._forgotten = self._view.forgotten
         self._position = len(self._view.changes)
         self._slices: dict[PoolKey, dict[str, Object]] = {}
@@ -61,23 +61,23 @@ class Inventory:
         self._in_pool: dict[PoolKey, dict[DeviceId, None]] = {}
         self._see("")
         for resource_slice in self._view.all_of("ResourceSlice"):
-            self._see_slice(resource_slice)
+            self._update_slice(resource_slice)
         for claim in self._view.all_of("ResourceClaim"):
-            self._see_claim(claim)
+            self._update_claim(claim)
 
     def refresh(self) -> None:
         """Apply the changes of ResourceSlices and claims since the last call."""
         view = self._view
         if view.forgotten != self._forgotten:
-            self._begin()
+            self._rebuild()
             return
         changes = view.changes
         for position in range(self._position, len(changes)):
             kind, obj = changes[position]
             if kind == "ResourceSlice":
-                self._see_slice(obj)
+                self._update_slice(obj)
             elif kind == "ResourceClaim":
-                self._see_claim(obj)
+                self._update_claim(obj)
             elif kind == "DeviceClass":
                 self._see("")
             elif kind == "DeviceTaintRule":
@@ -116,7 +116,7 @@ class Inventory:
         """
         pools: list[object] = []
         for key in self._of_node.get(node, ()):
-            pool = self._pool(key)
+            pool = self._cached_pool(key)
             if pool.counters or any(device.capacity is not None for device in pool.devices):
                 return None
             devices = [
@@ -128,10 +128,10 @@ class Inventory:
 
     def pools_for(self, node: NodeFacts) -> list[Pool]:
         """Return the pools that are accessible from a node, its own first."""
-        pools = [self._pool(key) for key in self._of_node.get(node.name, ())]
+        pools = [self._cached_pool(key) for key in self._of_node.get(node.name, ())]
         for location, keys in self._places.items():
             if location is None or location.reaches(node):
-                pools += [self._pool(key) for key in keys]
+                pools += [self._cached_pool(key) for key in keys]
         return pools
 
     @property
@@ -139,7 +139,7 @@ class Inventory:
         """Return whether any device may be accessible from several nodes."""
         return bool(self._shared)
 
-    def _see_slice(self, obj: Object) -> None:
+    def _update_slice(self, obj: Object) -> None:
         name = name_of(obj)
         known = self._view.get("ResourceSlice", "", name)
         before = self._homes.pop(name, None)
@@ -183,13 +183,13 @@ class Inventory:
         for name in nodes:
             self._see(name)
 
-    def _pool(self, key: PoolKey) -> Pool:
+    def _cached_pool(self, key: PoolKey) -> Pool:
         pool = self._pools.get(key)
         if pool is None:
-            pool = self._pools[key] = self._read(key)
+            pool = self._pools[key] = self._parse_pool(key)
         return pool
 
-    def _read(self, key: PoolKey) -> Pool:
+    def _parse_pool(self, key: PoolKey) -> Pool:
         driver, name = key
         slices = self._slices.get(key, {})
         newest = max(
@@ -221,7 +221,7 @@ class Inventory:
 
     # -- what is in use --------------------------------------------------------------------
 
-    def _see_claim(self, obj: Object) -> None:
+    def _update_claim(self, obj: Object) -> None:
         key = (namespace_of(obj), name_of(obj))
         claim = self._view.get("ResourceClaim", *key) or {}
         status = claim.get("status")
@@ -249,17 +249,17 @@ class Inventory:
             if not users:
                 del self._users[share.device]
                 self._in_pool[share.device[:2]].pop(share.device, None)
-            self._touch(share.device)
+            self._mark_device_changed(share.device)
         for share in held:
             self._users.setdefault(share.device, []).append(share)
             self._in_pool.setdefault(share.device[:2], {})[share.device] = None
-            self._touch(share.device)
+            self._mark_device_changed(share.device)
         if held:
             self._claims[key] = held
         else:
             self._claims.pop(key, None)
 
-    def _touch(self, device: DeviceId) -> None:
+    def _mark_device_changed(self, device: DeviceId) -> None:
         key = device[:2]
         if key in self._shared:
             self._see("")

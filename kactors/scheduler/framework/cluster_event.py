@@ -87,11 +87,13 @@ class ClusterEvent:
         """Return whether this registered event covers ``happened``."""
         if self.resource is EventResource.WILDCARD or happened.resource is EventResource.WILDCARD:
             return True
-        if self.resource is not happened.resource and not self._covers(happened.resource):
+        if self.resource is not happened.resource and not self._includes_pod_resource(
+            happened.resource
+        ):
             return False
         return bool(self.action & happened.action)
 
-    def _covers(self, resource: EventResource) -> bool:
+    def _includes_pod_resource(self, resource: EventResource) -> bool:
         return self.resource is EventResource.POD and resource in _PODS
 
 

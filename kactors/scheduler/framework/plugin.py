@@ -123,25 +123,25 @@ class NodeStatuses:
             before = self._statuses.get(node)
             if before is status:
                 return
-            self._count(before, -1)
-            self._count(status, 1)
+            self._adjust_count(before, -1)
+            self._adjust_count(status, 1)
         self._statuses[node] = status
 
     def update(self, statuses: Mapping[str, Status]) -> None:
         """Set many statuses; most of them are the same object."""
         if self._counts is not None:
             for node in statuses.keys() & self._statuses.keys():
-                self._count(self._statuses[node], -1)
+                self._adjust_count(self._statuses[node], -1)
             objects = dict(zip(map(id, statuses.values()), statuses.values(), strict=True))
             for key, count in Counter(map(id, statuses.values())).items():
-                self._count(objects[key], count)
+                self._adjust_count(objects[key], count)
         self._statuses.update(statuses)
 
     def discard(self, node: str) -> None:
         """Remove the status of a node; no error if it has none."""
         before = self._statuses.pop(node, None)
         if self._counts is not None:
-            self._count(before, -1)
+            self._adjust_count(before, -1)
 
     def counts(self) -> Mapping[Status, int]:
         """Return the number of nodes for each status."""
@@ -167,7 +167,7 @@ class NodeStatuses:
         other._counts = dict(self.counts())
         return other
 
-    def _count(self, status: Status | None, change: int) -> None:
+    def _adjust_count(self, status: Status | None, change: int) -> None:
         assert self._counts is not None, "they are counted from the first question on"
         if status is not None:
             count = self._counts.get(status, 0) + change

@@ -124,9 +124,9 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
     def events_to_register(self) -> Sequence[PluginEvent]:
         """Subscribe to deleted pods: a pod waits until all of its victims are gone."""
         event = ClusterEvent(EventResource.POD, Action.DELETE)
-        return (PluginEvent(event, self._after_delete),)
+        return (PluginEvent(event, self._hint_after_delete),)
 
-    def _after_delete(self, pod: PodInfo, _old: object, _new: object) -> Hint:
+    def _hint_after_delete(self, pod: PodInfo, _old: object, _new: object) -> Hint:
         return Hint.SKIP if self.preemptions.goes_on(pod.uid) else Hint.QUEUE
 
     def _objection(self, pod: PodInfo, statuses: NodeStatuses) -> str:

@@ -112,10 +112,10 @@ class DynamicResources(
         """Reject a pod until all of its ResourceClaims exist."""
         if not pod.counted.get("resourceClaims"):
             return None
-        result = self._claims(pod)
+        result = self._claims_of(pod)
         return result if isinstance(result, Status) else None
 
-    def _claims(self, pod: PodInfo) -> list[Object] | Status:
+    def _claims_of(self, pod: PodInfo) -> list[Object] | Status:
         claims = []
         for of_pod, name in claim_names(pod):
             claim = self._handle.view.get(_KIND, pod.namespace, name) if name else None
@@ -141,7 +141,7 @@ class DynamicResources(
         extended = extended_classes(pod, self._handle.view) if pod.needs.requests.scalars else {}
         if not pod.counted.get("resourceClaims") and not extended:
             return _SKIP
-        claims = self._claims(pod)
+        claims = self._claims_of(pod)
         if isinstance(claims, Status):
             return claims
         if not claims and not extended:
@@ -151,7 +151,7 @@ class DynamicResources(
         for claim in claims:
             if field(claim, "status", "allocation") is None:
                 waiting.append(claim)
-                text = self._missing_class(claim)
+                text = self._missing_class_message(claim)
             else:
                 ready.append(claim)
                 users = field(claim, "status", "reservedFor", default=())
@@ -173,7 +173,7 @@ class DynamicResources(
         state.write(self.name, device_claims)
         return None
 
-    def _missing_class(self, claim: Object) -> str:
+    def _missing_class_message(self, claim: Object) -> str:
         for request in field(claim, "spec", "devices", "requests", default=()):
             for alternative in (
                 request.get("exactly") or {},
@@ -221,7 +221,7 @@ class DynamicResources(
         key = (device_claims.kind, is_missing, places)
         answer = answers.get(key)
         if answer is None:
-            answer = self._search(claims, node)
+            answer = self._search_devices(claims, node)
             if isinstance(answer, Status) and answer is not self.NONE_LEFT:
                 return answer  # it names the pod's claim
             if len(answers) >= self.inventory.ANSWERS_MAX:
@@ -229,7 +229,9 @@ class DynamicResources(
             answers[key] = answer
         return answer if isinstance(answer, Status) else (claims, answer)
 
-    def _search(self, claims: Sequence[Object], node: NodeInfo) -> list[list[Chosen]] | Status:
+    def _search_devices(
+        self, claims: Sequence[Object], node: NodeInfo
+    ) -> list[list[Chosen]] | Status:
         inventory, facts = self.inventory, node.known
         pools = inventory.pools_for(facts)
         search = Allocator(
@@ -315,7 +317,7 @@ class DynamicResources(
 
     def _after_claim(self, pod: PodInfo, old: object, new: object) -> Hint:
         """Queue the pod if one of its claims has changed, or another claim has released devices."""
-        if not isinstance(new, dict) or isinstance(self._claims(pod), Status):
+        if not isinstance(new, dict) or isinstance(self._claims_of(pod), Status):
             return Hint.SKIP  # while one of its claims is missing nothing helps
         before = old if isinstance(old, dict) else None
         had = before is not None and field(before, "status", "allocation") is not None
@@ -331,7 +333,7 @@ class DynamicResources(
         """Queue the pod if all of its claims were created."""
         if not isinstance(new, PodInfo) or new.uid != pod.uid:
             return Hint.SKIP
-        return Hint.SKIP if isinstance(self._claims(new), Status) else Hint.QUEUE
+        return Hint.SKIP if isinstance(self._claims_of(new), Status) else Hint.QUEUE
 
 
 def _finalizers_differ(before: Object, after: Object) -> bool:

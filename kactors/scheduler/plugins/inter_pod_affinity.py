@@ -154,15 +154,15 @@ class InterPodAffinity(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlugi
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: PodInfo, node: NodeInfo, /) -> None:
         """Add a pod to the counts."""
-        self._update(state, pod, added, node, 1)
+        self._update_counts(state, pod, added, node, 1)
 
     def remove_pod(
         self, state: CycleState, pod: PodInfo, removed: PodInfo, node: NodeInfo, /
     ) -> None:
         """Remove a pod from the counts."""
-        self._update(state, pod, removed, node, -1)
+        self._update_counts(state, pod, removed, node, -1)
 
-    def _update(
+    def _update_counts(
         self, state: CycleState, pod: PodInfo, other: PodInfo, node: NodeInfo, sign: int
     ) -> None:
         filtering = state.read(_PRE_FILTER, AffinityFilterState)
@@ -263,14 +263,14 @@ class InterPodAffinity(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlugi
         """Add the preferences that an existing pod contributes."""
         mine, theirs = pod.needs, existing.needs
         required = (WeightedTerm(self.hard_weight, term) for term in theirs.affinity)
-        self._add(scoring, mine.preferred_affinity, existing, labels, 1)
-        self._add(scoring, mine.preferred_anti_affinity, existing, labels, -1)
+        self._add_term_scores(scoring, mine.preferred_affinity, existing, labels, 1)
+        self._add_term_scores(scoring, mine.preferred_anti_affinity, existing, labels, -1)
         if self.hard_weight:
-            self._add(scoring, required, pod, labels, 1)
-        self._add(scoring, theirs.preferred_affinity, pod, labels, 1)
-        self._add(scoring, theirs.preferred_anti_affinity, pod, labels, -1)
+            self._add_term_scores(scoring, required, pod, labels, 1)
+        self._add_term_scores(scoring, theirs.preferred_affinity, pod, labels, 1)
+        self._add_term_scores(scoring, theirs.preferred_anti_affinity, pod, labels, -1)
 
-    def _add(
+    def _add_term_scores(
         self,
         scoring: AffinityScoreState,
         terms: Iterable[WeightedTerm],

@@ -114,13 +114,13 @@ class NodeAffinity(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlugin):
 
     def _after_node(self, pod: PodInfo, old: object, new: object) -> Hint:
         """Queue the pod if the node matches now and did not before."""
-        if not isinstance(new, NodeFacts) or not self._selects(pod, new):
+        if not isinstance(new, NodeFacts) or not self._matches_node(pod, new):
             return Hint.SKIP
         required = pod.needs.required_nodes
         was = isinstance(old, NodeFacts) and required.matches(old.labels, old.name)
         return Hint.SKIP if was else Hint.QUEUE
 
-    def _selects(self, pod: PodInfo, facts: NodeFacts) -> bool:
+    def _matches_node(self, pod: PodInfo, facts: NodeFacts) -> bool:
         if self.has_added and not self.added.matches(facts.labels, facts.name):
             return False
         return pod.needs.required_nodes.matches(facts.labels, facts.name)

@@ -71,9 +71,9 @@ def attached(pod: PodInfo, view: ClusterView, node: Object | None) -> Iterator[t
     """
     if pod.volumes is None:
         return
-    migrated = _migrated(node)
+    migrated = _migrated_plugins(node)
     for disk in pod.volumes.disks:
-        yield from _translated(disk, migrated)
+        yield from _migrated_csi_volumes(disk, migrated)
     for use in pod.volumes.claims:
         claim = view.get("PersistentVolumeClaim", pod.namespace, use.name)
         if claim is None:
@@ -85,7 +85,7 @@ def attached(pod: PodInfo, view: ClusterView, node: Object | None) -> Iterator[t
             continue
         source = volume["spec"].get("csi")
         if source is None:
-            yield from _translated(volume["spec"], migrated)
+            yield from _migrated_csi_volumes(volume["spec"], migrated)
         elif source.get("driver") and source.get("volumeHandle"):
             yield source["driver"], source["volumeHandle"]
 
@@ -104,12 +104,12 @@ def still_attached(view: ClusterView, node: str) -> Iterator[tuple[str, str]]:
             yield driver, source.get("volumeHandle") or ""
 
 
-def _migrated(node: Object | None) -> frozenset[str]:
+def _migrated_plugins(node: Object | None) -> frozenset[str]:
     text = "" if node is None else annotations_of(node).get(MIGRATED, "")
     return frozenset(text.split(","))
 
 
-def _translated(source: Object, migrated: frozenset[str]) -> Iterator[tuple[str, str]]:
+def _migrated_csi_volumes(source: Object, migrated: frozenset[str]) -> Iterator[tuple[str, str]]:
     for kind, (plugin, driver, field) in _BUILT_IN.items():
         disk = source.get(kind)
         if disk is not None and plugin in migrated and disk.get(field):

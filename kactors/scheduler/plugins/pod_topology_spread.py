@@ -191,15 +191,15 @@ class PodTopologySpread(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlug
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: PodInfo, node: NodeInfo, /) -> None:
         """Count a pod again that was not preempted after all."""
-        self._update(state, pod, added, node, 1)
+        self._update_counts(state, pod, added, node, 1)
 
     def remove_pod(
         self, state: CycleState, pod: PodInfo, removed: PodInfo, node: NodeInfo, /
     ) -> None:
         """Count a pod no longer that may be preempted."""
-        self._update(state, pod, removed, node, -1)
+        self._update_counts(state, pod, removed, node, -1)
 
-    def _update(
+    def _update_counts(
         self, state: CycleState, pod: PodInfo, other: PodInfo, node: NodeInfo, sign: int
     ) -> None:
         filtering = state.read(_PRE_FILTER, FilterState)

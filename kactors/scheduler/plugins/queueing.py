@@ -41,10 +41,10 @@ class SchedulingGates(PreEnqueuePlugin):
     def events_to_register(self) -> Sequence[PluginEvent]:
         """Subscribe to the removal of scheduling gates."""
         event = ClusterEvent(EventResource.POD, Action.UPDATE_POD_SCHEDULING_GATES_ELIMINATED)
-        return (PluginEvent(event, _freed),)
+        return (PluginEvent(event, _hint_after_gates_removed),)
 
 
-def _freed(pod: PodInfo, _old: object, new: object) -> Hint:
+def _hint_after_gates_removed(pod: PodInfo, _old: object, new: object) -> Hint:
     if not isinstance(new, PodInfo) or new.uid != pod.uid:
         return Hint.SKIP
     return Hint.SKIP if new.needs.gates else Hint.QUEUE

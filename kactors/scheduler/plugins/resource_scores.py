@@ -137,7 +137,7 @@ def weighted(
             capacity = allocatable.memory_bytes
             requested = node.scored_memory_bytes + needs.alone.memory_bytes
         else:
-            capacity, requested = _other(pod, node, name)
+            capacity, requested = _allocatable_and_requested(pod, node, name)
         if capacity:
             score = strategy(requested, capacity)
             total += score * resource.weight
@@ -148,7 +148,7 @@ def weighted(
     return (2 * total + weights) // (2 * weights) if rounds else total // weights
 
 
-def _other(pod: PodInfo, node: NodeInfo, name: str) -> tuple[int, int]:
+def _allocatable_and_requested(pod: PodInfo, node: NodeInfo, name: str) -> tuple[int, int]:
     needs, allocatable = pod.needs.requests, node.known.allocatable
     if name == "ephemeral-storage":
         return allocatable.ephemeral_bytes, node.ephemeral_bytes + needs.ephemeral_bytes

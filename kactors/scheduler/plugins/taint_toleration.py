@@ -74,7 +74,7 @@ class TaintToleration(FilterPlugin, PreScorePlugin, ScorePlugin):
         """Subscribe to new nodes, changed taints and added tolerations."""
         node = ClusterEvent(EventResource.NODE, Action.ADD | Action.UPDATE_NODE_TAINT)
         pod = ClusterEvent(EventResource.POD, Action.UPDATE_POD_TOLERATION)
-        return (PluginEvent(node, _after_node), PluginEvent(pod, _after_pod))
+        return (PluginEvent(node, _after_node), PluginEvent(pod, _hint_after_pod_change))
 
 
 def soft_tolerations(pod: PodInfo) -> tuple[Object, ...]:
@@ -108,5 +108,5 @@ def _after_node(pod: PodInfo, old: object, new: object) -> Hint:
     return Hint.QUEUE if was_tainted and not is_tainted else Hint.SKIP
 
 
-def _after_pod(pod: PodInfo, _old: object, new: object) -> Hint:
+def _hint_after_pod_change(pod: PodInfo, _old: object, new: object) -> Hint:
     return Hint.QUEUE if isinstance(new, PodInfo) and new.uid == pod.uid else Hint.SKIP

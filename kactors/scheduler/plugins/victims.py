@@ -80,7 +80,7 @@ def select_victims(
     if not lower:
         return NO_VICTIMS
     for other in lower:
-        _remove(framework, state, pod, other, node)
+        _remove_from_node(framework, state, pod, other, node)
     status = framework.run_filters_with_nominated_pods(state, pod, node)
     if status is not None:
         return status
@@ -92,7 +92,7 @@ def select_victims(
         framework.run_add_pod(state, pod, other, node)
         if framework.run_filters_with_nominated_pods(state, pod, node) is None:
             continue
-        _remove(framework, state, pod, other, node)
+        _remove_from_node(framework, state, pod, other, node)
         victims.append(other)
         violations += number < len(violating)
     return Victims(tuple(by_importance(victims)), violations)
@@ -103,7 +103,7 @@ NO_VICTIMS = Status(
 )
 
 
-def _remove(
+def _remove_from_node(
     framework: Framework, state: CycleState, pod: PodInfo, other: PodInfo, node: NodeInfo
 ) -> None:
     node.remove(other.uid)
@@ -112,10 +112,10 @@ def _remove(
 
 def by_importance(pods: Iterable[PodInfo]) -> list[PodInfo]:
     """Return the pods by descending importance; of equal ones, the longest running first."""
-    return sorted(pods, key=_importance)
+    return sorted(pods, key=_importance_key)
 
 
-def _importance(pod: PodInfo) -> tuple[float, float]:
+def _importance_key(pod: PodInfo) -> tuple[float, float]:
     return (-pod.priority, math.inf if pod.started_ns is None else pod.started_ns)
 
 
@@ -254,11 +254,11 @@ class Room:
         known = self.remembered.get(node)
         if known is not None and known[0] == node.version and known[1] == nominations:
             return known[2]
-        result = self._beside_nominated(node)
+        result = self._status_with_nominated(node)
         self.remembered[node] = node.version, nominations, result
         return result
 
-    def _beside_nominated(self, node: NodeInfo) -> Status | None:
+    def _status_with_nominated(self, node: NodeInfo) -> Status | None:
         nominated = self.nominated(node)
         there = node.known.allocatable
         cpu, memory, ephemeral = node.cpu_milli, node.memory_bytes, node.ephemeral_bytes

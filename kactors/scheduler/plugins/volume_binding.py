@@ -115,7 +115,7 @@ class VolumeBinder:
             if volume is None:
                 reasons.append(LOST)
                 break
-            if not _reaches(volume, node):
+            if not _is_reachable_from(volume, node):
                 reasons.append(ELSEWHERE)
                 break
         bindings: list[tuple[Object, Object]] = []
@@ -180,7 +180,7 @@ def affinity_of(volume: Object) -> NodeSelector | None:
     return None if required is None else NodeSelector.from_object(required)
 
 
-def _reaches(volume: Object, node: NodeFacts) -> bool:
+def _is_reachable_from(volume: Object, node: NodeFacts) -> bool:
     selector = affinity_of(volume)
     return selector is None or selector.matches(node.labels)
 
@@ -220,9 +220,9 @@ def _smallest(
         if name_of(volume) in taken:
             continue
         if is_bound_to(volume, claim):
-            return volume if _reaches(volume, node) else None
+            return volume if _is_reachable_from(volume, node) else None
         size = value(volume["spec"]["capacity"]["storage"])
-        if (best is None or size < smallest) and _reaches(volume, node):
+        if (best is None or size < smallest) and _is_reachable_from(volume, node):
             best, smallest = volume, size
     return best
 
@@ -274,7 +274,7 @@ class VolumeBinding(PreFilterPlugin, FilterPlugin, ReservePlugin, PreBindPlugin)
         claims = []
         for use in pod.volumes.claims:
             claim = self._handle.view.get(_CLAIM, pod.namespace, use.name)
-            text = self._objection(pod, use, claim)
+            text = self._claim_problem(pod, use, claim)
             if claim is None or text:
                 return Status(Code.UNSCHEDULABLE_AND_UNRESOLVABLE, (text,), self.name)
             claims.append(claim)
@@ -287,7 +287,7 @@ class VolumeBinding(PreFilterPlugin, FilterPlugin, ReservePlugin, PreBindPlugin)
         return None
 
     @staticmethod
-    def _objection(pod: PodInfo, use: ClaimUse, claim: Object | None) -> str:
+    def _claim_problem(pod: PodInfo, use: ClaimUse, claim: Object | None) -> str:
         if claim is None:
             if use.ephemeral:
                 return (

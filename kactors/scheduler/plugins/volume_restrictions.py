@@ -69,7 +69,7 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
                 return Status(Code.UNSCHEDULABLE_AND_UNRESOLVABLE, (text,), self.name)
             if "ReadWriteOncePod" in (claim["spec"].get("accessModes") or ()):
                 once.append(f"{pod.namespace}/{use.name}")
-        restricted = any(_restriction(volume) for volume in volumes.disks)
+        restricted = any(_restricted_volume_kind(volume) for volume in volumes.disks)
         if not once and not restricted:
             return _SKIP
         uses = sum(len(self._handle.cache.claims.get(claim_key, ())) for claim_key in once)
@@ -78,15 +78,15 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: PodInfo, _node: NodeInfo, /) -> None:
         """Count a pod again that was not preempted after all."""
-        self._update(state, pod, added, 1)
+        self._update_counts(state, pod, added, 1)
 
     def remove_pod(
         self, state: CycleState, pod: PodInfo, removed: PodInfo, _node: NodeInfo, /
     ) -> None:
         """Count a pod no longer that may be preempted."""
-        self._update(state, pod, removed, -1)
+        self._update_counts(state, pod, removed, -1)
 
-    def _update(self, state: CycleState, pod: PodInfo, other: PodInfo, sign: int) -> None:
+    def _update_counts(self, state: CycleState, pod: PodInfo, other: PodInfo, sign: int) -> None:
         counted = state.read(self.name, _State)
         if other.volumes is not None and other.namespace == pod.namespace:
             counted.uses += sign * sum(
@@ -118,15 +118,15 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
 
 def after_claim(pod: PodInfo, _old: object, new: object) -> Hint:
     """Queue the pod if the claim is one of its own."""
-    return Hint.QUEUE if _uses(pod, new, ephemeral=True) else Hint.SKIP
+    return Hint.QUEUE if _uses_claim(pod, new, ephemeral=True) else Hint.SKIP
 
 
 def after_named_claim(pod: PodInfo, _old: object, new: object) -> Hint:
     """Queue the pod if it names the claim; claims of ephemeral volumes are ignored."""
-    return Hint.QUEUE if _uses(pod, new, ephemeral=False) else Hint.SKIP
+    return Hint.QUEUE if _uses_claim(pod, new, ephemeral=False) else Hint.SKIP
 
 
-def _uses(pod: PodInfo, claim: object, *, ephemeral: bool) -> bool:
+def _uses_claim(pod: PodInfo, claim: object, *, ephemeral: bool) -> bool:
     if not isinstance(claim, dict) or pod.volumes is None:
         return False
     metadata = claim["metadata"]
@@ -148,13 +148,13 @@ def _after_delete(pod: PodInfo, old: object, _new: object) -> Hint:
     return Hint.QUEUE if shares or frees else Hint.SKIP
 
 
-def _restriction(volume: Object) -> str:
+def _restricted_volume_kind(volume: Object) -> str:
     return next((kind for kind in _RESTRICTED if volume.get(kind) is not None), "")
 
 
 def _conflict(volume: Object, other: Object) -> bool:
     """Return whether two volumes are the same disk, and cannot be used by two pods."""
-    kind = _restriction(volume)
+    kind = _restricted_volume_kind(volume)
     if not kind or other.get(kind) is None:
         return False
     mine, theirs = volume[kind], other[kind]

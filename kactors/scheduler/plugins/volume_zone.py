@@ -86,23 +86,25 @@ class VolumeZone(PreFilterPlugin, FilterPlugin):
         """Return the volume of a claim; None if the claim has delayed binding."""
         view = self._handle.view
         if not name:
-            return _refusal("PersistentVolumeClaim had no name")
+            return _unresolvable_status("PersistentVolumeClaim had no name")
         claim = view.get("PersistentVolumeClaim", pod.namespace, name)
         if claim is None:
-            return _refusal(f'persistentvolumeclaim "{name}" not found')
+            return _unresolvable_status(f'persistentvolumeclaim "{name}" not found')
         volume_name = claim["spec"].get("volumeName")
         if not volume_name:
             class_name = class_of(claim)
             if not class_name:
-                return _refusal("PersistentVolumeClaim had no pv name and storageClass name")
+                return _unresolvable_status(
+                    "PersistentVolumeClaim had no pv name and storageClass name"
+                )
             storage_class = view.get("StorageClass", "", class_name)
             if storage_class is None:
-                return _refusal(f'storageclass.storage.k8s.io "{class_name}" not found')
+                return _unresolvable_status(f'storageclass.storage.k8s.io "{class_name}" not found')
             if storage_class.get("volumeBindingMode") == "WaitForFirstConsumer":
                 return None
-            return _refusal("PersistentVolume had no name")
+            return _unresolvable_status("PersistentVolume had no name")
         volume = view.get("PersistentVolume", "", volume_name)
-        return volume or _refusal(f'persistentvolume "{volume_name}" not found')
+        return volume or _unresolvable_status(f'persistentvolume "{volume_name}" not found')
 
     def filter(self, state: CycleState, _pod: PodInfo, node: NodeInfo, /) -> Status | None:
         """Reject the node if its zone or region differs; accept it if it has no such labels."""
@@ -148,5 +150,5 @@ def node_value(labels: Mapping[str, str], key: str) -> str | None:
     return labels.get(key, labels.get(STABLE_NAMES.get(key, key)))
 
 
-def _refusal(reason: str) -> Status:
+def _unresolvable_status(reason: str) -> Status:
     return Status(Code.UNSCHEDULABLE_AND_UNRESOLVABLE, (reason,), VolumeZone.name)

@@ -138,21 +138,21 @@ class BackoffQueue:
 
     def backs_off(self, queued: QueuedPod, now_ns: int) -> bool:
         """Return whether the backoff of a pod is still running."""
-        return self._until_ns(queued) >= self._window(now_ns)
+        return self._until_ns(queued) >= self._window_start_ns(now_ns)
 
     def pop_early(self) -> QueuedPod | None:
         """Return the next pod before its backoff ends, because no other pod is ready."""
-        return self._pop(self._pods)
+        return self._pop_from(self._pods)
 
     def pop_ready(self, now_ns: int) -> QueuedPod | None:
         """Return a pod whose backoff has ended; None if there is none."""
         for heap in (self._pods, self._errors):
             key = heap.first_key()
-            if key is not None and key[0] < self._window(now_ns):
-                return self._pop(heap)
+            if key is not None and key[0] < self._window_start_ns(now_ns):
+                return self._pop_from(heap)
         return None
 
-    def _pop(self, heap: Heap[QueuedPod]) -> QueuedPod | None:
+    def _pop_from(self, heap: Heap[QueuedPod]) -> QueuedPod | None:
         queued = heap.pop()
         if queued is not None:
             del self._heaps[queued.pod.uid]
@@ -171,10 +171,10 @@ class BackoffQueue:
             if count:
                 # Not shifted further than the maximum needs, however often it failed.
                 delay_ns = min(self._initial_ns << min(count - 1, 62), self._max_ns)
-            queued.backoff_until_ns = self._window(queued.timestamp_ns + delay_ns)
+            queued.backoff_until_ns = self._window_start_ns(queued.timestamp_ns + delay_ns)
             if not delay_ns:
                 queued.backoff_until_ns -= self.WINDOW_NS
         return queued.backoff_until_ns
 
-    def _window(self, time_ns: int) -> int:
+    def _window_start_ns(self, time_ns: int) -> int:
         return time_ns - time_ns % self.WINDOW_NS

@@ -49,7 +49,7 @@ class Nominator:
         if name:
             self._node_of[pod.uid] = name
             self._by_node.setdefault(name, {})[pod.uid] = pod
-            self._changed(name, pod, name)
+            self._record_change(name, pod, name)
 
     def withdraw(self, uid: str) -> None:
         """Remove a pod."""
@@ -59,12 +59,12 @@ class Nominator:
         pods = self._by_node[node]
         pod = pods.pop(uid)
         if pods:
-            self._changed(node, pod, None)
+            self._record_change(node, pod, None)
         else:
             self.changes.append((pod, None))
             del self._by_node[node], self.versions[node], self.highest[node]
 
-    def _changed(self, node: str, pod: PodInfo, nominated_node: str | None) -> None:
+    def _record_change(self, node: str, pod: PodInfo, nominated_node: str | None) -> None:
         if len(self.changes) >= self.CHANGES_MAX:
             self.changes.clear()
             self.forgotten += 1

@@ -180,7 +180,7 @@ class SchedulingQueue:
             strategy = Strategy.AFTER_BACKOFF
         self.done(uid)
         self._nominator.update(queued.pod)
-        self._place(queued, strategy, now_ns)
+        self._requeue(queued, strategy, now_ns)
 
     # -- what happens in the cluster -------------------------------------------------------
 
@@ -207,7 +207,7 @@ class SchedulingQueue:
             strategy = self._hints.strategy(queued, happening)
             if strategy is not Strategy.SKIP:
                 self._waiting.remove(queued.pod.uid)
-                self._place(queued, strategy, now_ns)
+                self._requeue(queued, strategy, now_ns)
                 moved += queued.pod.uid not in self._waiting
         return moved
 
@@ -222,7 +222,7 @@ class SchedulingQueue:
             queued.timestamp_ns = now_ns
             queued.backoff_until_ns = None
             queued.error_count += 1
-            self._place(queued, Strategy.AFTER_BACKOFF, now_ns)
+            self._requeue(queued, Strategy.AFTER_BACKOFF, now_ns)
 
     # -- time ------------------------------------------------------------------------------
 
@@ -239,7 +239,7 @@ class SchedulingQueue:
         for queued in self._waiting:
             if not queued.gated_by and now_ns - queued.timestamp_ns > self._flush_ns:
                 self._waiting.remove(queued.pod.uid)
-                self._place(queued, Strategy.AFTER_BACKOFF, now_ns)
+                self._requeue(queued, Strategy.AFTER_BACKOFF, now_ns)
 
     def next_flush_ns(self) -> int | None:
         """Return when `flush` will next have an effect, without further events; None for never."""
@@ -283,10 +283,10 @@ class SchedulingQueue:
             strategy = self._hints.strategy(queued, Happening(event, old, queued.pod))
             if strategy is not Strategy.SKIP:
                 self._waiting.remove(queued.pod.uid)
-                self._place(queued, strategy, now_ns)
+                self._requeue(queued, strategy, now_ns)
                 return
 
-    def _place(self, queued: QueuedPod, strategy: Strategy, now_ns: int) -> None:
+    def _requeue(self, queued: QueuedPod, strategy: Strategy, now_ns: int) -> None:
         if strategy is Strategy.SKIP:
             self._waiting.add(queued)
         elif strategy is Strategy.AFTER_BACKOFF and self._backoff.backs_off(queued, now_ns):
@@ -366,8 +366,10 @@ class UnschedulablePods:
     def refused_by(self, plugins: Iterable[str]) -> list[QueuedPod]:
         """Return the pods that at least one of these plugins rejected, longest waiting first."""
         uids = {uid: None for plugin in plugins for uid in self._by_plugin.get(plugin, ())}
-        return [queued for _, queued in sorted(map(self._pods.__getitem__, uids), key=_sequence)]
+        return [
+            queued for _, queued in sorted(map(self._pods.__getitem__, uids), key=_sequence_number)
+        ]
 
 
-def _sequence(entry: tuple[int, QueuedPod]) -> int:
+def _sequence_number(entry: tuple[int, QueuedPod]) -> int:
     return entry[0]

@@ -101,7 +101,7 @@ class VectorAlgorithm:
         Raises:
             FitError: no node is suitable.
         """
-        profile = self._profiles.get(framework.name) or self._profile(framework)
+        profile = self._profiles.get(framework.name) or self._profile_of(framework)
         demands: Sequence[Demand] | None = None
         if profile is not None and snapshot.nodes and not pod.node_name:
             self.engine.refresh(snapshot)
@@ -173,7 +173,7 @@ class VectorAlgorithm:
         around = self.engine.affinity(pod, profile) if profile.pods_filter else None
         return feasible if around is None else around.feasible(feasible)
 
-    def _profile(self, framework: Framework) -> VectorProfile | None:
+    def _profile_of(self, framework: Framework) -> VectorProfile | None:
         if framework.name not in self._profiles:
             self._profiles[framework.name] = VectorProfile.of(framework)
         return self._profiles[framework.name]

@@ -44,10 +44,10 @@ class Columns:
         self._dirty: dict[int, None] = {}
         self._scalars: dict[str, tuple[Floats, Floats]] = {}
         self._images: dict[str, NDArray[np.int64]] = {}
-        self._keep(np.zeros((4, count)), np.zeros((6, count)))
-        self._write(range(count))
+        self._set_arrays(np.zeros((4, count)), np.zeros((6, count)))
+        self._write_rows(range(count))
 
-    def _keep(self, there: Floats, used: Floats) -> None:
+    def _set_arrays(self, there: Floats, used: Floats) -> None:
         self._there, self._used = there, used
         self.cpu, self.memory, self.ephemeral, self.pods = there
         (
@@ -69,9 +69,9 @@ class Columns:
             name: (there[change.take], used[change.take])
             for name, (there, used) in self._scalars.items()
         }
-        other._keep(self._there[:, change.take], self._used[:, change.take])
+        other._set_arrays(self._there[:, change.take], self._used[:, change.take])
         other._images = {name: sizes[change.take] for name, sizes in self._images.items()}
-        other._write(change.fresh)
+        other._write_rows(change.fresh)
         for row in change.fresh:
             other.read_images(row)
         return other
@@ -83,7 +83,7 @@ class Columns:
     def refresh(self) -> None:
         """Update the rows of changed nodes."""
         if self._dirty:
-            self._write(row for row in self._dirty if self._nodes[row].facts is not None)
+            self._write_rows(row for row in self._dirty if self._nodes[row].facts is not None)
             self._dirty = {}
 
     def scalar(self, name: str) -> tuple[Floats, Floats]:
@@ -114,7 +114,7 @@ class Columns:
         for name, sizes in self._images.items():
             sizes[row] = images.get(name, 0)
 
-    def _write(self, rows: Iterable[int]) -> None:
+    def _write_rows(self, rows: Iterable[int]) -> None:
         there, used = self._there, self._used
         for row in rows:
             node = self._nodes[row]

@@ -109,7 +109,7 @@ class Constraints:
     ) -> None:
         needs, self.kinds = pod.needs, kinds
         columns.refresh()
-        self.amounts = [*_amounts(pod, profile.fit_filter, columns, kinds)]
+        self.amounts = [*_resource_constraints(pod, profile.fit_filter, columns, kinds)]
         has_ports = profile.ports_filter is not None and needs.host_ports
         self.ports = kinds.with_ports(needs.host_ports) if has_ports else None
         self.apart: list[Apart] = []
@@ -131,7 +131,7 @@ class Constraints:
                     lambda other: all(means(term, other) for term in around.terms),
                 )
                 self.near = Near(around.near, table, around.is_first_of_its_kind)
-        self.even = [] if spread is None else [*_even(pod, spread, kinds)]
+        self.even = [] if spread is None else [*_spread_constraints(pod, spread, kinds)]
 
     def rest(self, rows: Rows, more: More) -> list[Floats]:
         """Return what is free of each resource beside the pod; negative if it does not fit.
@@ -194,7 +194,7 @@ def domains_of(domains: DomainCounts, rows: Rows) -> tuple[Rows, NDArray[np.int6
     return domain, domains.counts[domain]
 
 
-def _amounts(
+def _resource_constraints(
     pod: PodInfo, fit: NodeResourcesFit | None, columns: Columns, kinds: PodKinds
 ) -> Iterator[Amount]:
     if fit is None:
@@ -217,12 +217,12 @@ def _amounts(
             yield Amount(free, kinds.amounts(name))
 
 
-def _even(pod: PodInfo, spread: SpreadCounts, kinds: PodKinds) -> Iterator[Even]:
+def _spread_constraints(pod: PodInfo, spread: SpreadCounts, kinds: PodKinds) -> Iterator[Even]:
     for rule, domains, own in spread.constraints(pod):
         constraint, selector = rule.constraint, rule.selector
-        table = kinds.matching((pod.namespace,), selector, partial(_matches, selector))
+        table = kinds.matching((pod.namespace,), selector, partial(_selector_matches, selector))
         yield Even(domains, table, own, constraint.max_skew, constraint.min_domains)
 
 
-def _matches(selector: LabelSelector, pod: PodInfo) -> bool:
+def _selector_matches(selector: LabelSelector, pod: PodInfo) -> bool:
     return selector.matches(pod.labels)

@@ -146,13 +146,13 @@ class Demands:
             answer: NodeRestriction | Status | None = plugin.pre_filter(state, pod, self._nodes)
             if answer is None:
                 assert isinstance(plugin, FilterPlugin), "all of them are"
-                answers = self._answers(framework, state, pod, plugin, topology, columns)
+                answers = self._plugin_answers(framework, state, pod, plugin, topology, columns)
                 demands.append((plugin, answers))
             elif not (isinstance(answer, Status) and answer.code is Code.SKIP):
                 return None
         return demands
 
-    def _answers(
+    def _plugin_answers(
         self,
         framework: Framework,
         state: CycleState,

@@ -62,7 +62,7 @@ class TaintColumns:
         other._numbers, other._texts, other._fields = self._numbers, self._texts, self._fields
         other._rows = self._rows[change.take]
         for row in change.fresh:
-            other._put(row, change.nodes[row])
+            other._write_row(row, change.nodes[row])
         return other
 
     def changed(self, node: NodeInfo) -> "TaintColumns":
@@ -70,10 +70,10 @@ class TaintColumns:
         other = TaintColumns(())
         other._numbers, other._texts, other._fields = self._numbers, self._texts, self._fields
         other._rows = self._rows.copy()
-        other._put(node.row, node)
+        other._write_row(node.row, node)
         return other
 
-    def _put(self, row: int, node: NodeInfo) -> None:
+    def _write_row(self, row: int, node: NodeInfo) -> None:
         ids, rows = self._numbered(node), self._rows
         if len(ids) > rows.shape[1]:
             more = np.full((len(rows), len(ids) - rows.shape[1]), -1, rows.dtype)
@@ -194,10 +194,10 @@ class SelectorMasks:
         """Return for each row whether its labels meet all requirements, as a new array."""
         mask = np.ones(len(self._nodes), bool)
         for requirement in requirements:
-            mask &= self._required(requirement)
+            mask &= self._requirement_mask(requirement)
         return mask
 
-    def _required(self, requirement: Requirement) -> Mask:
+    def _requirement_mask(self, requirement: Requirement) -> Mask:
         column = self._column(requirement.key)
         match requirement.operator:
             case "in" | "=" | "==":
@@ -277,7 +277,7 @@ class NodeMasks:
         if mask is None:
             if len(self._tolerated) >= self.KEPT_MAX:
                 self._tolerated.clear()
-            mask = self._tolerated[key] = self._taints().tolerated(pod.needs.tolerations)
+            mask = self._tolerated[key] = self._taint_columns().tolerated(pod.needs.tolerations)
         return mask
 
     def soft_taints(self, pod: PodInfo) -> Counts:
@@ -287,10 +287,10 @@ class NodeMasks:
         if counts is None:
             if len(self._soft) >= self.KEPT_MAX:
                 self._soft.clear()
-            counts = self._soft[key] = self._taints().soft(soft_tolerations(pod))
+            counts = self._soft[key] = self._taint_columns().soft(soft_tolerations(pod))
         return counts
 
-    def _taints(self) -> TaintColumns:
+    def _taint_columns(self) -> TaintColumns:
         if self.taints is None:
             self.taints = TaintColumns(self._nodes)
         return self.taints

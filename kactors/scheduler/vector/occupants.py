@@ -61,10 +61,10 @@ class PodKinds:
             self._of_needs.setdefault(needs, []).append(kind_number)
             for protocol, _, number in needs.host_ports:
                 self._ports.setdefault((protocol, number), []).append(kind_number)
-            self._write(kind_number, needs)
+            self._write_kind(kind_number, needs)
         return kind_number
 
-    def _write(self, number: int, needs: Requirements) -> None:
+    def _write_kind(self, number: int, needs: Requirements) -> None:
         wanted = needs.requests
         if number + 1 >= len(self._amounts["priority"]):
             self._amounts = {
@@ -113,11 +113,11 @@ class PodKinds:
         """
         examples = self.examples
         numbers = self._labels.candidates(namespaces, selector)
-        return self._marked([number for number in numbers if matches(examples[number])])
+        return self._indicator_table([number for number in numbers if matches(examples[number])])
 
     def with_needs(self, needs: Requirements) -> Table:
         """Return 1 for the kinds with these requirements, 0 for others."""
-        return self._marked(self._of_needs.get(needs, ()))
+        return self._indicator_table(self._of_needs.get(needs, ()))
 
     def with_ports(self, ports: Sequence[HostPort]) -> Table:
         """Return 1 for the kinds that have one of these host ports, 0 for others."""
@@ -128,9 +128,9 @@ class PodKinds:
             for other in self.examples[number].needs.host_ports
             if ports_conflict(port, other)
         }
-        return self._marked([*numbers])
+        return self._indicator_table([*numbers])
 
-    def _marked(self, numbers: Sequence[int]) -> Table:
+    def _indicator_table(self, numbers: Sequence[int]) -> Table:
         table = np.zeros(len(self.examples) + 1, np.int64)
         table[np.array(numbers, np.intp)] = 1
         return table
@@ -195,10 +195,10 @@ class Occupants:
                 self._dirty[restarts[position].row] = None
         self._position = len(restarts)
         for row in self._dirty:
-            self._read(row)
+            self._read_node_pods(row)
         self._dirty = {}
 
-    def _read(self, row: int) -> None:
+    def _read_node_pods(self, row: int) -> None:
         node = self.nodes[row]
         pods = by_importance(node.pods.values())
         count, width = len(pods), self.numbers.shape[1]
@@ -230,9 +230,9 @@ class Nominations:
         self.nominator = nominator
         self._kinds = kinds
         self._epoch = -1
-        self._begin()
+        self._rebuild()
 
-    def _begin(self) -> None:
+    def _rebuild(self) -> None:
         nominator = self.nominator
         self._forgotten, self._position = nominator.forgotten, len(nominator.changes)
         self._places: dict[str, int] = {}
@@ -241,12 +241,12 @@ class Nominations:
         self._table: Numbers = np.full((3, self._FIRST), _NOWHERE, np.int64)
         for node in tuple(nominator.nodes()):
             for pod in nominator.pods_of(node):
-                self._put(pod, node)
+                self._add_nomination(pod, node)
         self._epoch = -1
 
     def beside(self, pod: PodInfo, snapshot: ClusterSnapshot) -> tuple[Numbers, Numbers]:
         """Return the row and kind of each nominated pod at least as important as ``pod``."""
-        self._refresh(snapshot)
+        self._apply_changes(snapshot)
         rows, kinds, priorities = self._table[:, : len(self._nodes)]
         counts = (rows >= 0) & (priorities >= pod.priority)
         own = self._places.get(pod.uid)
@@ -254,27 +254,27 @@ class Nominations:
             counts[own] = False
         return rows[counts], kinds[counts]
 
-    def _refresh(self, snapshot: ClusterSnapshot) -> None:
+    def _apply_changes(self, snapshot: ClusterSnapshot) -> None:
         nominator = self.nominator
         if nominator.forgotten != self._forgotten:
-            self._begin()
+            self._rebuild()
         changes = nominator.changes
         for position in range(self._position, len(changes)):
             pod, node = changes[position]
             if node is None:
-                self._drop(pod.uid)
+                self._remove_nomination(pod.uid)
             else:
-                self._put(pod, node)
+                self._add_nomination(pod, node)
                 if snapshot.epoch == self._epoch:
-                    self._locate(self._places[pod.uid], snapshot)
+                    self._update_row_of(self._places[pod.uid], snapshot)
         self._position = len(changes)
         if snapshot.epoch != self._epoch:
             self._epoch = snapshot.epoch
             for slot in self._places.values():
-                self._locate(slot, snapshot)
+                self._update_row_of(slot, snapshot)
 
-    def _put(self, pod: PodInfo, node: str) -> None:
-        self._drop(pod.uid)
+    def _add_nomination(self, pod: PodInfo, node: str) -> None:
+        self._remove_nomination(pod.uid)
         if self._free:
             slot = self._free.pop()
             self._nodes[slot] = node
@@ -287,11 +287,11 @@ class Nominations:
         self._places[pod.uid] = slot
         self._table[1:, slot] = self._kinds.of(pod), pod.priority
 
-    def _locate(self, slot: int, snapshot: ClusterSnapshot) -> None:
+    def _update_row_of(self, slot: int, snapshot: ClusterSnapshot) -> None:
         node = snapshot.get(self._nodes[slot])
         self._table[0, slot] = _NOWHERE if node is None else node.row
 
-    def _drop(self, uid: str) -> None:
+    def _remove_nomination(self, uid: str) -> None:
         slot = self._places.pop(uid, None)
         if slot is not None:
             self._table[0, slot] = _NOWHERE

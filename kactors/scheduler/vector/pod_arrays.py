@@ -31,9 +31,9 @@ class BudgetTable:
     def __init__(self, view: ClusterView, kinds: PodKinds) -> None:
         self._view = view
         self._kinds = kinds
-        self._begin()
+        self._rebuild()
 
-    def _begin(self) -> None:
+    def _rebuild(self) -> None:
         self._forgotten, self._position = self._view.forgotten, len(self._view.changes)
         self._selectors: SelectorIndex[tuple[int, str, LabelSelector]] = SelectorIndex()
         self._numbers: dict[tuple[str, str], int] = {}
@@ -43,7 +43,7 @@ class BudgetTable:
         self._seen = 0
         self._layers: NDArray[np.int64] = np.full((1, 64), -1, np.int64)
         for budget in self._view.all_of(_KIND):
-            self._see(budget)
+            self._update_budget(budget)
 
     def __len__(self) -> int:
         """Return the number of disruption budgets."""
@@ -53,16 +53,16 @@ class BudgetTable:
         """Take note of what has changed."""
         view = self._view
         if view.forgotten != self._forgotten:
-            self._begin()
+            self._rebuild()
         changes = view.changes
         for position in range(self._position, len(changes)):
             kind, budget = changes[position]
             if kind == _KIND and not self._see_again(budget):
-                self._begin()
+                self._rebuild()
                 return
         self._position = len(changes)
 
-    def _see(self, budget: Object) -> None:
+    def _update_budget(self, budget: Object) -> None:
         metadata = budget["metadata"]
         namespace, spec = metadata.get("namespace", ""), budget.get("spec") or {}
         number = self._numbers[namespace, metadata["name"]] = len(self._specs)
@@ -71,7 +71,7 @@ class BudgetTable:
         selector = LabelSelector.from_object(spec.get("selector"))
         if not selector.everything:
             self._selectors.add((namespace,), selector, (number, namespace, selector))
-        self._see_status(number, budget)
+        self._update_status(number, budget)
 
     def _see_again(self, budget: Object) -> bool:
         """Apply a budget's new status; return False if anything else may have changed."""
@@ -81,10 +81,10 @@ class BudgetTable:
         known = self._view.get(_KIND, namespace, metadata["name"])
         if number is None or known is None or self._specs[number] != spec.get("selector"):
             return False
-        self._see_status(number, known)
+        self._update_status(number, known)
         return True
 
-    def _see_status(self, number: int, budget: Object) -> None:
+    def _update_status(self, number: int, budget: Object) -> None:
         status = budget.get("status") or {}
         self._allowed[number] = status.get("disruptionsAllowed", 0)
         if status.get("disruptedPods"):

@@ -65,11 +65,11 @@ def _objections(
         case PodTopologySpread():
             hard = shortcut.spread(pod)
             if hard is not None:
-                return _numbered(spread.OBJECTIONS, table)[hard.objections(pod)[rows]]
+                return _status_numbers(spread.OBJECTIONS, table)[hard.objections(pod)[rows]]
         case InterPodAffinity():
             around = shortcut.around(pod)
             if around is not None:
-                return _numbered(affinity.OBJECTIONS, table)[around.objections()[rows]]
+                return _status_numbers(affinity.OBJECTIONS, table)[around.objections()[rows]]
         case NodeDeclaredFeatures():
             featured = shortcut.engine.topology.masks.featured(pod)
             if featured is not None:
@@ -80,7 +80,7 @@ def _objections(
     return np.full(len(rows), -1, np.int32)
 
 
-def _numbered(statuses: tuple[Status | None, ...], table: StatusTable) -> Numbers:
+def _status_numbers(statuses: tuple[Status | None, ...], table: StatusTable) -> Numbers:
     return np.array(
         [-1 if status is None else table.number(status) for status in statuses], np.int32
     )

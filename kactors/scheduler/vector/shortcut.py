@@ -238,7 +238,7 @@ class _Choice:
                 self.asked[row] = answer
                 tried.harm[:, index] = [max(harm, -NOT_STARTED) for harm in answer.harm]
             else:
-                self._refuse(answer, 1)
+                self._count_refusals(answer, 1)
         self._tried.append((tried, unsure))
         violates = tried.harm[0] > 0
         harmless = self._harmless + np.cumsum(tried.helps & ~violates)
@@ -251,10 +251,12 @@ class _Choice:
         self._harmless, self._violating = int(harmless[last]), int(violating[last])
         if counted.any():
             index = _least(tried.harm, counted)
-            if self.best is None or _harm(tried, index) < _harm(self.best[1], self.best[0]):
+            if self.best is None or _victim_ranks(tried, index) < _victim_ranks(
+                self.best[1], self.best[0]
+            ):
                 self.best = index, tried
 
-    def _refuse(self, status: Status, count: int) -> None:
+    def _count_refusals(self, status: Status, count: int) -> None:
         for reason in status.reasons:
             self._refused[reason] = self._refused.get(reason, 0) + count
 
@@ -267,14 +269,14 @@ class _Choice:
             left = tried.has_any & ~unsure
             without = int(np.count_nonzero(~tried.has_any & ~unsure))
             if without:
-                self._refuse(NO_VICTIMS, without)
+                self._count_refusals(NO_VICTIMS, without)
             kinds = kinds_of(len(left), tried.facts)
             rows = tried.rows[left]
             _, examples, counts = np.unique(kinds[left], return_index=True, return_counts=True)
             for example, count in zip(rows[examples].tolist(), counts.tolist(), strict=True):
                 status = self._ask(example)
                 assert isinstance(status, Status), "the plain form finds victims there"
-                self._refuse(status, count)
+                self._count_refusals(status, count)
         return self._refused
 
 
@@ -287,6 +289,6 @@ def _least(harm: NDArray[np.int64], counted: Mask) -> int:
     return int(rows[0])
 
 
-def _harm(tried: Tried, index: int) -> list[int]:
+def _victim_ranks(tried: Tried, index: int) -> list[int]:
     harm: list[int] = tried.harm[:, index].tolist()
     return harm

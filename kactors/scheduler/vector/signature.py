@@ -101,7 +101,7 @@ class Signature:
         self._status_numbers: Numbers | None = None
         self._statuses = StatusTable()
         self._outdated: dict[NodeInfo, None] = {}
-        self._compute(slice(None))
+        self._compute_rows(slice(None))
 
     def refusals(
         self, framework: Framework, state: CycleState, masks: NodeMasks | None = None
@@ -188,7 +188,7 @@ class Signature:
             for row in rows:
                 self._update_row(row)
         else:
-            self._compute(np.fromiter(rows, np.intp, len(rows)))
+            self._compute_rows(np.fromiter(rows, np.intp, len(rows)))
 
     def rearrange(self, change: Rearrangement, columns: Columns) -> None:
         """Move the results to the new rows of their nodes, and compute those of new nodes."""
@@ -246,7 +246,7 @@ class Signature:
                 mask &= answer
         return mask
 
-    def _compute(self, rows: Rows | slice) -> None:
+    def _compute_rows(self, rows: Rows | slice) -> None:
         pod, profile, columns = self._pod, self._profile, self._columns
         needs = pod.needs
         columns.refresh()

@@ -200,15 +200,15 @@ class SpreadCounts:
             scored = self._all_keys[rows]
             if scored.all():
                 scored = None
-        raw = self._raw(rows, scored)
+        raw = self._raw_scores(rows, scored)
         if scored is None:
-            return _normalised(raw)
+            return _normalised_scores(raw)
         result = np.zeros(len(raw), np.int64)
         if scored.any():
-            result[scored] = _normalised(raw[scored])
+            result[scored] = _normalised_scores(raw[scored])
         return result
 
-    def _raw(self, rows: Rows | slice, scored: Mask | None) -> NDArray[np.int64]:
+    def _raw_scores(self, rows: Rows | slice, scored: Mask | None) -> NDArray[np.int64]:
         total: NDArray[np.float64] | None = None
         for rule, matches, domains in zip(self.rules, self._matches, self._domains, strict=True):
             constraint = rule.constraint
@@ -237,7 +237,7 @@ class SpreadCounts:
         return whole.astype(np.int64)
 
 
-def _normalised(raw: NDArray[np.int64]) -> NDArray[np.int64]:
+def _normalised_scores(raw: NDArray[np.int64]) -> NDArray[np.int64]:
     largest = int(raw.max())
     if largest == 0:
         return np.full(len(raw), 100, np.int64)

@@ -34,7 +34,9 @@ class TopologyColumn:
         distinct = [value for value in dict.fromkeys(values) if value is not None]
         self._known: dict[str, int] = {value: number for number, value in enumerate(distinct, 1)}
         known = self._known
-        self._set(np.array([0 if value is None else known[value] for value in values], np.intp))
+        self._set_domains(
+            np.array([0 if value is None else known[value] for value in values], np.intp)
+        )
 
     def rearranged(self, change: Rearrangement) -> "TopologyColumn":
         """Return the domains for other rows; domains without nodes may remain."""
@@ -43,7 +45,7 @@ class TopologyColumn:
         domain = self.domain[change.take]
         for row in change.fresh:
             domain[row] = other._domain_of(change.nodes[row])
-        other._set(domain)
+        other._set_domains(domain)
         return other
 
     def changed(self, node: NodeInfo) -> "TopologyColumn":
@@ -52,7 +54,7 @@ class TopologyColumn:
         other._known, other._numbers = self._known, self._numbers
         domain = self.domain.copy()
         domain[node.row] = other._domain_of(node)
-        other._set(domain)
+        other._set_domains(domain)
         return other
 
     def among(self, values: Iterable[str]) -> NDArray[np.bool_]:
@@ -92,7 +94,7 @@ class TopologyColumn:
         value = node.known.labels.get(self.key)
         return 0 if value is None else self._known.setdefault(value, len(self._known) + 1)
 
-    def _set(self, domain: NDArray[np.intp]) -> None:
+    def _set_domains(self, domain: NDArray[np.intp]) -> None:
         self.domain = domain
         self.size = len(self._known) + 1
         self.complete = bool(domain.all())

@@ -138,7 +138,7 @@ class Attachments:
 
     def answers(self, pod: PodInfo) -> RowAnswers:
         """Return the nodes to which a pod's volumes can be attached."""
-        self._refresh()
+        self._apply_changes()
         fits = np.ones(len(self._nodes), np.int8)
         for rows in self._migrated.values():  # what a disk counts for depends on the node
             storage = self._view.get("CSINode", "", self._nodes[next(iter(rows))].name)
@@ -155,7 +155,7 @@ class Attachments:
 
     # -- keeping up ------------------------------------------------------------------------
 
-    def _refresh(self) -> None:
+    def _apply_changes(self) -> None:
         changes = self._view.changes
         for position in range(self._position, len(changes)):
             kind, obj = changes[position]
@@ -166,9 +166,9 @@ class Attachments:
                 claim = obj["spec"].get("claimRef") or {}
                 self._claim_changed(f"{claim.get('namespace', '')}/{claim.get('name', '')}")
                 for node in self._view.nodes_with(obj["metadata"]["name"]):
-                    self._node_row(node)
+                    self._mark_node_dirty(node)
             elif kind == "VolumeAttachment":
-                self._node_row(obj["spec"].get("nodeName") or "")
+                self._mark_node_dirty(obj["spec"].get("nodeName") or "")
             elif kind == "CSINode":
                 self._node_changed(obj["metadata"]["name"])
             elif kind == "StorageClass":
@@ -182,14 +182,14 @@ class Attachments:
 
     def _claim_changed(self, key: str) -> None:
         for pod in self._cache.claims.get(key, {}).values():
-            self._node_row(pod.node_name)
+            self._mark_node_dirty(pod.node_name)
 
     def _node_changed(self, name: str) -> None:
-        row = self._node_row(name)
+        row = self._mark_node_dirty(name)
         if row is not None:
             self._read_limits(row)
 
-    def _node_row(self, name: str) -> int | None:
+    def _mark_node_dirty(self, name: str) -> int | None:
         node = self._cache.snapshot().get(name)
         if node is None or node.row < 0:
             return None

@@ -31,16 +31,18 @@ class Use:
         return self.text if self.acts else f"left out: {self.text}"
 
 
-def _no(text: str, *silent: str) -> Use:
+def _ignored_field(text: str, *silent: str) -> Use:
     return Use(text, acts=False, silent=silent)
 
 
 #: Reasons that many fields share.
-_CHANCE: Final = _no("each message is drawn by itself", "0")
-_DEVICE: Final = _no("a host has one device", "eth0")
-_HOST_WIDE: Final = _no("all containers of the node are struck")
-_ELSEWHERE: Final = _no("the experiment is for another cluster, so it strikes nothing here")
-_HELPERS: Final = _no("no programs in the cluster inject the faults or look after them")
+_CHANCE: Final = _ignored_field("each message is drawn by itself", "0")
+_DEVICE: Final = _ignored_field("a host has one device", "eth0")
+_HOST_WIDE: Final = _ignored_field("all containers of the node are struck")
+_ELSEWHERE: Final = _ignored_field(
+    "the experiment is for another cluster, so it strikes nothing here"
+)
+_HELPERS: Final = _ignored_field("no programs in the cluster inject the faults or look after them")
 
 _SELECTOR: Final[Mapping[str, Use]] = {
     "mode": Use("`one`, `all`, `fixed`, `fixed-percent`, `random-max-percent`; the first pods"),
@@ -74,22 +76,22 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
         "delay.correlation": _CHANCE,
         "delay.reorder.reorder": Use("`Reorder`"),
         "delay.reorder.correlation": _CHANCE,
-        "delay.reorder.gap": _no("any message may overtake another", "0"),
+        "delay.reorder.gap": _ignored_field("any message may overtake another", "0"),
         "loss.loss": Use("`Loss`"),
         "loss.correlation": _CHANCE,
         "duplicate.duplicate": Use("`Duplicate`"),
         "duplicate.correlation": _CHANCE,
-        "corrupt.corrupt": _no("a link loses messages, and does not change them", "0"),
+        "corrupt.corrupt": _ignored_field("a link loses messages, and does not change them", "0"),
         "corrupt.correlation": _CHANCE,
         "rate.rate": Use("`Throttle`"),
         "bandwidth.rate": Use("`Throttle`"),
         "bandwidth.limit": Use("bytes that may wait"),
-        "bandwidth.buffer": _no("a link allows no bursts above its rate"),
-        "bandwidth.peakrate": _no("a link allows no bursts above its rate", "0"),
-        "bandwidth.minburst": _no("a link allows no bursts above its rate", "0"),
+        "bandwidth.buffer": _ignored_field("a link allows no bursts above its rate"),
+        "bandwidth.peakrate": _ignored_field("a link allows no bursts above its rate", "0"),
+        "bandwidth.minburst": _ignored_field("a link allows no bursts above its rate", "0"),
         "device": _DEVICE,
         "targetDevice": _DEVICE,
-        "externalTargets": _no("there is nothing outside of the cluster"),
+        "externalTargets": _ignored_field("there is nothing outside of the cluster"),
     },
     "PodChaos": {
         "action": Use("`pod-kill`, `pod-failure`, `container-kill`"),
@@ -112,18 +114,18 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
         "methods": Use("`read`, `write`, `flush`, `fsync`; all unless given"),
         "percent": Use("share of the operations of `fault` and `mistake`; with `latency` all"),
         "mistake": Use("`BitRot`: reads find a wrong bit"),
-        "attr": _no("files have no attributes that change"),
-        "volumePath": _no("the whole disk of the node is struck"),
-        "path": _no("the whole disk of the node is struck"),
+        "attr": _ignored_field("files have no attributes that change"),
+        "volumePath": _ignored_field("the whole disk of the node is struck"),
+        "path": _ignored_field("the whole disk of the node is struck"),
         "containerNames": _HOST_WIDE,
     },
     "BlockChaos": {
         "action": Use("`delay`"),
         **_COMMON,
         "delay.latency": Use("`SlowDisk`: an operation takes so much longer"),
-        "delay.jitter": _no("each operation takes equally longer", "0ms", "0s", "0"),
+        "delay.jitter": _ignored_field("each operation takes equally longer", "0ms", "0s", "0"),
         "delay.correlation": _CHANCE,
-        "volumeName": _no("the whole disk of the node is struck"),
+        "volumeName": _ignored_field("the whole disk of the node is struck"),
         "containerNames": _HOST_WIDE,
     },
     "Schedule": {
@@ -131,7 +133,7 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
         "type": Use("kind of the experiment, or `Workflow`"),
         "concurrencyPolicy": Use("`Forbid` unless given: a run waits for the end of the last one"),
         "startingDeadlineSeconds": Use("how late a run that had to wait may begin"),
-        "historyLimit": _no("no objects of earlier runs are kept"),
+        "historyLimit": _ignored_field("no objects of earlier runs are kept"),
     },
     "Workflow": {
         "entry": Use("name of the first template"),
@@ -143,10 +145,10 @@ CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
         "deadline": Use("when it ends at the latest"),
         "children": Use("names of templates"),
         "schedule": Use("as the `spec` of a `Schedule`"),
-        "task": _no("no program is run between experiments"),
-        "conditionalBranches": _no("without a task there is no result to decide by"),
-        "statusCheck": _no("goals of the scenario say what must hold"),
-        "abortWithStatusCheck": _no("goals of the scenario say what must hold", "False"),
+        "task": _ignored_field("no program is run between experiments"),
+        "conditionalBranches": _ignored_field("without a task there is no result to decide by"),
+        "statusCheck": _ignored_field("goals of the scenario say what must hold"),
+        "abortWithStatusCheck": _ignored_field("goals of the scenario say what must hold", "False"),
     },
 }
 
@@ -169,7 +171,7 @@ LITMUS: Final[Mapping[str, Use]] = {
     "terminationGracePeriodSeconds": _HELPERS,
 }
 
-_DISK_SPACE: Final = _no("the load of the disk does not depend on it")
+_DISK_SPACE: Final = _ignored_field("the load of the disk does not depend on it")
 _PERCENT: Final = Use("share of them, rounded down, but one at the least; one unless given")
 #: Environment variables of Litmus' experiments.
 LITMUS_VARIABLES: Final[Mapping[str, Use]] = {
@@ -195,29 +197,33 @@ LITMUS_VARIABLES: Final[Mapping[str, Use]] = {
     "FILL_PERCENTAGE": Use("share of the node's disk, 80 unless given: `DiskFull`"),
     "EPHEMERAL_STORAGE_MEBIBYTES": Use("of the node's disk that are filled"),
     "NUMBER_OF_WORKERS": Use("programs that share the disk, 4 unless given: `SlowDisk`"),
-    "SEQUENCE": _no("all are struck at the same time", "parallel"),
-    "DESTINATION_IPS": _no("addresses are those of another cluster: give DESTINATION_HOSTS"),
-    "DESTINATION_PORTS": _no("traffic to all ports is struck"),
-    "SOURCE_PORTS": _no("traffic from all ports is struck"),
-    "PORTS": _no("traffic to all ports is struck"),
-    "POD_SELECTOR": _no("traffic with all pods is struck"),
-    "NAMESPACE_SELECTOR": _no("traffic with all namespaces is struck"),
+    "SEQUENCE": _ignored_field("all are struck at the same time", "parallel"),
+    "DESTINATION_IPS": _ignored_field(
+        "addresses are those of another cluster: give DESTINATION_HOSTS"
+    ),
+    "DESTINATION_PORTS": _ignored_field("traffic to all ports is struck"),
+    "SOURCE_PORTS": _ignored_field("traffic from all ports is struck"),
+    "PORTS": _ignored_field("traffic to all ports is struck"),
+    "POD_SELECTOR": _ignored_field("traffic with all pods is struck"),
+    "NAMESPACE_SELECTOR": _ignored_field("traffic with all namespaces is struck"),
     "CORRELATION": _CHANCE,
-    "BURST": _no("a link allows no bursts above its rate", "32kb"),
-    "MIN_BURST": _no("a link allows no bursts above its rate"),
-    "PEAK_RATE": _no("a link allows no bursts above its rate"),
+    "BURST": _ignored_field("a link allows no bursts above its rate", "32kb"),
+    "MIN_BURST": _ignored_field("a link allows no bursts above its rate"),
+    "PEAK_RATE": _ignored_field("a link allows no bursts above its rate"),
     "NETWORK_INTERFACE": _DEVICE,
-    "SIGNAL": _no("containers are killed by SIGKILL", "SIGKILL"),
-    "POD_TERMINATION_ORDER": _no("pods are taken in the order of their names", "alphabetical"),
-    "INTER_POD_KILL_INTERVAL_SECONDS": _no("all are struck at the same time", "0"),
+    "SIGNAL": _ignored_field("containers are killed by SIGKILL", "SIGKILL"),
+    "POD_TERMINATION_ORDER": _ignored_field(
+        "pods are taken in the order of their names", "alphabetical"
+    ),
+    "INTER_POD_KILL_INTERVAL_SECONDS": _ignored_field("all are struck at the same time", "0"),
     "DATA_BLOCK_SIZE": _DISK_SPACE,
     "FILESYSTEM_UTILIZATION_PERCENTAGE": _DISK_SPACE,
     "FILESYSTEM_UTILIZATION_BYTES": _DISK_SPACE,
-    "VOLUME_MOUNT_PATH": _no("the whole disk of the node is struck"),
-    "CPU": _no("only the disk is loaded"),
-    "CPU_CORES": _no("only the disk is loaded", "0"),
-    "VM_WORKERS": _no("only the disk is loaded"),
-    "RANDOMNESS": _no("intervals have their given length", "false"),
+    "VOLUME_MOUNT_PATH": _ignored_field("the whole disk of the node is struck"),
+    "CPU": _ignored_field("only the disk is loaded"),
+    "CPU_CORES": _ignored_field("only the disk is loaded", "0"),
+    "VM_WORKERS": _ignored_field("only the disk is loaded"),
+    "RANDOMNESS": _ignored_field("intervals have their given length", "false"),
     "TARGET_NODE_IP": _HELPERS,
     "REBOOT_COMMAND": _HELPERS,
     "SSH_USER": _HELPERS,

@@ -68,13 +68,13 @@ class Experiment:
         return _EXPERIMENTS[self.name][0](self, span)
 
 
-def _network(action: str, field: str, variable: str, unit: str = "") -> "Translator":
+def _network_translator(action: str, field: str, variable: str, unit: str = "") -> "Translator":
     def faults(experiment: Experiment, span: Span) -> Iterator[Result]:
         settings = {field: f"{experiment.values[variable]}{unit}"}
         if jitter := experiment.values.get("JITTER"):
             settings["jitter"] = f"{whole(jitter, 'JITTER')}ms"
         if limit := experiment.values.get("LIMIT"):
-            settings["limit"] = str(_bytes(limit))
+            settings["limit"] = str(_parse_size(limit))
         return network_chaos(
             {"action": action, action: settings}, experiment.selection, experiment.targets, span
         )
@@ -82,13 +82,13 @@ def _network(action: str, field: str, variable: str, unit: str = "") -> "Transla
     return faults
 
 
-def _partition(experiment: Experiment, span: Span) -> Iterator[Result]:
+def _partition_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     policy = experiment.values["POLICY_TYPES"].lower()
     spec = {"action": "partition", "direction": _SIDES.get(policy, "both")}
     return network_chaos(spec, experiment.selection, experiment.targets, span)
 
 
-def _pod_delete(experiment: Experiment, span: Span) -> Iterator[Result]:
+def _pod_delete_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     if not experiment.selection.pods:
         yield from pod_chaos({"action": "pod-kill"}, experiment.selection, None, span)
         return
@@ -98,7 +98,7 @@ def _pod_delete(experiment: Experiment, span: Span) -> Iterator[Result]:
             yield DeletePods(pods, grace=grace, start=At(start_s))
 
 
-def _container_kill(experiment: Experiment, span: Span) -> Iterator[Result]:
+def _container_kill_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     if not experiment.selection.pods:
         yield from pod_chaos({"action": "pod-kill"}, experiment.selection, None, span)
         return
@@ -115,7 +115,7 @@ def _strikes(experiment: Experiment, span: Span) -> Iterator[float]:
         yield round(span.start_s + number * interval, 6)
 
 
-def _disk_fill(experiment: Experiment, span: Span) -> Iterator[Result]:
+def _disk_fill_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     disk = value_of(DEFAULT_CAPACITY["ephemeral-storage"])
     filled = disk * percentage(experiment.values["FILL_PERCENTAGE"], "FILL_PERCENTAGE") / 100
     if size := experiment.values.get("EPHEMERAL_STORAGE_MEBIBYTES"):
@@ -124,13 +124,13 @@ def _disk_fill(experiment: Experiment, span: Span) -> Iterator[Result]:
         yield DiskFull(host, max(0, disk - int(filled)), **span.times)
 
 
-def _io_stress(experiment: Experiment, span: Span) -> Iterator[Result]:
+def _io_stress_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     workers = whole(experiment.values["NUMBER_OF_WORKERS"], "NUMBER_OF_WORKERS", 1)
     for host in experiment.selection.hosts:
         yield SlowDisk(host, workers + 1, **span.times)
 
 
-def _node_down(experiment: Experiment, span: Span) -> Iterator[Result]:
+def _node_down_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     if experiment.name == "node-poweroff":
         yield from pod_chaos(
             {"action": "pod-failure"}, attrs.evolve(experiment.selection, pods=()), None, span
@@ -144,30 +144,32 @@ Translator: TypeAlias = Callable[[Experiment, Span], Iterator[Result]]
 _LASTS: Final = {"TOTAL_CHAOS_DURATION": "60"}
 #: Experiment -> its faults, and the defaults of its chart.
 _EXPERIMENTS: Final[Mapping[str, tuple[Translator, Values]]] = {
-    "container-kill": (_container_kill, {"TOTAL_CHAOS_DURATION": "20", "CHAOS_INTERVAL": "10"}),
-    "disk-fill": (_disk_fill, {**_LASTS, "FILL_PERCENTAGE": "80"}),
-    "node-io-stress": (_io_stress, {"TOTAL_CHAOS_DURATION": "120", "NUMBER_OF_WORKERS": "4"}),
-    "node-poweroff": (_node_down, _LASTS),
-    "node-restart": (_node_down, _LASTS),
+    "container-kill": (_container_kill_faults, {"TOTAL_CHAOS_DURATION": "20",
+        "CHAOS_INTERVAL": "10"}),
+    "disk-fill": (_disk_fill_faults, {**_LASTS, "FILL_PERCENTAGE": "80"}),
+    "node-io-stress": (_io_stress_faults, {"TOTAL_CHAOS_DURATION": "120",
+        "NUMBER_OF_WORKERS": "4"}),
+    "node-poweroff": (_node_down_faults, _LASTS),
+    "node-restart": (_node_down_faults, _LASTS),
     "pod-delete": (
-        _pod_delete, {"TOTAL_CHAOS_DURATION": "15", "CHAOS_INTERVAL": "5", "FORCE": "true"},
+        _pod_delete_faults, {"TOTAL_CHAOS_DURATION": "15", "CHAOS_INTERVAL": "5", "FORCE": "true"},
     ),
-    "pod-io-stress": (_io_stress, {"TOTAL_CHAOS_DURATION": "120", "NUMBER_OF_WORKERS": "4"}),
+    "pod-io-stress": (_io_stress_faults, {"TOTAL_CHAOS_DURATION": "120", "NUMBER_OF_WORKERS": "4"}),
     "pod-network-duplication": (
-        _network("duplicate", "duplicate", "NETWORK_PACKET_DUPLICATION_PERCENTAGE"),
+        _network_translator("duplicate", "duplicate", "NETWORK_PACKET_DUPLICATION_PERCENTAGE"),
         {**_LASTS, "NETWORK_PACKET_DUPLICATION_PERCENTAGE": "100"},
     ),
     "pod-network-latency": (
-        _network("delay", "latency", "NETWORK_LATENCY", "ms"),
+        _network_translator("delay", "latency", "NETWORK_LATENCY", "ms"),
         {**_LASTS, "NETWORK_LATENCY": "2000", "JITTER": "0"},
     ),
     "pod-network-loss": (
-        _network("loss", "loss", "NETWORK_PACKET_LOSS_PERCENTAGE"),
+        _network_translator("loss", "loss", "NETWORK_PACKET_LOSS_PERCENTAGE"),
         {**_LASTS, "NETWORK_PACKET_LOSS_PERCENTAGE": "100"},
     ),
-    "pod-network-partition": (_partition, {**_LASTS, "POLICY_TYPES": "all"}),
+    "pod-network-partition": (_partition_faults, {**_LASTS, "POLICY_TYPES": "all"}),
     "pod-network-rate-limit": (
-        _network("bandwidth", "rate", "NETWORK_BANDWIDTH"),
+        _network_translator("bandwidth", "rate", "NETWORK_BANDWIDTH"),
         {**_LASTS, "NETWORK_BANDWIDTH": "1mbit", "LIMIT": "2mb"},
     ),
 }  # fmt: skip
@@ -212,7 +214,7 @@ def experiment(
 
 def _nodes(engine: Mapping[str, Any], values: Values, hosts: Hosts, namespace: str) -> Selection:
     """Return the selected nodes: by name, by label, or as the node of a pod."""
-    names = _words(values.get("TARGET_NODES") or values.get("TARGET_NODE") or "")
+    names = _split_at_commas(values.get("TARGET_NODES") or values.get("TARGET_NODE") or "")
     label = values.get("NODE_LABEL", "")
     if not names and label.startswith("kubernetes.io/hostname="):
         names = (label.partition("=")[2],)
@@ -244,25 +246,29 @@ def _pods(
     info = engine.get("appinfo") or {}
     selectors = engine.get("selectors") or {}
     own = str(info.get("appns") or namespace or "default")
-    names = _words(values.get("TARGET_PODS", ""))
+    names = _split_at_commas(values.get("TARGET_PODS", ""))
     share: dict[str, Any] = {} if everywhere else _share(values.get("PODS_AFFECTED_PERC"))
     label = values.get("NODE_LABEL", "")
     if names:
         return _selected(hosts, PodQuery(namespaces=(own,), names=names))
     queries = [
-        PodQuery(namespaces=(str(pod.get("namespace") or own),), names=_words(pod.get("names")))
+        PodQuery(
+            namespaces=(str(pod.get("namespace") or own),), names=_split_at_commas(pod.get("names"))
+        )
         for pod in selectors.get("pods") or ()
     ]
     if queries:
         return _joined([_selected(hosts, query) for query in queries])
     for workload in selectors.get("workloads") or ():
         kind = str(workload.get("kind") or "").lower()
-        owners = tuple(f"{kind}/{name}" for name in _words(workload.get("names"))) or (kind,)
-        labels = () if workload.get("names") else _words(workload.get("labels"))
+        owners = tuple(f"{kind}/{name}" for name in _split_at_commas(workload.get("names"))) or (
+            kind,
+        )
+        labels = () if workload.get("names") else _split_at_commas(workload.get("labels"))
         workload_namespace = str(workload.get("namespace") or own)
         queries.append(PodQuery(namespaces=(workload_namespace,), owners=owners, any_labels=labels))
     if not queries:
-        labels = _words(info.get("applabel"))
+        labels = _split_at_commas(info.get("applabel"))
         kind = str(info.get("appkind") or "").lower()
         query = PodQuery(namespaces=(own,), owners=(kind,) if kind and labels else ())
         is_single = len(labels) == 1
@@ -308,7 +314,7 @@ def _destinations(
 
     Without names, all traffic is affected: then the first value is None.
     """
-    names = _words(values.get("DESTINATION_HOSTS", ""))
+    names = _split_at_commas(values.get("DESTINATION_HOSTS", ""))
     if not names:
         if values.get("DESTINATION_IPS"):
             raise NoCounterpart(
@@ -327,11 +333,11 @@ def _destinations(
     return _joined(list(map(hosts.with_pods, queries))), unknown
 
 
-def _words(text: Any) -> tuple[str, ...]:
+def _split_at_commas(text: Any) -> tuple[str, ...]:
     return tuple(word for part in str(text or "").split(",") if (word := part.strip()))
 
 
-def _bytes(text: str) -> int:
+def _parse_size(text: str) -> int:
     match = _SIZE.fullmatch(text.strip())
     if match is None:
         raise InvalidManifest(f"LIMIT is {text!r}: give bytes, such as 2mb")

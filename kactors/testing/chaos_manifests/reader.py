@@ -125,13 +125,13 @@ class _Reader:
         if kind not in _KINDS or group not in _GROUPS:
             known = group in _GROUPS[1:] or (not group and kind in _OTHER_KINDS)
             why = "no fault does that" if known else "it is none of Chaos Mesh or Litmus"
-            self._ignore(f"kind {kind}: {why}")
+            self._record_ignored(f"kind {kind}: {why}")
             return
         spec = document.get("spec")
         if not isinstance(spec, Mapping):
             raise InvalidManifest(f"{self._name} has no spec")
         if str((metadata.get("annotations") or {}).get(_PAUSE)).lower() == "true":
-            self._ignore(f"it is paused by the annotation {_PAUSE}")
+            self._record_ignored(f"it is paused by the annotation {_PAUSE}")
             return
         try:
             match kind:
@@ -152,16 +152,16 @@ class _Reader:
             text = f"{self._name} has a field of a wrong type: {problem}"
             raise InvalidManifest(text) from problem
 
-    def _ignore(self, *texts: str) -> None:
+    def _record_ignored(self, *texts: str) -> None:
         for remark in texts:
             text = f"{self._name}: {remark}"
             if text not in self.ignored:
                 self.ignored.append(text)
 
-    def _add(self, results: Iterable[Result]) -> None:
+    def _add_results(self, results: Iterable[Result]) -> None:
         for result in results:
             if isinstance(result, str):
-                self._ignore(result)
+                self._record_ignored(result)
             else:
                 self.faults.append(result)
 
@@ -170,14 +170,14 @@ class _Reader:
     def _chaos(self, kind: str, spec: Spec, start_s: float, end_s: float) -> float:
         """Add the faults of one experiment; return its end time."""
         if kind not in KINDS:
-            self._ignore(f"kind {kind}: no fault does that")
+            self._record_ignored(f"kind {kind}: no fault does that")
             return start_s
         left_out = [*notes(CHAOS_MESH[kind], spec, kind)]
         once = is_one_shot(kind, spec)
         length = seconds(spec["duration"]) if spec.get("duration") and not once else end_s - start_s
         length = min(length, end_s - start_s)
         if spec.get("remoteCluster") or length <= 0:
-            self._ignore(*left_out)
+            self._record_ignored(*left_out)
             return start_s
         span = Span(round(start_s, 6), round(length, 6))
         try:
@@ -187,10 +187,10 @@ class _Reader:
             if target and targets == sources and len(sources.hosts) == 1:  # one, and another one
                 targets = self._hosts.selection(target, self._namespace, skip=1)
             results = [*KINDS[kind](spec, sources, targets, span)]
-            self._ignore(*left_out)
-            self._add(results)
+            self._record_ignored(*left_out)
+            self._add_results(results)
         except NoCounterpart as missing:
-            self._ignore(str(missing))
+            self._record_ignored(str(missing))
         return start_s if once else start_s + length
 
     def _schedule(self, spec: Spec, start_s: float, end_s: float) -> None:
@@ -201,7 +201,7 @@ class _Reader:
         """
         workflow = spec.get("workflow")
         own = {name: value for name, value in spec.items() if name not in {*_EMBEDDED, "workflow"}}
-        self._ignore(*notes(CHAOS_MESH["Schedule"], own, "Schedule"))
+        self._record_ignored(*notes(CHAOS_MESH["Schedule"], own, "Schedule"))
         policy = spec.get("concurrencyPolicy") or "Forbid"
         if policy not in {"Forbid", "Allow"}:
             raise InvalidManifest(f"concurrencyPolicy is {policy!r}: give Forbid or Allow")
@@ -212,7 +212,7 @@ class _Reader:
         free_s = start_s
         due = [*_times(str(spec.get("schedule")), start_s, end_s)]
         if not due:
-            self._ignore(f"schedule {spec.get('schedule')!r}: not due before {end_s:g} s")
+            self._record_ignored(f"schedule {spec.get('schedule')!r}: not due before {end_s:g} s")
         for number, due_s in enumerate(due):
             begin_s = due_s
             if policy == "Forbid" and due_s < free_s:
@@ -229,7 +229,7 @@ class _Reader:
 
     def _workflow(self, spec: Spec, start_s: float, end_s: float) -> float:
         """Add the experiments of a workflow; return its end time."""
-        self._ignore(*notes(CHAOS_MESH["Workflow"], spec, "Workflow"))
+        self._record_ignored(*notes(CHAOS_MESH["Workflow"], spec, "Workflow"))
         templates = {
             str(template.get("name")): template for template in spec.get("templates") or ()
         }
@@ -250,7 +250,7 @@ class _Reader:
         if name in above:
             raise InvalidManifest(f"template {name!r} is among its own children")
         own = {key: value for key, value in template.items() if key not in _EMBEDDED}
-        self._ignore(*notes(CHAOS_MESH["Template"], own, f"template {name}"))
+        self._record_ignored(*notes(CHAOS_MESH["Template"], own, f"template {name}"))
         kind = template.get("templateType")
         if template.get("deadline"):
             end_s = min(end_s, start_s + seconds(template["deadline"]))
@@ -274,7 +274,7 @@ class _Reader:
                 self._schedule(template.get("schedule") or {}, start_s, end_s)
                 return end_s
             case "Task" | "StatusCheck":
-                self._ignore(f"template {name} of type {kind}: it takes no time")
+                self._record_ignored(f"template {name} of type {kind}: it takes no time")
                 return start_s
         kind, spec = _embedded(template, kind)
         if spec.get("duration"):
@@ -290,13 +290,13 @@ class _Reader:
         """Add the experiments of a Litmus engine in sequence."""
         left_out = [*notes(LITMUS, spec, "ChaosEngine")]
         if spec.get("engineState", "active") != "active":
-            self._ignore(f"engineState is {spec['engineState']}")
+            self._record_ignored(f"engineState is {spec['engineState']}")
             return
         start_s = 0.0
         for entry in spec.get("experiments") or ():
             name, inner = str(entry.get("name")), entry.get("spec") or {}
             if inner.get("probe"):
-                self._ignore(f"{name}: probe: goals of the scenario say what must hold")
+                self._record_ignored(f"{name}: probe: goals of the scenario say what must hold")
             values = self._defaults.get(name, {}) | self._variables(inner.get("components") or {})
             known = {
                 variable: value
@@ -310,14 +310,14 @@ class _Reader:
                 span = Span(round(begin_s, 6), round(length_s, 6))
                 results = [*parsed.faults(span)] if length_s > 0 else []
             except NoCounterpart as missing:
-                self._ignore(str(missing))
+                self._record_ignored(str(missing))
                 continue
-            self._ignore(*left_out, *notes(LITMUS_VARIABLES, known, "an experiment"))
+            self._record_ignored(*left_out, *notes(LITMUS_VARIABLES, known, "an experiment"))
             if others := [value for value in values if value not in LITMUS_VARIABLES]:
                 text = "the experiments that have a counterpart ignore it"
-                self._ignore(f"{', '.join(others)}: {text}")
-            self._ignore(*parsed.left_out)
-            self._add(results)
+                self._record_ignored(f"{', '.join(others)}: {text}")
+            self._record_ignored(*parsed.left_out)
+            self._add_results(results)
             start_s = begin_s + parsed.length_s + parsed.ramp_s
 
     def _variables(self, components: Spec) -> dict[str, str]:
@@ -326,7 +326,7 @@ class _Reader:
         for variable in components.get("env") or ():
             name, value = str(variable.get("name")), variable.get("value")
             if variable.get("valueFrom"):
-                self._ignore(f"{name}: no Secrets or ConfigMaps are read: give a value")
+                self._record_ignored(f"{name}: no Secrets or ConfigMaps are read: give a value")
             elif value not in (None, ""):
                 values[name] = str(value)
         return values

@@ -129,8 +129,8 @@ class Hosts:
         """Return the nodes that a selector names without any condition for pods."""
         if selector.get("pods"):
             return []
-        hosts = [self.known(str(name)) for name in _list(selector, "nodes")]
-        labels = dict(_pairs(selector, "nodeSelectors"))
+        hosts = [self.known(str(name)) for name in _list_field(selector, "nodes")]
+        labels = dict(_mapping_field_items(selector, "nodeSelectors"))
         if _HOSTNAME in labels and len(labels) == 1:
             hosts.append(self.known(str(labels.pop(_HOSTNAME))))
         elif labels and all(label in _ROLES for label in labels):
@@ -165,25 +165,30 @@ def _query(selector: Spec, namespace: str) -> PodQuery:
     """Return the query for a selector, whose default namespace is that of the experiment."""
     pods = selector.get("pods") or {}
     if pods:  # nothing else counts then
-        names = tuple(str(name) for namespace in pods for name in _list(pods, namespace))
+        names = tuple(str(name) for namespace in pods for name in _list_field(pods, namespace))
         return PodQuery(namespaces=tuple(map(str, pods)), names=names)
-    labels = [f"{key}={value}" for key, value in sorted(_pairs(selector, "labelSelectors"))]
-    expressions = {"matchExpressions": _list(selector, "expressionSelectors")}
+    labels = [
+        f"{key}={value}" for key, value in sorted(_mapping_field_items(selector, "labelSelectors"))
+    ]
+    expressions = {"matchExpressions": _list_field(selector, "expressionSelectors")}
     try:
         labels += map(str, LabelSelector.from_object(expressions).requirements)
         query = PodQuery(
-            namespaces=tuple(map(str, _list(selector, "namespaces") or (namespace,))),
+            namespaces=tuple(map(str, _list_field(selector, "namespaces") or (namespace,))),
             labels=",".join(labels),
             annotations=tuple(
-                f"{key}={value}" for key, value in sorted(_pairs(selector, "annotationSelectors"))
+                f"{key}={value}"
+                for key, value in sorted(_mapping_field_items(selector, "annotationSelectors"))
             ),
             fields=",".join(
-                f"{key}={value}" for key, value in sorted(_pairs(selector, "fieldSelectors"))
+                f"{key}={value}"
+                for key, value in sorted(_mapping_field_items(selector, "fieldSelectors"))
             ),
-            phases=tuple(map(str, _list(selector, "podPhaseSelectors"))),
-            nodes=tuple(map(str, _list(selector, "nodes"))),
+            phases=tuple(map(str, _list_field(selector, "podPhaseSelectors"))),
+            nodes=tuple(map(str, _list_field(selector, "nodes"))),
             node_labels=",".join(
-                f"{key}={value}" for key, value in sorted(_pairs(selector, "nodeSelectors"))
+                f"{key}={value}"
+                for key, value in sorted(_mapping_field_items(selector, "nodeSelectors"))
             ),
         )
         return PodQuery.parse(str(query))
@@ -191,14 +196,14 @@ def _query(selector: Spec, namespace: str) -> PodQuery:
         raise InvalidManifest(f"selector: {problem}") from problem
 
 
-def _list(selector: Spec, name: str) -> list[Any]:
+def _list_field(selector: Spec, name: str) -> list[Any]:
     items = selector.get(name) or []
     if not isinstance(items, list):
         raise InvalidManifest(f"selector.{name} is {items!r}: give a list")
     return items
 
 
-def _pairs(selector: Spec, name: str) -> list[tuple[str, Any]]:
+def _mapping_field_items(selector: Spec, name: str) -> list[tuple[str, Any]]:
     mapping = selector.get(name) or {}
     if not isinstance(mapping, Mapping):
         raise InvalidManifest(f"selector.{name} is {mapping!r}: give names with their values")

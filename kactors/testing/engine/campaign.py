@@ -217,16 +217,16 @@ class Campaign:
     @property
     def starts(self) -> int:
         """The number of different cluster starts."""
-        return len({self._start(result) for result in self.results})
+        return len({self._shared_start_key(result) for result in self.results})
 
     @property
     def starts_held(self) -> int:
         """The number of cluster starts without a failed run."""
         return self.starts - len(
-            {self._start(result) for result in self.results if result.signature}
+            {self._shared_start_key(result) for result in self.results if result.signature}
         )
 
-    def _start(self, result: Result) -> tuple[str, int]:
+    def _shared_start_key(self, result: Result) -> tuple[str, int]:
         return result.scenario, result.seed // self.alike
 
     @property
@@ -293,7 +293,7 @@ def as_junit(campaign: Campaign, command: str = "kactors hunt") -> str:
         suite = ET.SubElement(
             root,
             "testsuite",
-            name=_fit(scenario),
+            name=_replace_invalid_characters(scenario),
             tests=str(len(results)),
             failures=str(sum(bool(result.signature) for result in results)),
             time=f"{sum(result.wall_s for result in results):.3f}",
@@ -302,7 +302,7 @@ def as_junit(campaign: Campaign, command: str = "kactors hunt") -> str:
             case = ET.SubElement(
                 suite,
                 "testcase",
-                classname=_fit(scenario),
+                classname=_replace_invalid_characters(scenario),
                 name=f"{campaign.unit} {result.seed}",
                 time=f"{result.wall_s:.3f}",
             )
@@ -311,11 +311,13 @@ def as_junit(campaign: Campaign, command: str = "kactors hunt") -> str:
                 again = failure.again
                 if result.seed != failure.run.seed:
                     again = f"{campaign.unit} {failure.run.seed} fails alike: {again}"
-                element = ET.SubElement(case, "failure", message=_fit(result.signature))
-                element.text = _fit(f"{result.text}\n{again}")
+                element = ET.SubElement(
+                    case, "failure", message=_replace_invalid_characters(result.signature)
+                )
+                element.text = _replace_invalid_characters(f"{result.text}\n{again}")
     ET.indent(root)
     return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
 
 
-def _fit(text: str) -> str:
+def _replace_invalid_characters(text: str) -> str:
     return _UNFIT.sub("�", text)

@@ -44,9 +44,9 @@ class DaskWorkers:
         Raises:
             EngineError: the Dask cluster does not exist, or has no workers.
         """
-        client = self._connected()
+        client = self._connect_client()
         try:
-            return _cores(client, self.address)
+            return _count_cores(client, self.address)
         finally:
             client.close()
 
@@ -61,10 +61,10 @@ class DaskWorkers:
         The outcomes are those of `kactors.testing.engine.workers.run_series`, numbered from 0, or a
         text with the reason why there are none.
         """
-        client = self._connected()
+        client = self._connect_client()
         try:
             places: dict[str, tuple[int, int]] = {}
-            waiting = iter(_numbered(series))
+            waiting = iter(_with_first_numbers(series))
             running = import_module("distributed").as_completed(loop=client.loop)
 
             def submit(count: int) -> None:
@@ -76,7 +76,7 @@ class DaskWorkers:
                     places[future.key] = first, size
                     running.add(future)
 
-            submit(_AHEAD * _cores(client, self.address))
+            submit(_AHEAD * _count_cores(client, self.address))
             for future in running:
                 first, size = places.pop(future.key)
                 problem = future.exception() if future.status == "error" else None
@@ -92,7 +92,7 @@ class DaskWorkers:
                 client.cancel(list(getattr(running, "futures", ())), force=True)
             client.close()
 
-    def _connected(self) -> Any:
+    def _connect_client(self) -> Any:
         try:
             distributed: Any = import_module("distributed")
         except ImportError as problem:
@@ -111,7 +111,7 @@ Workers = int | DaskWorkers
 """Processes on this machine, by their number, or those of a Dask cluster."""
 
 
-def _cores(client: Any, address: str) -> int:
+def _count_cores(client: Any, address: str) -> int:
     cores = sum(client.ncores().values())
     if not cores:
         raise EngineError(
@@ -120,7 +120,7 @@ def _cores(client: Any, address: str) -> int:
     return int(cores)
 
 
-def _numbered(
+def _with_first_numbers(
     series: Iterable[tuple[tuple[Any, ...], int]],
 ) -> Iterable[tuple[int, tuple[Any, ...], int]]:
     first = 0
@@ -143,13 +143,13 @@ def _files(arguments: tuple[Any, ...]) -> dict[str, bytes]:
 def _add_file(path: Path, name: str, files: dict[str, bytes]) -> None:
     """Add a file, and the modules in its folder that it imports, directly or not."""
     files[name] = content = path.read_bytes()
-    for module in _imports(content):
+    for module in _imported_modules(content):
         beside = path.with_name(f"{module}.py")
         if str(beside) not in files and beside.is_file():
             _add_file(beside, str(beside), files)
 
 
-def _imports(source: bytes) -> Iterator[str]:
+def _imported_modules(source: bytes) -> Iterator[str]:
     try:
         tree = ast.parse(source)
     except (SyntaxError, ValueError):

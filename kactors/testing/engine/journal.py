@@ -49,8 +49,8 @@ class Journal(Generic[T]):
         self._kind = kind
         self._options = options
         self._digests: dict[tuple[Any, ...], str] = {}
-        self._text = self._content()
-        self.runs: dict[_Key, T] = dict(self._read())
+        self._text = self._read_text()
+        self.runs: dict[_Key, T] = dict(self._parse_records())
 
     def find(self, arguments: tuple[Any, ...], number: int) -> T | None:
         """Return a result, if it is finished.
@@ -89,7 +89,7 @@ class Journal(Generic[T]):
             digest = self._digests[arguments] = sha256(text).hexdigest()[:24]
         return digest
 
-    def _content(self) -> str:
+    def _read_text(self) -> str:
         if not self.path.exists():
             return ""
         try:
@@ -99,7 +99,7 @@ class Journal(Generic[T]):
         except UnicodeDecodeError as problem:
             raise JournalError(f"{self.path}: this is no journal of runs: {_REMEDY}") from problem
 
-    def _read(self) -> Iterator[tuple[_Key, T]]:
+    def _parse_records(self) -> Iterator[tuple[_Key, T]]:
         for number, line in enumerate(self._text.split("\n"), 1):
             if not line.strip():
                 continue

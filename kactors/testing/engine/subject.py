@@ -137,17 +137,17 @@ class Hunt(Generic[OutcomeT]):
     def add(self, outcome: OutcomeT) -> None:
         """Count one run."""
         self.schedules += 1
-        self._sum(outcome)
+        self._add_counters(outcome)
         if outcome.violation is not None:
             self.found = outcome
 
     def merge(self, other: Self) -> None:
         """Add the result of another part of the same hunt."""
         self.schedules += other.schedules
-        self._sum(other)
+        self._add_counters(other)
         self.found = self.found or other.found
 
-    def _sum(self, other: Any) -> None:
+    def _add_counters(self, other: Any) -> None:
         for field in attrs.fields(type(self))[2:]:
             setattr(self, field.name, plus(getattr(self, field.name), getattr(other, field.name)))
 

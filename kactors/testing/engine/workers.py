@@ -72,7 +72,7 @@ def run_series(
         Exception: the exception of ``function``, with a note of its traceback.
     """
     if isinstance(processes, DaskWorkers):
-        yield from _elsewhere(function, series, processes, preload)
+        yield from _run_on_remote_workers(function, series, processes, preload)
         return
     context = multiprocessing.get_context("forkserver")
     context.set_forkserver_preload(list(preload))
@@ -104,7 +104,7 @@ def run_series(
             _end(pipe, worker)
 
 
-def _elsewhere(
+def _run_on_remote_workers(
     function: Callable[..., Iterable[T | Death]],
     series: Iterable[tuple[tuple[Any, ...], int]],
     workers: DaskWorkers,

@@ -90,11 +90,11 @@ class Answers:
 
     def violations(self, model: Model) -> Iterator[Violation]:
         """Yield the violations in all responses."""
-        yield from self._true(model)
+        yield from self._check_against_model(model)
         yield from self._real_time(model)
-        yield from _single_keys(self._operations(), model)
+        yield from _check_single_keys(self._operations(), model)
 
-    def _true(self, model: Model) -> Iterator[Violation]:
+    def _check_against_model(self, model: Model) -> Iterator[Violation]:
         claimed: dict[int, Asked] = {}
         for asked in self.answered:
             revision = asked.answer.header.revision
@@ -199,10 +199,10 @@ def _operation(asked: Asked) -> Operation | None:
     )
 
 
-def _single_keys(operations: Sequence[Operation], model: Model) -> Iterator[Violation]:
+def _check_single_keys(operations: Sequence[Operation], model: Model) -> Iterator[Violation]:
     log = [_entry(happened) for happened in model.history]
     for breach in check_ground_truth(log, operations, complete=False):
-        yield Violation(Promise.ACKNOWLEDGED, _sentence(str(breach)), breach.breach.name)
+        yield Violation(Promise.ACKNOWLEDGED, _as_sentence(str(breach)), breach.breach.name)
     strangers = _strange_keys(model)
     alone = [
         operation
@@ -211,10 +211,10 @@ def _single_keys(operations: Sequence[Operation], model: Model) -> Iterator[Viol
     ]
     outcome = check(alone, budget=_BUDGET)
     if outcome.verdict is Verdict.NOT_LINEARIZABLE:
-        yield Violation(Promise.LINEARIZABLE, _sentence(str(outcome.failure)))
+        yield Violation(Promise.LINEARIZABLE, _as_sentence(str(outcome.failure)))
 
 
-def _sentence(text: str) -> str:
+def _as_sentence(text: str) -> str:
     return f"{text[0].upper()}{text[1:]}."
 
 

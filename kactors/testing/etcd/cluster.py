@@ -91,7 +91,7 @@ class Cluster:
         roles["@old"] = lambda: self._old or self.names[0]
         roles["@behind"] = lambda: min(self.names, key=self.truth.applied_index)
         for index in range(len(self.names) - 1):
-            roles[f"@f{index + 1}"] = partial(self._follower, index)
+            roles[f"@f{index + 1}"] = partial(self._follower_name, index)
 
     def _deploy(self, name: str) -> None:
         knobs = self.knobs
@@ -149,7 +149,7 @@ class Cluster:
             self._old, self._last = self._last, leader
         return leader
 
-    def _follower(self, index: int) -> str:
+    def _follower_name(self, index: int) -> str:
         leader = self.leader() or self._last or self.names[0]
         return [name for name in self.names if name != leader][index]
 

@@ -94,19 +94,19 @@ class Model:
     def apply(self, term: int, command: object, now_ns: int) -> None:
         """Apply one entry."""
         try:
-            self._apply(term, command, now_ns)
+            self._apply_command(term, command, now_ns)
         except Refused:
             assert not self._pending, "what is refused has changed nothing"
 
-    def _apply(self, term: int, command: object, now_ns: int) -> None:
+    def _apply_command(self, term: int, command: object, now_ns: int) -> None:
         match command:
             case Put():
                 self._check_put(command)
-                self._commit(command, self._put(command), now_ns)
+                self._commit_revision(command, self._put(command), now_ns)
             case DeleteRange():
-                self._commit(command, self._delete(command), now_ns)
+                self._commit_revision(command, self._apply_delete(command), now_ns)
             case Txn():
-                self._commit(command, self._txn(command), now_ns)
+                self._commit_revision(command, self._apply_txn(command), now_ns)
             case Compact(revision=revision):
                 if self.compacted < revision <= self.revision:
                     self.compacted = revision
@@ -114,27 +114,27 @@ class Model:
                 if lease not in self._leases:
                     self._leases[lease] = self.ttls[lease] = max(ttl, self._ttl_min)
             case LeaseRevoke(id=lease):
-                self._end(lease, command, now_ns)
+                self._end_lease(lease, command, now_ns)
             case LeaseExpire(ids=leases, term=of_term) if of_term == term:
                 for lease in leases:
                     if lease in self._leases:
                         self.ended[lease] = now_ns
-                        self._end(lease, command, now_ns)
+                        self._end_lease(lease, command, now_ns)
             case _:
                 pass  # what keys and leases do not depend on
 
-    def _commit(self, command: object, facts: Facts, now_ns: int) -> None:
+    def _commit_revision(self, command: object, facts: Facts, now_ns: int) -> None:
         changes, self._pending = tuple(self._pending), []
         if changes:
             self.revision += 1
             self.history.append(Happened(self.revision, command, facts, changes, now_ns))
 
-    def _end(self, lease: int, command: object, now_ns: int) -> None:
+    def _end_lease(self, lease: int, command: object, now_ns: int) -> None:
         if self._leases.pop(lease, None) is None:
             return
         for key in sorted(key for key, kv in self._live.items() if kv.lease == lease):
-            self._remove(key)
-        self._commit(command, (), now_ns)
+            self._remove_key(key)
+        self._commit_revision(command, (), now_ns)
 
     def _check_put(self, command: Put) -> None:
         if command.lease and command.lease not in self._leases:
@@ -148,25 +148,25 @@ class Model:
             created, version = before.create_revision, before.version + 1
         kv = KeyValue(command.key, created, revision, version, command.value, command.lease)
         self._live[command.key] = kv
-        self._note(kv, before)
+        self._record_version(kv, before)
         return ("put", before if command.prev_kv else None)
 
-    def _delete(self, command: DeleteRange) -> Facts:
+    def _apply_delete(self, command: DeleteRange) -> Facts:
         doomed = sorted(k for k in self._live if within(k, command.key, command.range_end))
-        before = tuple(self._remove(key) for key in doomed)
+        before = tuple(self._remove_key(key) for key in doomed)
         return ("delete", len(doomed), before if command.prev_kv else ())
 
-    def _remove(self, key: bytes) -> KeyValue:
+    def _remove_key(self, key: bytes) -> KeyValue:
         before = self._live.pop(key)
-        self._note(KeyValue(key, 0, self.revision + 1), before)
+        self._record_version(KeyValue(key, 0, self.revision + 1), before)
         return before
 
-    def _note(self, kv: KeyValue, before: KeyValue | None) -> None:
+    def _record_version(self, kv: KeyValue, before: KeyValue | None) -> None:
         self._versions.setdefault(kv.key, []).append(kv)
         self._pending.append((kv, before))
 
-    def _txn(self, command: Txn) -> Facts:
-        taken = all(self._holds(compare) for compare in command.compare)
+    def _apply_txn(self, command: Txn) -> Facts:
+        taken = all(self._compare_holds(compare) for compare in command.compare)
         branch = command.success if taken else command.failure
         for part in branch:
             if isinstance(part, Range) and 0 < part.revision < self.compacted:
@@ -181,12 +181,12 @@ class Model:
                 case Put():
                     answers.append(self._put(part))
                 case DeleteRange():
-                    answers.append(self._delete(part))
+                    answers.append(self._apply_delete(part))
                 case _:
                     raise AssertionError(f"no client of the harness asks for {part!r}")
         return ("txn", taken, tuple(answers))
 
-    def _holds(self, compare: Compare) -> bool:
+    def _compare_holds(self, compare: Compare) -> bool:
         kv = self._live.get(compare.key)
         if kv is None:
             if compare.target is CompareTarget.VALUE:
@@ -213,7 +213,7 @@ class Model:
         state: dict[bytes, KeyValue] = {}
         for key in sorted(self._versions):
             versions = self._versions[key]
-            index = bisect_right(versions, revision, key=_revision) - 1
+            index = bisect_right(versions, revision, key=_mod_revision_of) - 1
             if index >= 0 and versions[index].version:
                 state[key] = versions[index]
         return state
@@ -226,5 +226,5 @@ class Model:
         return ("range", cut, len(cut) < len(kvs), len(kvs))
 
 
-def _revision(kv: KeyValue) -> int:
+def _mod_revision_of(kv: KeyValue) -> int:
     return kv.mod_revision

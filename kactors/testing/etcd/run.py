@@ -102,40 +102,44 @@ class _Run:
             _Over: something was found.
         """
         schedule, records = self._schedule, self._records
-        self._until(lambda: self._cluster.leader() is not None, _START, "no member became leader")
+        self._run_until(
+            lambda: self._cluster.leader() is not None, _START, "no member became leader"
+        )
         host = self._world.hosts[CLIENT_HOST]
         for number, worker in enumerate(schedule.workers):
             host.machine.spawn(work, host.system, records, number, worker, schedule.seed)
         self._injector.start()
         for begin_ms in range(0, schedule.chaos_ms, _SLICE_MS):
-            self._pass(min(_SLICE_MS, schedule.chaos_ms - begin_ms) / 1000)
+            self._run_and_check(min(_SLICE_MS, schedule.chaos_ms - begin_ms) / 1000)
         self._injector.heal()
         records.resting = True
-        self._until(lambda: not records.busy, _REST, "a client was not answered")
-        self._until(self._cluster.agree, _CONVERGE, "the members did not apply the same entries")
+        self._run_until(lambda: not records.busy, _REST, "a client was not answered")
+        self._run_until(
+            self._cluster.agree, _CONVERGE, "the members did not apply the same entries"
+        )
         host.machine.spawn(self._finale, host.system)
-        self._until(lambda: self._finale_done, _CONVERGE, "no client could write")
-        self._until(self._all_told, _CONVERGE, "a watch did not deliver all events")
+        self._run_until(lambda: self._finale_done, _CONVERGE, "no client could write")
+        self._run_until(self._watches_are_current, _CONVERGE, "a watch did not deliver all events")
         leases_end = self._truth.model
         promise = Promise.LEASE_LATE
-        self._until(
+        self._run_until(
             lambda: not leases_end.leases,
             _CONVERGE,
             "a lease that nobody keeps alive did not end",
             promise,
         )
-        self._until(
+        self._run_until(
             self._cluster.agree, _CONVERGE, "the members did not apply the same entries in the end"
         )
-        self._judge()
+        self._check_final_state()
 
     # Passing time -----------------------------------------------------------------------------
 
-    def _pass(self, seconds: float) -> None:
+    def _run_and_check(self, seconds: float) -> None:
         self._world.run_for(seconds)
         self._look()
 
-    def _until(
+    def _run_until(
         self,
         condition: Callable[[], bool],
         timeout: float,
@@ -178,11 +182,11 @@ class _Run:
         for number in range(self._schedule.knobs.keys):
             for prefix in (b"k", b"t", b"u"):
                 key = prefix + b"%d" % number
-                await self._insist(partial(client.put, key, b"the end"))
-                await self._insist(partial(client.delete, key))
+                await self._retry_until_success(partial(client.put, key, b"the end"))
+                await self._retry_until_success(partial(client.delete, key))
         self._finale_done = True
 
-    async def _insist(self, ask: Callable[[], Awaitable[object]]) -> None:
+    async def _retry_until_success(self, ask: Callable[[], Awaitable[object]]) -> None:
         while True:
             try:
                 await ask()
@@ -191,11 +195,11 @@ class _Run:
             else:
                 return
 
-    def _all_told(self) -> bool:
+    def _watches_are_current(self) -> bool:
         model = self._truth.model
         return all(watch.left or watch.behind(model) is None for watch in self._records.watches)
 
-    def _judge(self) -> None:
+    def _check_final_state(self) -> None:
         truth, records = self._truth, self._records
         hashes = Counter[int]()
         for name, member in self._cluster.running():

@@ -72,9 +72,11 @@ class _Draw:
         return choices[self.rng.below(len(choices))]
 
     def at(self) -> At:
+        """Draw a start time."""
         return At(round(self.rng.below(1000) / 1000 * self._seconds * 0.9, 3))
 
     def lasting(self) -> For:
+        """Draw a duration."""
         return For(float(self.pick(_SECONDS)))
 
     def when(self) -> dict[str, Any]:
@@ -82,10 +84,12 @@ class _Draw:
         return {"start": self.at(), "end": self.lasting()}
 
     def host(self) -> str:
+        """Draw a member, by name or by role."""
         aim = self.pick(_AIMS)
         return self.members[0] if len(self.members) == 1 else aim
 
     def link(self) -> tuple[str, str]:
+        """Draw the two ends of a link."""
         if len(self.members) == 1:
             return ("c", "m1")
         return self.pick((("@leader", "@f1"), ("@f1", "@leader"), ("c", "@leader"), ("c", "@f1")))
@@ -99,13 +103,14 @@ class _Draw:
         return self.pick((self._knobs.drift_ppm * 9 // 10, -400, -20_000))
 
     def rest(self) -> tuple[str, ...]:
+        """Return the roles of all followers."""
         return tuple(f"@f{number}" for number in range(1, len(self.members)))
 
 
 Maker = Callable[[_Draw], tuple[Fault, ...]]
 
 
-def _all_bounce(draw: _Draw) -> tuple[Fault, ...]:
+def _draw_total_bounce(draw: _Draw) -> tuple[Fault, ...]:
     start = draw.at()
     return tuple(Bounce(name, start=start, end=draw.lasting()) for name in draw.members)
 
@@ -166,7 +171,7 @@ def _conflict_and_bounce(draw: _Draw) -> tuple[Fault, ...]:
     )
 
 
-def _bridge(draw: _Draw) -> tuple[Fault, ...]:
+def _draw_bridge(draw: _Draw) -> tuple[Fault, ...]:
     names = draw.members
     if len(names) < 3:
         return ()
@@ -175,13 +180,13 @@ def _bridge(draw: _Draw) -> tuple[Fault, ...]:
     return (Bridge(left, (names[middle],), right, **draw.when()),)
 
 
-def _ring(draw: _Draw) -> tuple[Fault, ...]:
+def _draw_ring(draw: _Draw) -> tuple[Fault, ...]:
     if len(draw.members) < 4:  # a ring of three cuts no link
         return ()
     return (Ring(draw.members, **draw.when()),)
 
 
-def _torn(draw: _Draw) -> tuple[Fault, ...]:
+def _draw_torn_write(draw: _Draw) -> tuple[Fault, ...]:
     name, start = draw.pick(draw.members), draw.at()
     return (
         SlowDisk(name, draw.slowness(), start=start, end=For(3.0)),
@@ -190,7 +195,7 @@ def _torn(draw: _Draw) -> tuple[Fault, ...]:
     )
 
 
-def _crash(draw: _Draw) -> tuple[Fault, ...]:
+def _draw_crash(draw: _Draw) -> tuple[Fault, ...]:
     name, start = draw.pick(draw.members), draw.at()
     later = At(round(start.seconds + draw.lasting().seconds, 3))
     return (Crash(name, start=start), Restart(name, start=later))
@@ -203,12 +208,12 @@ def _lose_disk(draw: _Draw) -> tuple[Fault, ...]:
     return (LoseDisk("m1", start=At(3 + draw.at().seconds), end=For(1.0)),)
 
 
-def _cut(draw: _Draw) -> tuple[Fault, ...]:
+def _draw_cut(draw: _Draw) -> tuple[Fault, ...]:
     one_way = draw.rng.below(2) == 1
     return (Cut(*draw.link(), **draw.when(), one_way=one_way),)
 
 
-def _flapping(draw: _Draw) -> tuple[Fault, ...]:
+def _draw_flapping(draw: _Draw) -> tuple[Fault, ...]:
     source, target = draw.link()
     return flapping_link(source, target, at=draw.at().seconds, times=4, down=0.4, up=0.3)
 
@@ -224,13 +229,13 @@ FAULTS: Final[tuple[Maker, ...]] = (
     _merry_go_round,
     _cut_at_handover,
     _conflict_and_bounce,
-    _all_bounce,
-    _cut,
-    _flapping,
-    _bridge,
-    _ring,
-    _torn,
-    _crash,
+    _draw_total_bounce,
+    _draw_cut,
+    _draw_flapping,
+    _draw_bridge,
+    _draw_ring,
+    _draw_torn_write,
+    _draw_crash,
     _lose_disk,
     lambda draw: (Loss("*", "*", draw.pick((0.05, 0.3)), **draw.when()),),
     lambda draw: (Duplicate("*", "*", 0.3, spread=draw.pick((0.01, 3.0)), **draw.when()),),
@@ -269,7 +274,7 @@ def storm(rng: Rng) -> Schedule:
     length = _LENGTHS[rng.below(len(_LENGTHS))]
     knobs = _draw_knobs(rng)
     chaos_ms = (12_000, 8000) if about_leases else (5000, 3000, 8000, 12_000)
-    seconds = _pick(rng, chaos_ms) / 1000
+    seconds = _random_choice(rng, chaos_ms) / 1000
     works = (_draw_lease_works if about_leases else _draw_works)(rng)
     draw = _Draw(rng, knobs, seconds)
     share = (4, 2, 8)[rng.below(3)]
@@ -293,27 +298,27 @@ def _with_one_slow_disk(faults: Sequence[Fault]) -> tuple[Fault, ...]:
     return tuple(fault for fault in faults if fault not in slow[1:])
 
 
-def _pick(rng: Rng, choices: Sequence[_T]) -> _T:
+def _random_choice(rng: Rng, choices: Sequence[_T]) -> _T:
     return choices[rng.below(len(choices))]
 
 
 def _draw_knobs(rng: Rng) -> Knobs:
     return Knobs(
-        members=_pick(rng, (3, 3, 3, 5, 3, 2, 1, 4)),
-        keys=_pick(rng, (3, 1, 6)),
-        election_ticks=_pick(rng, (10, 10, 4)),
-        snapshot_entries=_pick(rng, (10_000, 5, 20, 60)),
-        catch_up_entries=_pick(rng, (5_000, 0, 3, 20)),
-        chunk_bytes=_pick(rng, (256 * 1024, 300, 2000)),
-        segment_bytes=_pick(rng, (64_000_000, 4096, 20_000)),
-        progress_ms=_pick(rng, (600_000, 200, 1000)),
-        checkpoint_ms=_pick(rng, (300_000, 500, 1500)),
-        drift_ppm=_pick(rng, (500, 100_000)),
-        feed_events=_pick(rng, (1024, 2, 8)),
-        scan_changes=_pick(rng, (1024, 1, 5)),
-        response_events=_pick(rng, (1000, 1, 3)),
-        latency_ms=_pick(rng, (0, 0, 5, 50)),
-        sync_ms=_pick(rng, (0, 0, 5, 60)),
+        members=_random_choice(rng, (3, 3, 3, 5, 3, 2, 1, 4)),
+        keys=_random_choice(rng, (3, 1, 6)),
+        election_ticks=_random_choice(rng, (10, 10, 4)),
+        snapshot_entries=_random_choice(rng, (10_000, 5, 20, 60)),
+        catch_up_entries=_random_choice(rng, (5_000, 0, 3, 20)),
+        chunk_bytes=_random_choice(rng, (256 * 1024, 300, 2000)),
+        segment_bytes=_random_choice(rng, (64_000_000, 4096, 20_000)),
+        progress_ms=_random_choice(rng, (600_000, 200, 1000)),
+        checkpoint_ms=_random_choice(rng, (300_000, 500, 1500)),
+        drift_ppm=_random_choice(rng, (500, 100_000)),
+        feed_events=_random_choice(rng, (1024, 2, 8)),
+        scan_changes=_random_choice(rng, (1024, 1, 5)),
+        response_events=_random_choice(rng, (1000, 1, 3)),
+        latency_ms=_random_choice(rng, (0, 0, 5, 50)),
+        sync_ms=_random_choice(rng, (0, 0, 5, 60)),
     )
 
 
@@ -324,7 +329,7 @@ def _draw_works(rng: Rng) -> list[Work]:
     """Return two writers, a watch and a few other clients."""
     chosen = [Work.WRITE, Work.WRITE, (Work.WATCH, Work.SLOW_WATCH)[rng.below(2)]]
     more = (*_MIXED, Work.READ, Work.SLOW_WATCH, Work.LEASE)
-    return chosen + [_pick(rng, more) for _ in range(rng.below(7))]
+    return chosen + [_random_choice(rng, more) for _ in range(rng.below(7))]
 
 
 def _draw_lease_works(rng: Rng) -> list[Work]:
@@ -340,7 +345,7 @@ def _draw_worker(rng: Rng, work: Work, knobs: Knobs) -> Worker:
     homes = {Work.READ, Work.WATCH, Work.SLOW_WATCH}
     return Worker(
         work,
-        pace_ms=_pick(rng, paces),
+        pace_ms=_random_choice(rng, paces),
         home=rng.below(knobs.members + 1) if work in homes else 0,
         pick=rng.below(256),
     )

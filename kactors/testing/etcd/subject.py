@@ -55,7 +55,7 @@ class StoreSubject(Subject[Schedule, EtcdOutcome]):
     ) -> None:
         self._schedule_of = schedule_of
         self._run_one = run_one
-        self.simpler = (plainer("knobs"), _shorter, _plainer_workers)
+        self.simpler = (plainer("knobs"), _shorter_schedules, _with_simpler_workers)
 
     def draw(self, seed: int, number: int) -> Schedule:
         """Return schedule ``number`` of the series ``seed``."""
@@ -98,13 +98,13 @@ def minimise(
 # How schedules become smaller -------------------------------------------------------------------
 
 
-def _shorter(schedule: Schedule) -> Iterator[Schedule]:
+def _shorter_schedules(schedule: Schedule) -> Iterator[Schedule]:
     if schedule.chaos_ms > 1000:
         yield attrs.evolve(schedule, chaos_ms=max(1000, schedule.chaos_ms * 3 // 4))
     yield from milder("plan")(schedule)
 
 
-def _plainer_workers(schedule: Schedule) -> Iterator[Schedule]:
+def _with_simpler_workers(schedule: Schedule) -> Iterator[Schedule]:
     for index, worker in enumerate(schedule.workers):
         for changed in (attrs.evolve(worker, pick=0), attrs.evolve(worker, home=0)):
             if changed != worker:

@@ -70,7 +70,7 @@ class Truth:
         """Check the entries that a member has applied to ``store``."""
         before = self._applied.get(member, 0)
         for entry in entries:
-            self._take(member, entry)
+            self._check_applied_entry(member, entry)
         self._applied[member] = entries[-1].index
         if self.broken is not None:
             return
@@ -84,7 +84,7 @@ class Truth:
             return
         self._check_news(member, before, store)
 
-    def _take(self, member: str, entry: Entry) -> None:
+    def _check_applied_entry(self, member: str, entry: Entry) -> None:
         index = entry.index
         if index != self._applied.get(member, 0) + 1:
             self.note(
@@ -125,9 +125,11 @@ class Truth:
         """Check revisions and leases."""
         index = store.applied_index
         revision, compacted, leases = self._after[index]
-        self._compare(member, index, "revision", store.mvcc.revision, revision)
-        self._compare(member, index, "compact revision", store.mvcc.compacted, compacted)
-        self._compare(member, index, "leases", tuple([lease.id for lease in store.lessor]), leases)
+        self._compare_state(member, index, "revision", store.mvcc.revision, revision)
+        self._compare_state(member, index, "compact revision", store.mvcc.compacted, compacted)
+        self._compare_state(
+            member, index, "leases", tuple([lease.id for lease in store.lessor]), leases
+        )
 
     def _compare_history(self, member: str, store: Store, since: int) -> None:
         """Check all changes after a revision."""
@@ -140,7 +142,7 @@ class Truth:
             for change in self.model.history[max(0, since - 1) : upto - 1]
             for kv, _ in change.changes
         ]
-        self._compare(member, index, f"changes after {since}", mine, true)
+        self._compare_state(member, index, f"changes after {since}", mine, true)
 
     def check_whole(self, member: str, store: Store) -> None:
         """Check the complete state of a member at its applied index."""
@@ -151,13 +153,15 @@ class Truth:
         mvcc = store.mvcc
         if self.broken is None:
             state = self.model.state(self._after[index][0])
-            self._compare(member, index, "keys", mvcc.range(_ALL), list(state.values()))
+            self._compare_state(member, index, "keys", mvcc.range(_ALL), list(state.values()))
             self._compare_history(member, store, mvcc.compacted)
             hanging = {kv.key: kv.lease for kv in state.values() if kv.lease}
             mine = {key: lease.id for lease in store.lessor for key in lease.keys}
-            self._compare(member, index, "keys of leases", mine, hanging)
+            self._compare_state(member, index, "keys of leases", mine, hanging)
 
-    def _compare(self, member: str, index: int, name: str, mine: object, true: object) -> None:
+    def _compare_state(
+        self, member: str, index: int, name: str, mine: object, true: object
+    ) -> None:
         if mine != true:
             text = (
                 f"After entry {index} member {member} has the {name} {shown(mine):.300}, but "

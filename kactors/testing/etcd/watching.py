@@ -29,7 +29,7 @@ class Watching(ClientWatch):
 
     def note(self, response: WatchResponse) -> None:
         """Record a response."""
-        events = tuple(map(_event, response.events))
+        events = tuple(map(_to_checked_event, response.events))
         revision = response.header.revision
         self._responses.append(Response(revision=revision, events=events, progress=not events))
 
@@ -63,11 +63,13 @@ class Watching(ClientWatch):
         for happened in reversed(model.history):
             if happened.revision <= last_seen or happened.revision < start:
                 return None
-            if any(self._wants(kv.key, deleted=not kv.version) for kv, _ in happened.changes):
+            if any(
+                self._selects_event(kv.key, deleted=not kv.version) for kv, _ in happened.changes
+            ):
                 return happened.revision
         return None
 
-    def _wants(self, key: bytes, *, deleted: bool) -> bool:
+    def _selects_event(self, key: bytes, *, deleted: bool) -> bool:
         request = self.request
         if request.no_delete if deleted else request.no_put:
             return False
@@ -76,7 +78,7 @@ class Watching(ClientWatch):
 
 def watch_violations(model: Model, watches: Iterable[Watching]) -> Iterator[Violation]:
     """Yield the guarantees that watches have violated."""
-    events = _true_events(model)
+    events = _expected_events(model)
     records = [watch.record for watch in watches]
     for broken in check_watches(events, records, compacted=model.compacted):
         yield _violation(broken)
@@ -86,7 +88,7 @@ def _violation(broken: Broken) -> Violation:
     return Violation(Promise.WATCH, f"In the {broken.watch}: {broken.text}.", broken.guarantee.name)
 
 
-def _true_events(model: Model) -> Sequence[Event]:
+def _expected_events(model: Model) -> Sequence[Event]:
     return [
         Event(
             revision=happened.revision,
@@ -101,7 +103,7 @@ def _true_events(model: Model) -> Sequence[Event]:
     ]
 
 
-def _event(event: MemberEvent) -> Event:
+def _to_checked_event(event: MemberEvent) -> Event:
     put = event.type is EventType.PUT
     return Event(
         revision=event.kv.mod_revision,

@@ -141,7 +141,7 @@ async def work(
     records.busy -= 1
 
 
-async def _ask(state: ClientState, request: Any) -> Any:
+async def _send_and_record(state: ClientState, request: Any) -> Any:
     session = state.client.session
     send = session.read if isinstance(request, Range) else session.write
     answer = await state.records.answers.note(state.name, request, send(request))
@@ -149,32 +149,32 @@ async def _ask(state: ClientState, request: Any) -> Any:
     return answer
 
 
-async def _write(state: ClientState) -> None:
+async def _random_write(state: ClientState) -> None:
     key, dice = state.key(), state.dice
     match dice.below(8):
         case 0 | 1 | 2 | 3:
-            await _ask(state, Put(key, state.value(), prev_kv=dice.below(2) == 1))
+            await _send_and_record(state, Put(key, state.value(), prev_kv=dice.below(2) == 1))
         case 4 | 5:
-            await _ask(state, DeleteRange(key, prev_kv=dice.below(2) == 1))
+            await _send_and_record(state, DeleteRange(key, prev_kv=dice.below(2) == 1))
         case _:
-            await _ask(state, Range(key))
+            await _send_and_record(state, Range(key))
 
 
-async def _read(state: ClientState) -> None:
+async def _random_read(state: ClientState) -> None:
     dice = state.dice
     match dice.below(4):
         case 0:
-            await _ask(state, Range(state.key()))
+            await _send_and_record(state, Range(state.key()))
         case 1:
-            await _ask(state, Range(state.key(), serializable=True))
+            await _send_and_record(state, Range(state.key(), serializable=True))
         case 2:
-            await _ask(state, Range(RANGE_START, RANGE_END, limit=dice.below(3)))
+            await _send_and_record(state, Range(RANGE_START, RANGE_END, limit=dice.below(3)))
         case _:
             past = max(1, state.seen - dice.below(10))
-            await _ask(state, Range(RANGE_START, RANGE_END, revision=past))
+            await _send_and_record(state, Range(RANGE_START, RANGE_END, revision=past))
 
 
-async def _txn(state: ClientState) -> None:
+async def _random_txn(state: ClientState) -> None:
     dice = state.dice
     first, second = state.key(b"t"), state.key(b"t") + b"x"
     past = Range(RANGE_START, RANGE_END, revision=max(1, state.seen - dice.below(30)))
@@ -194,16 +194,16 @@ async def _txn(state: ClientState) -> None:
         (past, *both),
     )[dice.below(4)]
     failure: tuple[Operation, ...] = (Put(first, state.value()), Range(b"t", b"u"))
-    await _ask(state, Txn(compare, success, failure))
+    await _send_and_record(state, Txn(compare, success, failure))
 
 
-async def _lease(state: ClientState) -> None:
+async def _random_lease(state: ClientState) -> None:
     dice, client = state.dice, state.client
     call_ns = state.now_ns()
     granted = await client.grant(2 + dice.below(4))
     lease = KeptAlive(granted.id, granted.ttl, call_ns + granted.ttl * _NS)
     state.records.leases.append(lease)
-    await _ask(state, Put(state.key(b"u"), state.value(), lease=lease.lease))
+    await _send_and_record(state, Put(state.key(b"u"), state.value(), lease=lease.lease))
     for _ in range(dice.below(6)):
         await sleep(granted.ttl * (1 + dice.below(2)) / 3)
         if state.records.resting:
@@ -216,19 +216,19 @@ async def _lease(state: ClientState) -> None:
         await client.revoke(lease.lease)
 
 
-async def _compact(state: ClientState) -> None:
+async def _random_compaction(state: ClientState) -> None:
     dice = state.dice
     match dice.below(3):
         case 0:
-            await _ask(state, Range(RANGE_START, RANGE_END))
+            await _send_and_record(state, Range(RANGE_START, RANGE_END))
             await state.client.compact(max(1, state.seen - dice.below(20)))
         case 1:
-            await _ask(state, Put(state.key(), state.value()))
+            await _send_and_record(state, Put(state.key(), state.value()))
             await state.client.compact(state.seen, physical=dice.below(2) == 1)
         case _:
             key = state.key()
-            await _ask(state, Put(key, state.value()))
-            gone = await _ask(state, DeleteRange(key))
+            await _send_and_record(state, Put(key, state.value()))
+            gone = await _send_and_record(state, DeleteRange(key))
             edge = gone.header.revision
             await state.client.compact(edge, physical=True)
             request = Watch(RANGE_START, RANGE_END, start_revision=edge)
@@ -238,21 +238,21 @@ async def _compact(state: ClientState) -> None:
                 await _follow(state, watch, most=1)
             finally:
                 watch.left = True
-            await _ask(state, Range(RANGE_START, RANGE_END, revision=edge))
+            await _send_and_record(state, Range(RANGE_START, RANGE_END, revision=edge))
 
 
-async def _move(state: ClientState) -> None:
+async def _random_leader_move(state: ClientState) -> None:
     members = await state.client.members()
     await state.client.move_leader(members[state.dice.below(len(members))].id)
 
 
 _STEPS: Final[dict[Work, Callable[[ClientState], Awaitable[None]]]] = {
-    Work.WRITE: _write,
-    Work.READ: _read,
-    Work.TXN: _txn,
-    Work.LEASE: _lease,
-    Work.COMPACT: _compact,
-    Work.MOVE: _move,
+    Work.WRITE: _random_write,
+    Work.READ: _random_read,
+    Work.TXN: _random_txn,
+    Work.LEASE: _random_lease,
+    Work.COMPACT: _random_compaction,
+    Work.MOVE: _random_leader_move,
 }
 
 

@@ -79,24 +79,24 @@ def edited(*edits: Edit) -> Callable[[], AbstractContextManager[None]]:
     def apply() -> Iterator[None]:
         with ExitStack() as stack:
             for edit in edits:
-                stack.enter_context(_one_edit(edit))
+                stack.enter_context(_apply_edit(edit))
             yield
 
     return apply
 
 
 @contextmanager
-def _one_edit(edit: Edit) -> Iterator[None]:
-    function = _find(edit)
+def _apply_edit(edit: Edit) -> Iterator[None]:
+    function = _find_function(edit)
     real = function.__code__
-    function.__code__ = _changed(edit, function)
+    function.__code__ = _compile_edited(edit, function)
     try:
         yield
     finally:
         function.__code__ = real
 
 
-def _find(edit: Edit) -> FunctionType:
+def _find_function(edit: Edit) -> FunctionType:
     member: Any = importlib.import_module(edit.module)
     try:
         for part in edit.name.split("."):
@@ -115,7 +115,7 @@ def _unwrapped_function(member: Any) -> FunctionType:
     return member
 
 
-def _changed(edit: Edit, function: FunctionType) -> CodeType:
+def _compile_edited(edit: Edit, function: FunctionType) -> CodeType:
     source = textwrap.dedent(inspect.getsource(function))
     count = source.count(edit.before)
     if count != 1:

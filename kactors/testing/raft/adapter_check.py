@@ -93,16 +93,16 @@ class _Script:
                 )
 
 
-def _elects(script: _Script) -> None:
+def _check_election(script: _Script) -> None:
     script.leader()
 
 
-def _writes(script: _Script) -> None:
+def _check_writes(script: _Script) -> None:
     script.write()
     script.write()
 
 
-def _refuses(script: _Script) -> None:
+def _check_follower_refuses(script: _Script) -> None:
     leader = script.leader()
     follower = next(process for process in script.world.running if process is not leader)
     number = script.world.clients.write(follower)
@@ -127,7 +127,7 @@ def _shows_its_log(script: _Script) -> None:
             )
 
 
-def _saves(script: _Script) -> None:
+def _check_state_is_saved(script: _Script) -> None:
     script.write()
     for process in script.world.running:
         view, disk = process.view, process.storage
@@ -140,20 +140,20 @@ def _saves(script: _Script) -> None:
             )
 
 
-def _follower_restarts(script: _Script) -> None:
+def _check_follower_restart(script: _Script) -> None:
     script.write()
     leader = script.leader()
     script.restart(next(process for process in script.world.running if process is not leader))
     script.write()
 
 
-def _leader_restarts(script: _Script) -> None:
+def _check_leader_restart(script: _Script) -> None:
     script.write()
     script.restart(script.leader())
     script.write()
 
 
-def _all_restart(script: _Script) -> None:
+def _check_restart_of_all(script: _Script) -> None:
     script.write()
     for process in list(script.world.running):
         script.restart(process)
@@ -168,26 +168,31 @@ def _goes_on_without_one(script: _Script) -> None:
 
 #: Each with the size of its cluster.
 _SCRIPTS: Final[tuple[tuple[int, Callable[[_Script], None]], ...]] = (
-    (3, _elects),
-    (3, _writes),
-    (3, _refuses),
+    (3, _check_election),
+    (3, _check_writes),
+    (3, _check_follower_refuses),
     (3, _shows_its_log),
-    (3, _saves),
-    (3, _follower_restarts),
-    (3, _leader_restarts),
-    (3, _all_restart),
+    (3, _check_state_is_saved),
+    (3, _check_follower_restart),
+    (3, _check_leader_restart),
+    (3, _check_restart_of_all),
     (3, _goes_on_without_one),
-    (2, _writes),
-    (5, _writes),
+    (2, _check_writes),
+    (5, _check_writes),
 )
 
 
-_WITH_CRASHES: Final = (_follower_restarts, _leader_restarts, _all_restart, _goes_on_without_one)
+_WITH_CRASHES: Final = (
+    _check_follower_restart,
+    _check_leader_restart,
+    _check_restart_of_all,
+    _goes_on_without_one,
+)
 
 
 def check_adapter(implementation: Implementation) -> str | None:
     """Return a sentence about what does not work without faults; None if everything does."""
-    problem = next(_problems(implementation), None)
+    problem = next(_adapter_problems(implementation), None)
     if problem is None:
         return None
     return (
@@ -196,9 +201,9 @@ def check_adapter(implementation: Implementation) -> str | None:
     )
 
 
-def _problems(implementation: Implementation) -> Iterator[str]:
+def _adapter_problems(implementation: Implementation) -> Iterator[str]:
     for members, steps in _SCRIPTS:
-        problem = _run(implementation, members, steps)
+        problem = _run_script(implementation, members, steps)
         if problem is not None:
             yield f"in a cluster of {members}, {problem}"
     if _digest(implementation) != _digest(implementation):
@@ -208,7 +213,7 @@ def _problems(implementation: Implementation) -> Iterator[str]:
         )
 
 
-def _run(
+def _run_script(
     implementation: Implementation, members: int, steps: Callable[[_Script], None]
 ) -> str | None:
     world = World(implementation, Knobs(members=members, load_ms=0), seed=1)
@@ -245,4 +250,4 @@ def _digest(implementation: Implementation) -> tuple[int, int]:
 
 def elects_alone(implementation: Implementation) -> bool:
     """Return whether a cluster of one member elects a leader; some implementations need two."""
-    return _run(implementation, 1, _writes) is None
+    return _run_script(implementation, 1, _check_writes) is None

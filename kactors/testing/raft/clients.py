@@ -60,9 +60,9 @@ class Clients:
     def begin(self) -> None:
         """Start sending requests."""
         if self.active:
-            self._wait()
+            self._schedule_next_request()
 
-    def _wait(self) -> None:
+    def _schedule_next_request(self) -> None:
         span = self._world.knobs.load_ms * _MS
         self._number += 1
         self._world.after(span * (512 + mix(self._world.seed, self._number) % 1024) >> 10, self._go)
@@ -70,7 +70,7 @@ class Clients:
     def _go(self) -> None:
         if not self.active:
             return
-        self._wait()
+        self._schedule_next_request()
         dice = Dice(self._world.seed, 0xC11E, self._number)
         process = self._choose(dice)
         if process is None:
@@ -94,10 +94,10 @@ class Clients:
         """Propose the next number to ``process``; return it, or ``None`` if it was rejected."""
         self._number += 1
         number = self._number
-        process.do(self._propose, process, number)
+        process.do(self._propose_write, process, number)
         return number if number in self._writes else None
 
-    def _propose(self, process: "Process", number: int) -> None:
+    def _propose_write(self, process: "Process", number: int) -> None:
         world = self._world
         if process.core.propose(command(number, world.knobs.payload_bytes)):
             self._writes[number] = _Write(process.member, world.now_ns)
@@ -105,10 +105,10 @@ class Clients:
     def read(self, process: "Process") -> int:
         """Request a register from ``process``; return the number of the request."""
         self._number += 1
-        process.do(self._ask, process, self._number)
+        process.do(self._request_read, process, self._number)
         return self._number
 
-    def _ask(self, process: "Process", number: int) -> None:
+    def _request_read(self, process: "Process", number: int) -> None:
         world = self._world
         self._reads[number] = _Read(
             process.member, world.now_ns, world.observer.highest, number % REGISTERS

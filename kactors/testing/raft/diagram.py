@@ -87,8 +87,8 @@ def lay_out(recorder: Recorder, most: int) -> Layout:
     lanes = {member: _TOP + LANE * (row + 0.5) for row, member in enumerate(members)}
     return Layout(
         lanes=lanes,
-        stretches=_stretches(happenings, shown, places, width, members),
-        arrows=_arrows(shown, places),
+        stretches=_role_stretches(happenings, shown, places, width, members),
+        arrows=_message_arrows(shown, places),
         marks=[
             Mark(happening.member, places[count], happening.what, str(happening.detail))
             for count, happening in enumerate(shown)
@@ -115,7 +115,7 @@ def _places(shown: Sequence[Happening]) -> tuple[list[float], float]:
     return [_LEFT + (x - _LEFT) * factor for x in places], _LEFT + (at - _LEFT) * factor
 
 
-def _stretches(
+def _role_stretches(
     happenings: Sequence[Happening],
     shown: Sequence[Happening],
     places: Sequence[float],
@@ -146,7 +146,7 @@ def _stretches(
     return stretches
 
 
-def _arrows(shown: Sequence[Happening], places: Sequence[float]) -> list[Arrow]:
+def _message_arrows(shown: Sequence[Happening], places: Sequence[float]) -> list[Arrow]:
     sent = {
         happening.number: (happening, places[count])
         for count, happening in enumerate(shown)
@@ -191,14 +191,14 @@ def draw(recorder: Recorder, implementation: Implementation, *, title: str, sche
         title=escape(title),
         name=escape(implementation.name),
         left_out=left_out,
-        names=_names(layout),
-        drawing=_drawing(layout, implementation),
+        names=_draw_member_names(layout),
+        drawing=_draw_timeline(layout, implementation),
         schedule=escape(schedule),
         transcript=escape(transcript(recorder, implementation, most_lines=400)),
     )
 
 
-def _names(layout: Layout) -> str:
+def _draw_member_names(layout: Layout) -> str:
     names = "".join(
         f'<text x="10" y="{middle + 5:.0f}">member {member}</text>'
         for member, middle in layout.lanes.items()
@@ -206,7 +206,7 @@ def _names(layout: Layout) -> str:
     return f'<svg width="92" height="{layout.height:.0f}">{names}</svg>'
 
 
-def _drawing(layout: Layout, implementation: Implementation) -> str:
+def _draw_timeline(layout: Layout, implementation: Implementation) -> str:
     lanes = "".join(
         f'<line class=lane x1="0" x2="{layout.width:.0f}" y1="{middle:.0f}" y2="{middle:.0f}"/>'
         for middle in layout.lanes.values()
@@ -216,14 +216,14 @@ def _drawing(layout: Layout, implementation: Implementation) -> str:
         "<defs><pattern id=hatch width=6 height=6 patternUnits=userSpaceOnUse "
         'patternTransform="rotate(45)"><rect class=stripe width=3 height=6 /></pattern></defs>'
         + lanes
-        + "".join(_stretch(stretch, layout) for stretch in layout.stretches)
-        + "".join(_arrow(arrow, layout, implementation) for arrow in layout.arrows)
-        + "".join(_mark(mark, layout) for mark in layout.marks)
+        + "".join(_draw_stretch(stretch, layout) for stretch in layout.stretches)
+        + "".join(_draw_arrow(arrow, layout, implementation) for arrow in layout.arrows)
+        + "".join(_draw_mark(mark, layout) for mark in layout.marks)
         + "</svg>"
     )
 
 
-def _stretch(stretch: Stretch, layout: Layout) -> str:
+def _draw_stretch(stretch: Stretch, layout: Layout) -> str:
     view = stretch.view
     height = _HEIGHT[view.role]
     top = layout.lanes[stretch.member] - height / 2
@@ -240,7 +240,7 @@ def _stretch(stretch: Stretch, layout: Layout) -> str:
     )
 
 
-def _arrow(arrow: Arrow, layout: Layout, implementation: Implementation) -> str:
+def _draw_arrow(arrow: Arrow, layout: Layout, implementation: Implementation) -> str:
     if arrow.source not in layout.lanes or arrow.target not in layout.lanes:
         return ""
     kind = type(arrow.message).__name__
@@ -262,7 +262,7 @@ def _arrow(arrow: Arrow, layout: Layout, implementation: Implementation) -> str:
     )
 
 
-def _mark(mark: Mark, layout: Layout) -> str:
+def _draw_mark(mark: Mark, layout: Layout) -> str:
     bottom = layout.height - 26
     title = f"<title>{escape(mark.text)}</title>"
     if mark.what == "violation":

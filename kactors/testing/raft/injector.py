@@ -83,12 +83,14 @@ class Injector:
         """Return all members that are part of the cluster."""
         return [member for member, process in self.world.processes.items() if not process.gone]
 
-    def _others(self, process: Process) -> list[int]:
+    def _other_members(self, process: Process) -> list[int]:
         return [member for member in self.everyone() if member != process.member]
 
     # Processes
 
-    def _down(self, fault: Fault, process: Process, effect: Effect, span_ms: int) -> None:
+    def _crash_and_restart(
+        self, fault: Fault, process: Process, effect: Effect, span_ms: int
+    ) -> None:
         effect.felt = True
         process.crash(power=fault.kind is not Kind.CRASH)
         self.world.after(span_ms * _MS, process.start)
@@ -96,7 +98,7 @@ class Injector:
     def crash(self, fault: Fault, effect: Effect, process: Process) -> bool:
         """Stop a process, and restart it after the fault's duration."""
         span = 1 if fault.kind is Kind.BOUNCE else fault.span_ms
-        self._down(fault, process, effect, span)
+        self._crash_and_restart(fault, process, effect, span)
         return True
 
     def crash_later(self, fault: Fault, effect: Effect, process: Process) -> bool:
@@ -121,7 +123,7 @@ class Injector:
         dice = Dice(self.world.seed, fault.pick, 0xB0)
         for process in running:
             delay = 1 if fault.pick % 2 == 0 else 1 + dice.below(max(1, fault.span_ms))
-            self._down(fault, process, effect, delay)
+            self._crash_and_restart(fault, process, effect, delay)
         return bool(running)
 
     def wipe(self, fault: Fault, effect: Effect, process: Process) -> bool:
@@ -190,7 +192,7 @@ class Injector:
 
     # Links
 
-    def _cut(self, fault: Fault, effect: Effect, pairs: Iterable[tuple[int, int]]) -> bool:
+    def _cut_links(self, fault: Fault, effect: Effect, pairs: Iterable[tuple[int, int]]) -> bool:
         network = self.world.network
         network.cut(effect, pairs)
         self.world.after(fault.span_ms * _MS, network.mend, effect)
@@ -198,7 +200,7 @@ class Injector:
 
     def isolate(self, fault: Fault, effect: Effect, process: Process) -> bool:
         """Disconnect a member, alone or with another one, in one or both directions."""
-        others = self._others(process)
+        others = self._other_members(process)
         inside = [process.member]
         if fault.kind is Kind.ISOLATE_PAIR and others:
             inside.append(others.pop(fault.pick % len(others)))
@@ -207,23 +209,23 @@ class Injector:
             pairs += [(member, other) for member in inside for other in others]
         if fault.kind is not Kind.MUTE:
             pairs += [(other, member) for member in inside for other in others]
-        self._cut(fault, effect, pairs)
+        self._cut_links(fault, effect, pairs)
         if fault.kind is Kind.PROPOSE_AND_ISOLATE:
-            self._propose(process, 1 + fault.pick % 4)
+            self._propose_writes(process, 1 + fault.pick % 4)
         return True
 
-    def _propose(self, process: Process, count: int) -> None:
+    def _propose_writes(self, process: Process, count: int) -> None:
         for _ in range(count):
             self.world.clients.write(process)
 
     def cut_link(self, fault: Fault, effect: Effect, process: Process) -> bool:
         """Disconnect the target from another member, in one or both directions."""
-        others = self._others(process)
+        others = self._other_members(process)
         if not others:
             return False
         first, other = process.member, others[fault.pick % len(others)]
         ways = ([(first, other), (other, first)], [(first, other)], [(other, first)])
-        return self._cut(fault, effect, ways[fault.pick // 8 % 3])
+        return self._cut_links(fault, effect, ways[fault.pick // 8 % 3])
 
     def partition(self, fault: Fault, effect: Effect) -> bool:
         """Partition the cluster: in halves, with or without a bridge, or as a ring."""
@@ -237,16 +239,18 @@ class Injector:
             ranks = {member: index for index, member in enumerate(order)}
             near = (1, count - 1)
             pairs = [(a, b) for a in order for b in order if a != b]
-            return self._cut(
+            return self._cut_links(
                 fault, effect, [p for p in pairs if abs(ranks[p[0]] - ranks[p[1]]) not in near]
             )
         half = order[: count // 2]
         rest = order[count // 2 + (fault.kind is Kind.BRIDGE) :]
-        return self._cut(fault, effect, [p for a in half for b in rest for p in ((a, b), (b, a))])
+        return self._cut_links(
+            fault, effect, [p for a in half for b in rest for p in ((a, b), (b, a))]
+        )
 
     def hold(self, fault: Fault, effect: Effect, process: Process) -> bool:
         """Delay messages from, to, or around the target until the end of the fault."""
-        others = self._others(process)
+        others = self._other_members(process)
         outward = [(process.member, other) for other in others]
         inward = [(other, process.member) for other in others]
         pairs = (outward, inward, outward + inward)[fault.pick % 3]
@@ -279,7 +283,7 @@ class Injector:
 
     def replay(self, fault: Fault, effect: Effect, process: Process) -> bool:
         """Deliver old messages again, to or from the target, in order or reversed."""
-        others = self._others(process)
+        others = self._other_members(process)
         if not others:
             return False
         for other in others:
@@ -339,10 +343,10 @@ class Injector:
                 return False
             process = others[fault.pick % len(others)]
         effect.felt = True
-        leader.do(self._transfer, leader, process.member)
+        leader.do(self._transfer_leadership, leader, process.member)
         return True
 
-    def _transfer(self, leader: Process, to: int) -> None:
+    def _transfer_leadership(self, leader: Process, to: int) -> None:
         leader.core.transfer(to)
 
     def compact(self, fault: Fault, effect: Effect, process: Process) -> bool:
@@ -356,7 +360,7 @@ class Injector:
     def burst(self, fault: Fault, effect: Effect, process: Process) -> bool:
         """Propose many commands, and read from every member that considers itself the leader."""
         effect.felt = True
-        self._propose(process, 4 << fault.pick % 4)
+        self._propose_writes(process, 4 << fault.pick % 4)
         for running in self.world.running:
             if running.leads and Capability.READS in self.world.implementation.capabilities:
                 self.world.clients.read(running)

@@ -23,12 +23,12 @@ _ADAPTER: Final = ("bootstrap", "new_disk", "capabilities", "promises")
 def implementation_of(loaded: Implementation | type[Any]) -> Implementation:
     """Return an implementation unchanged; adapt a plain class."""
     if isinstance(loaded, type):
-        return _adapted(loaded)  # type: ignore[arg-type]  # classes have hashes
+        return _as_implementation(loaded)  # type: ignore[arg-type]  # classes have hashes
     return loaded
 
 
 @cache
-def _adapted(cls: type[Any]) -> Implementation:
+def _as_implementation(cls: type[Any]) -> Implementation:
     # A class that offers nothing of an adapter is a Raft itself.
     is_adapter = any(hasattr(cls, name) for name in _ADAPTER)
     implementation: Implementation = cls() if is_adapter else ClassRaft(cls)

@@ -83,7 +83,7 @@ class Network:
             for effect in link.holds:
                 effect.felt = True
             return
-        kind = self._kind(message)
+        kind = self._message_kind_number(message)
         key = kind | term << 8
         count = link.counts.get(key, 0)
         link.counts[key] = count + 1
@@ -91,7 +91,9 @@ class Network:
         self.fingerprint = (self.fingerprint * 31 + chance) & 0xFFFFFFFFFFFFFFFF
         if count & 3 == 0:
             link.past.append(message)
-        loss, echo = self._rates(chance) if self.bursts else (self._loss, self._echo)
+        loss, echo = (
+            self._loss_and_duplicate_rates(chance) if self.bursts else (self._loss, self._echo)
+        )
         if loss and chance % 1000 < loss:
             self.lost += 1
             return
@@ -105,14 +107,14 @@ class Network:
             late_ns = (200 + (chance >> 30) % 8000) * _MS
             self._deliver_at(now_ns + late_ns, source, target, message)
 
-    def _kind(self, message: Any) -> int:
+    def _message_kind_number(self, message: Any) -> int:
         kind = self._kinds.get(type(message))
         if kind is None:
             name = type(message).__name__
             kind = self._kinds[type(message)] = derive_seed(0, name) & 0xFF
         return kind
 
-    def _rates(self, chance: int) -> tuple[int, int]:
+    def _loss_and_duplicate_rates(self, chance: int) -> tuple[int, int]:
         loss, echo = self._loss, self._echo
         for effect, more_loss, more_echo in self.bursts:
             loss, echo = max(loss, more_loss), max(echo, more_echo)

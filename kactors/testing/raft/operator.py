@@ -40,7 +40,7 @@ class Operator:
             or Capability.MEMBERSHIP not in world.implementation.capabilities
         ):
             return False
-        change = self._wanted(leader, leader.view, pick)
+        change = self._choose_change(leader, leader.view, pick)
         if change is None:
             return False
         took = self.propose(leader, change)
@@ -55,7 +55,7 @@ class Operator:
             self._proposed, self._pending = leader.view.last_index, change
         return taken == [True]
 
-    def _wanted(self, leader: Process, view: "MemberView", pick: int) -> Change | None:
+    def _choose_change(self, leader: Process, view: "MemberView", pick: int) -> Change | None:
         world = self._world
         kind, style, choice = pick % 8, pick // 8 % 3, pick // 24
         voters, learners = view.voters, view.learners

@@ -209,7 +209,7 @@ class OurMember:
         if ready.writes:
             records += self._records(ready)
         for request in ready.chunk_requests:
-            self._answer(request)
+            self._answer_chunk_request(request)
         snapshot = None
         if ready.snapshot is not None:
             snapshot = (ready.snapshot.index, self._incoming)
@@ -237,7 +237,7 @@ class OurMember:
         records.extend(ready.entries)
         return tuple(records)
 
-    def _answer(self, request: ChunkRequest) -> None:
+    def _answer_chunk_request(self, request: ChunkRequest) -> None:
         data = self._storage.bytes_of(request.snapshot)
         if data is None:
             self.raft.chunk_unavailable(request)

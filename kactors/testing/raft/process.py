@@ -266,16 +266,16 @@ class Process:
         core = self.core
         output = core.output()
         while output is not None:
-            self._take(output)
+            self._handle_output(output)
             output = core.output()
 
     # The contract
 
-    def _take(self, output: Output) -> None:
+    def _handle_output(self, output: Output) -> None:
         for to, message in output.messages_now:
-            self._send(to, message)
+            self._send_message(to, message)
         if self.fuse:
-            self._burn()
+            self._count_down_to_crash()
         slow = self.world.sync_ns or self.slowness > 1 or self.stalled_until_ns
         if self.pipeline or (output.sync and slow):
             self.pipeline.append(output)
@@ -303,9 +303,9 @@ class Process:
 
     def _synced(self, boot: int) -> None:
         if boot == self.boot and self.core is not None:
-            self.do(self._complete)
+            self.do(self._complete_sync)
 
-    def _complete(self) -> None:
+    def _complete_sync(self) -> None:
         count, self._syncing = self._syncing, 0
         for _ in range(count):
             self._finish(self.pipeline[0])
@@ -316,21 +316,21 @@ class Process:
     def _finish(self, output: Output) -> None:
         """Continue after ``output`` is durable: send messages, and apply entries."""
         if output.records:
-            self._write(output)
+            self._write_records(output)
         core = self.core
         core.persisted(output.number)
         for to, message in output.messages:
             if self.fuse:
-                self._burn()
-            self._send(to, message)
+                self._count_down_to_crash()
+            self._send_message(to, message)
         if output.committed or output.reads or output.snapshot is not None:
             if self.world.apply_ns:
                 self._applying.append(output)
                 self.world.after(self.world.apply_ns, self._apply_next, self.boot)
             else:
-                self._apply(output)
+                self._apply_committed(output)
 
-    def _write(self, output: Output) -> None:
+    def _write_records(self, output: Output) -> None:
         if not output.sync:
             self.cached.extend(output.records)
             return
@@ -342,14 +342,14 @@ class Process:
         torn_at = min(self.tear, last) if self.tear and last else None
         for index, record in enumerate(output.records):
             if self.fuse:
-                self._burn()
+                self._count_down_to_crash()
             if index == torn_at:
                 raise TornWrite
             storage.write(record)
             self._written = index + 1
         self.world.observer.wrote(self.member, storage)
 
-    def _send(self, to: int, message: Any) -> None:
+    def _send_message(self, to: int, message: Any) -> None:
         world = self.world
         promises = world.implementation.promises(self.member, to, message)
         if promises:
@@ -363,11 +363,11 @@ class Process:
         """Cut the power before a write by the member itself, if that is planned."""
         if self.fuse == 1:
             for to, message in messages:
-                self._send(to, message)
+                self._send_message(to, message)
         if self.fuse:
-            self._burn()
+            self._count_down_to_crash()
 
-    def _burn(self) -> None:
+    def _count_down_to_crash(self) -> None:
         self.fuse -= 1
         if not self.fuse:
             raise StepCrash
@@ -380,9 +380,9 @@ class Process:
 
     def _apply_oldest(self) -> None:
         if self._applying:
-            self._apply(self._applying.popleft())
+            self._apply_committed(self._applying.popleft())
 
-    def _apply(self, output: Output) -> None:
+    def _apply_committed(self, output: Output) -> None:
         world, machine = self.world, self.machine
         if output.snapshot is not None:
             self.machine = machine = StateMachine.load(*output.snapshot)
@@ -390,7 +390,7 @@ class Process:
             self.core.applied(machine.index)
         for index, _, data in output.committed:
             if self.fuse:
-                self._burn()
+                self._count_down_to_crash()
             expected = machine.index + 1
             machine.apply(index, data)
             world.observer.applied(self.member, index, expected, machine.digest)

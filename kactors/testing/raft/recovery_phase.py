@@ -78,7 +78,7 @@ class RecoveryPhase:
         world.sync_ns = min(world.sync_ns, knobs.tick_ms * _MS // 10)
         world.apply_ns = min(world.apply_ns, knobs.tick_ms * _MS // 10)
         world.drain_ns = min(world.drain_ns, knobs.tick_ms * _MS // 20)
-        dead = self._choose_dead() if self.calm is Calm.MAJORITY else []
+        dead = self._choose_members_to_stay_down() if self.calm is Calm.MAJORITY else []
         for process in list(world.processes.values()):
             process.heal()
             if process.member in dead:
@@ -88,7 +88,7 @@ class RecoveryPhase:
         if world.wiped:
             self.operator.readmit()
 
-    def _choose_dead(self) -> list[int]:
+    def _choose_members_to_stay_down(self) -> list[int]:
         # A member that was added, and never became a voter, counts for no majority.
         members = list(range(1, self.world.knobs.members + 1))
         order = sorted(members, key=lambda _: self.dice.below(1 << 30))
@@ -303,16 +303,16 @@ class RecoveryPhase:
             self.pass_timeouts(4)
             if self.terms() == before:
                 return
-        self._note_election(before)
+        self._report_needless_election(before)
 
     def stays(self) -> None:
         """Check that a leader keeps its role if only one member cannot reach it."""
         before = self.terms()
         self.pass_timeouts(6)
         if self.terms() != before:
-            self._note_election(before)
+            self._report_needless_election(before)
 
-    def _note_election(self, before: list[int]) -> None:
+    def _report_needless_election(self, before: list[int]) -> None:
         self._note(
             Goal.RESTS,
             "a member stood for election although there was a leader that it could hear: term "

@@ -83,7 +83,7 @@ def run(
     world = World(tested, schedule.knobs, schedule.seed, recorder=recorder, observe=observe)
     violation: Violation | None = None
     try:
-        _chaos(world, schedule)
+        _run_chaos_phase(world, schedule)
         if schedule.calm is not Calm.NONE:
             run_recovery_phase(world, schedule.calm)
     except Broken as broken:
@@ -105,7 +105,7 @@ def run(
     )
 
 
-def _chaos(world: World, schedule: Schedule) -> None:
+def _run_chaos_phase(world: World, schedule: Schedule) -> None:
     injector = Injector(world)
     world.begin()
     world.run_for(schedule.warm_up_ms * _MS)

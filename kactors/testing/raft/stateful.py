@@ -70,16 +70,16 @@ class RaftMachine(RuleBasedStateMachine):
         self.world = World(self.implementation, knobs, seed)
         self.injector = Injector(self.world)
         self.world.begin()
-        self._pass_ms(3 * _TIMEOUT_MS)
+        self._run_for_ms(3 * _TIMEOUT_MS)
 
-    def _pass_ms(self, span_ms: int) -> None:
+    def _run_for_ms(self, span_ms: int) -> None:
         try:
             self.world.run_for(span_ms * _MS)
         except Broken:
             self.broken = True
             raise
 
-    def _inject(self, kind: Kind, target: Target, span_ms: int, pick: int) -> None:
+    def _inject_fault(self, kind: Kind, target: Target, span_ms: int, pick: int) -> None:
         try:
             self.injector.inject(Fault(kind, target, span_ms=span_ms, pick=pick))
             self.world.check()
@@ -90,12 +90,12 @@ class RaftMachine(RuleBasedStateMachine):
     @rule(span_ms=_SPANS_MS)
     def wait(self, span_ms: int) -> None:
         """Run for some time."""
-        self._pass_ms(span_ms)
+        self._run_for_ms(span_ms)
 
     @rule(whom=_TARGETS, pick=st.integers(0, 2))
     def propose(self, whom: Target, pick: int) -> None:
         """Let clients send many commands."""
-        self._inject(Kind.BURST, whom, 0, pick)
+        self._inject_fault(Kind.BURST, whom, 0, pick)
 
     @rule(
         kind=st.sampled_from(
@@ -107,7 +107,7 @@ class RaftMachine(RuleBasedStateMachine):
     )
     def isolate(self, kind: Kind, whom: Target, span_ms: int, pick: int) -> None:
         """Disconnect a member."""
-        self._inject(kind, whom, span_ms, pick)
+        self._inject_fault(kind, whom, span_ms, pick)
 
     @rule(
         kind=st.sampled_from([Kind.BRIDGE, Kind.PARTITION, Kind.RING, Kind.SWIZZLE, Kind.HOLD]),
@@ -116,7 +116,7 @@ class RaftMachine(RuleBasedStateMachine):
     )
     def divide(self, kind: Kind, span_ms: int, pick: int) -> None:
         """Disconnect or delay several links."""
-        self._inject(kind, Target.ANY, span_ms, pick)
+        self._inject_fault(kind, Target.ANY, span_ms, pick)
 
     @rule(
         kind=st.sampled_from([Kind.BOUNCE, Kind.CRASH, Kind.POWER_LOSS, Kind.CRASH_AT_STEP]),
@@ -126,12 +126,12 @@ class RaftMachine(RuleBasedStateMachine):
     )
     def crash(self, kind: Kind, whom: Target, span_ms: int, pick: int) -> None:
         """Stop a member for some time."""
-        self._inject(kind, whom, span_ms, pick)
+        self._inject_fault(kind, whom, span_ms, pick)
 
     @rule(span_ms=_SPANS_MS, pick=_PICKS)
     def black_out(self, span_ms: int, pick: int) -> None:
         """Stop all members."""
-        self._inject(Kind.BOUNCE_ALL, Target.ANY, span_ms, pick)
+        self._inject_fault(Kind.BOUNCE_ALL, Target.ANY, span_ms, pick)
 
     @rule(
         kind=st.sampled_from([Kind.STALL_DISK, Kind.SLOW_DISK, Kind.PAUSE, Kind.RUSH]),
@@ -141,18 +141,18 @@ class RaftMachine(RuleBasedStateMachine):
     )
     def delay(self, kind: Kind, whom: Target, span_ms: int, pick: int) -> None:
         """Disturb a member's disk, process or clock."""
-        self._inject(kind, whom, span_ms, pick)
+        self._inject_fault(kind, whom, span_ms, pick)
 
     @precondition(lambda self: Capability.MEMBERSHIP in self.implementation.capabilities)
     @rule(pick=st.integers(0, 191))
     def change(self, pick: int) -> None:
         """Change the members."""
-        self._inject(Kind.CHANGE, Target.LEADER, 0, pick)
+        self._inject_fault(Kind.CHANGE, Target.LEADER, 0, pick)
 
     @rule()
     def heal(self) -> None:
         """End all cuts and start all members."""
-        self._inject(Kind.HEAL, Target.ANY, 0, 0)
+        self._inject_fault(Kind.HEAL, Target.ANY, 0, 0)
 
     def teardown(self) -> None:
         """End the faults, and check that the cluster becomes available."""

@@ -55,7 +55,9 @@ def storm(rng: Rng, capabilities: frozenset[Capability]) -> Schedule:
     faults: list[Fault] = []
     style = rng.below(4)
     if style > 1:
-        script = _pick(rng, [script for script in FAULT_SCRIPTS if script.kinds <= set(offered)])
+        script = _random_choice(
+            rng, [script for script in FAULT_SCRIPTS if script.kinds <= set(offered)]
+        )
         if script.leases and Capability.READS in capabilities:
             knobs = attrs.evolve(knobs, check_quorum=True, lease_reads=True)
         for _ in range(1 + rng.below(3)):
@@ -64,7 +66,7 @@ def storm(rng: Rng, capabilities: frozenset[Capability]) -> Schedule:
     scripts = [script for script in FAULT_SCRIPTS if style and script.kinds <= set(kinds)]
     while len(faults) < length:
         if scripts and rng.below(3) == 0:
-            steps = _pick(rng, scripts).steps(rng, timeout_ms)
+            steps = _random_choice(rng, scripts).steps(rng, timeout_ms)
             faults.extend(fault for fault in steps if fault.kind in offered)
         else:
             faults.append(_draw_fault(rng, kinds, timeout_ms))
@@ -78,64 +80,70 @@ def storm(rng: Rng, capabilities: frozenset[Capability]) -> Schedule:
     )
 
 
-def _pick(rng: Rng, choices: Sequence[_T]) -> _T:
+def _random_choice(rng: Rng, choices: Sequence[_T]) -> _T:
     return choices[rng.below(len(choices))]
 
 
 def _draw_knobs(rng: Rng, capabilities: frozenset[Capability]) -> Knobs:
     snapshots = Capability.SNAPSHOTS in capabilities
-    election = _pick(rng, (10, 4, 20, 6))
+    election = _random_choice(rng, (10, 4, 20, 6))
     check_quorum = rng.below(3) != 2
     in_order = rng.below(2) == 1
     lease = Capability.READS in capabilities and check_quorum and rng.below(2) == 1
     mib = 1 << 20
     return Knobs(
-        members=_pick(rng, (3, 3, 3, 5, 5, 4, 2, 7, 1)),
+        members=_random_choice(rng, (3, 3, 3, 5, 5, 4, 2, 7, 1)),
         election_ticks=election,
-        heartbeat_ticks=_pick(rng, (1, 1, 2, 3)),
+        heartbeat_ticks=_random_choice(rng, (1, 1, 2, 3)),
         pre_vote=rng.below(3) != 2,
         check_quorum=check_quorum,
         lease_reads=lease,
-        append_entries=_pick(rng, (1, 1, 2, 8, 1024)),
-        append_bytes=_pick(rng, (mib, mib, 1, 64)),
+        append_entries=_random_choice(rng, (1, 1, 2, 8, 1024)),
+        append_bytes=_random_choice(rng, (mib, mib, 1, 64)),
         # A wide window over links that reorder makes storms of repetitions, not bugs.
-        inflight=_pick(rng, (4, 1, 2)) if not in_order else _pick(rng, (16, 1, 2, 256)),
-        inflight_bytes=_pick(rng, (mib, mib, 40)),
-        uncommitted_bytes=_pick(rng, (mib, mib, 60, 200)),
-        applying_bytes=_pick(rng, (mib, mib, 1)),
-        chunk_bytes=_pick(rng, (1 << 18, 5, 11)),
-        chunk_window=_pick(rng, (8, 1, 2)),
-        snapshot_every=_pick(rng, (0, 0, 40, 5)) if snapshots else 0,
-        snapshot_keep=_pick(rng, (0, 3, 20)),
+        inflight=_random_choice(rng, (4, 1, 2))
+        if not in_order
+        else _random_choice(rng, (16, 1, 2, 256)),
+        inflight_bytes=_random_choice(rng, (mib, mib, 40)),
+        uncommitted_bytes=_random_choice(rng, (mib, mib, 60, 200)),
+        applying_bytes=_random_choice(rng, (mib, mib, 1)),
+        chunk_bytes=_random_choice(rng, (1 << 18, 5, 11)),
+        chunk_window=_random_choice(rng, (8, 1, 2)),
+        snapshot_every=_random_choice(rng, (0, 0, 40, 5)) if snapshots else 0,
+        snapshot_keep=_random_choice(rng, (0, 3, 20)),
         durable_state=rng.below(3) == 2,
-        latency_ms=_pick(rng, (1, 10, 50, 50, 150, 400)),
+        latency_ms=_random_choice(rng, (1, 10, 50, 50, 150, 400)),
         in_order=in_order,
-        loss=_pick(rng, (0, 0, 10, 80)),
-        repeat=_pick(rng, (0, 0, 100)),
-        echo=_pick(rng, (0, 0, 0, 30)),
-        sync_ms=_pick(rng, (0, 0, 5, 60, 300)),
-        drain_ms=_pick(rng, (0, 0, 0, 5, 40)),
-        apply_ms=_pick(rng, (0, 0, 0, 20)),
-        load_ms=_pick(rng, (200, 50, 200, 500, 1000)),
-        payload_bytes=_pick(rng, (0, 0, 30)),
+        loss=_random_choice(rng, (0, 0, 10, 80)),
+        repeat=_random_choice(rng, (0, 0, 100)),
+        echo=_random_choice(rng, (0, 0, 0, 30)),
+        sync_ms=_random_choice(rng, (0, 0, 5, 60, 300)),
+        drain_ms=_random_choice(rng, (0, 0, 0, 5, 40)),
+        apply_ms=_random_choice(rng, (0, 0, 0, 20)),
+        load_ms=_random_choice(rng, (200, 50, 200, 500, 1000)),
+        payload_bytes=_random_choice(rng, (0, 0, 30)),
         forward=rng.below(3) == 2,
     )
 
 
 def _draw_kinds(rng: Rng, offered: Sequence[Kind]) -> list[Kind]:
     """Return a random selection of fault kinds, at least one."""
-    share = _pick(rng, (4, 2, 8))
+    share = _random_choice(rng, (4, 2, 8))
     chosen = [kind for kind in offered if rng.below(8) < share]
-    return chosen or [_pick(rng, offered)]
+    return chosen or [_random_choice(rng, offered)]
 
 
 def _draw_fault(rng: Rng, kinds: Sequence[Kind], timeout_ms: int) -> Fault:
-    kind = _pick(rng, kinds)
+    kind = _random_choice(rng, kinds)
     tenth = max(1, timeout_ms // 10)
     return Fault(
         kind,
-        _pick(rng, _TARGETS),
-        after_ms=_pick(rng, (0, tenth, timeout_ms // 2, timeout_ms, 2 * timeout_ms, tenth // 5)),
-        span_ms=_pick(rng, (timeout_ms, tenth, 2 * timeout_ms, timeout_ms // 2, 4 * timeout_ms)),
+        _random_choice(rng, _TARGETS),
+        after_ms=_random_choice(
+            rng, (0, tenth, timeout_ms // 2, timeout_ms, 2 * timeout_ms, tenth // 5)
+        ),
+        span_ms=_random_choice(
+            rng, (timeout_ms, tenth, 2 * timeout_ms, timeout_ms // 2, 4 * timeout_ms)
+        ),
         pick=rng.below(192) if kind is Kind.CHANGE else rng.below(24),
     )

@@ -88,7 +88,7 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
         )
         self.name = self.implementation.name
         self.scope = scope
-        self.parts = (_faults,)
+        self.parts = (_removable_faults,)
         self.simpler = (_milder, _gentler, _earlier)
 
     def draw(self, seed: int, number: int) -> Schedule:
@@ -164,7 +164,9 @@ def minimise(
 # How schedules become smaller -------------------------------------------------------------------
 
 
-def _faults(schedule: Schedule) -> tuple[Sequence[int], Callable[[tuple[Any, ...]], Schedule]]:
+def _removable_faults(
+    schedule: Schedule,
+) -> tuple[Sequence[int], Callable[[tuple[Any, ...]], Schedule]]:
     return range(len(schedule.faults)), partial(_with_only, schedule)
 
 

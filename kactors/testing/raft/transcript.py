@@ -27,7 +27,7 @@ def transcript(
     for happening in recorder.happenings:
         if happening.what == "send" and happening.number in arrived:
             continue
-        text = _text(happening, implementation)
+        text = _describe_happening(happening, implementation)
         if text is None:
             continue
         if happening.what not in ("send", "receive"):
@@ -47,7 +47,7 @@ def transcript(
     return "\n".join((*lines, *shown[-most_lines:]))
 
 
-def _text(happening: Happening, implementation: Implementation) -> str | None:
+def _describe_happening(happening: Happening, implementation: Implementation) -> str | None:
     member, peer, detail = happening.member, happening.peer, happening.detail
     match happening.what:
         case "receive" | "send":
@@ -62,7 +62,7 @@ def _text(happening: Happening, implementation: Implementation) -> str | None:
         case "view":
             return f"{member}     {describe_view(detail)}"
         case "rewritten":
-            return f"{member}     removes {_entries(detail)} from its log"
+            return f"{member}     removes {_entries_text(detail)} from its log"
         case "start" | "stop":
             return f"{member}     {happening.what} {detail}".rstrip()
         case "fault":
@@ -71,7 +71,7 @@ def _text(happening: Happening, implementation: Implementation) -> str | None:
             return f"*     {detail}"
 
 
-def _entries(indexes: range) -> str:
+def _entries_text(indexes: range) -> str:
     first, last = indexes[0], indexes[-1]
     return f"entry {first}" if first == last else f"entries {first} to {last}"
 

@@ -200,10 +200,10 @@ class World:
         """Return the leader of the latest term; None if there is none."""
         best: Process | None = None
         for process in self.processes.values():
-            if process.leads and (best is None or _term(process) > _term(best)):
+            if process.leads and (best is None or _term_of(process) > _term_of(best)):
                 best = process
         return best
 
 
-def _term(process: Process) -> int:
+def _term_of(process: Process) -> int:
     return process.view.term if process.view is not None else 0

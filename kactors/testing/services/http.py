@@ -41,8 +41,8 @@ async def serve_requests(port: int, answer: Callable[[Request], Answer]) -> None
 
     async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            while (request := await _read(reader, writer)) is not None:
-                _write(writer, request, answer(request))
+            while (request := await _read_request(reader, writer)) is not None:
+                _write_response(writer, request, answer(request))
                 await writer.drain()
         except (asyncio.IncompleteReadError, asyncio.LimitOverrunError, OSError, ValueError):
             pass  # the connection has ended, or this is no HTTP
@@ -53,7 +53,9 @@ async def serve_requests(port: int, answer: Callable[[Request], Answer]) -> None
     await server.serve_forever()
 
 
-async def _read(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> Request | None:
+async def _read_request(
+    reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> Request | None:
     if reader.at_eof():
         return None
     head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
@@ -84,7 +86,7 @@ async def _read_chunks(reader: asyncio.StreamReader) -> bytes:
     return bytes(body)
 
 
-def _write(writer: asyncio.StreamWriter, request: Request, answer: Answer) -> None:
+def _write_response(writer: asyncio.StreamWriter, request: Request, answer: Answer) -> None:
     headers = {"Content-Length": str(len(answer.body)), **answer.headers}
     lines = [f"HTTP/1.1 {answer.status} {HTTPStatus(answer.status).phrase}"]
     lines += [f"{name}: {value}" for name, value in headers.items()]

@@ -33,7 +33,7 @@ class Redis:
 
     def __init__(self, port: int = 6379) -> None:
         self.port = port
-        self.databases = [Database(_now) for _ in range(_DATABASES)]
+        self.databases = [Database(_loop_time) for _ in range(_DATABASES)]
         self.channels: dict[bytes, dict[_Session, None]] = {}
         self.pushed = asyncio.Event()
 
@@ -42,12 +42,14 @@ class Redis:
         return self._serve()
 
     async def _serve(self) -> None:
+        """Accept connections forever."""
         self.channels.clear()
         self.pushed = asyncio.Event()
         server = await asyncio.start_server(self._connected, port=self.port)
         await server.serve_forever()
 
     async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Serve one client's commands until it disconnects."""
         session = _Session(self, writer)
         try:
             while not session.ended:
@@ -64,7 +66,7 @@ class Redis:
             writer.close()
 
 
-def _now() -> float:
+def _loop_time() -> float:
     return asyncio.get_running_loop().time()
 
 
@@ -83,21 +85,21 @@ class _Session:
         self._own: dict[str, Command] = {
             "blpop": self._wait_left,
             "brpop": self._wait_right,
-            "client": self._client,
-            "discard": self._discard,
+            "client": self._command_client,
+            "discard": self._command_discard,
             "echo": lambda text: text,
-            "exec": self._execute,
-            "hello": self._hello,
+            "exec": self._command_exec,
+            "hello": self._command_hello,
             "auth": lambda *_: OK,
             "multi": self._begin,
             "ping": lambda text=_PONG: text,
-            "publish": self._publish,
-            "quit": self._quit,
-            "select": self._select,
-            "subscribe": self._subscribe,
-            "unsubscribe": self._unsubscribe,
-            "unwatch": self._unwatch,
-            "watch": self._watch,
+            "publish": self._command_publish,
+            "quit": self._command_quit,
+            "select": self._command_select,
+            "subscribe": self._command_subscribe,
+            "unsubscribe": self._command_unsubscribe,
+            "unwatch": self._command_unwatch,
+            "watch": self._command_watch,
         }
 
     def reply(self, value: Any) -> None:
@@ -114,11 +116,11 @@ class _Session:
                 return _QUEUED
             self._broken = True
         try:
-            return await self._do(name, words[1:])
+            return await self._run_command(name, words[1:])
         except CommandError as error:
             return error
 
-    async def _do(self, name: str, arguments: list[bytes]) -> Any:
+    async def _run_command(self, name: str, arguments: list[bytes]) -> Any:
         if name in self._own:
             reply = call(name, self._own[name], *arguments)
             return await reply if asyncio.iscoroutine(reply) else reply
@@ -131,7 +133,7 @@ class _Session:
 
     # -- the connection ------------------------------------------------------------------------
 
-    def _hello(self, version: bytes = b"", *_: bytes) -> dict[str, Any]:
+    def _command_hello(self, version: bytes = b"", *_: bytes) -> dict[str, Any]:
         wanted = integer(version) if version else self._version
         if wanted not in {2, 3}:
             raise CommandError("NOPROTO unsupported protocol version")
@@ -139,18 +141,18 @@ class _Session:
         about = {"server": "redis", "version": "7.4.0", "proto": wanted, "id": 1}
         return {**about, "mode": "standalone", "role": "master", "modules": []}
 
-    def _client(self, subcommand: bytes, *_: bytes) -> Any:
+    def _command_client(self, subcommand: bytes, *_: bytes) -> Any:
         if subcommand.upper() not in {b"SETNAME", b"SETINFO"}:
             raise CommandError(f"ERR unknown subcommand '{subcommand.decode('latin-1')}'")
         return OK
 
-    def _select(self, number: bytes) -> Status:
+    def _command_select(self, number: bytes) -> Status:
         if not 0 <= integer(number) < _DATABASES:
             raise CommandError("ERR DB index is out of range")
         self._database = self._server.databases[integer(number)]
         return OK
 
-    def _quit(self) -> Status:
+    def _command_quit(self) -> Status:
         self.ended = True
         return OK
 
@@ -162,13 +164,13 @@ class _Session:
         self._queued, self._broken = [], False
         return OK
 
-    def _discard(self) -> Status:
+    def _command_discard(self) -> Status:
         if self._queued is None:
             raise CommandError("ERR DISCARD without MULTI")
         self._queued = None
-        return self._unwatch()
+        return self._command_unwatch()
 
-    def _watch(self, key: bytes, *keys: bytes) -> Status:
+    def _command_watch(self, key: bytes, *keys: bytes) -> Status:
         if self._queued is not None:
             raise CommandError("ERR WATCH inside MULTI is not allowed")
         for watched_key in (key, *keys):
@@ -178,11 +180,11 @@ class _Session:
             )
         return OK
 
-    def _unwatch(self) -> Status:
+    def _command_unwatch(self) -> Status:
         self._watched.clear()
         return OK
 
-    async def _execute(self) -> Any:
+    async def _command_exec(self) -> Any:
         if self._queued is None:
             raise CommandError("ERR EXEC without MULTI")
         queued, self._queued = self._queued, None
@@ -231,27 +233,27 @@ class _Session:
 
     # -- channels ------------------------------------------------------------------------------
 
-    def _publish(self, channel: bytes, message: bytes) -> int:
+    def _command_publish(self, channel: bytes, message: bytes) -> int:
         sessions = tuple(self._server.channels.get(channel, ()))
         for session in sessions:
             session.reply(Push((b"message", channel, message)))
         return len(sessions)
 
-    def _subscribe(self, *channels: bytes) -> Any:
+    def _command_subscribe(self, *channels: bytes) -> Any:
         for channel in channels:
             self._server.channels.setdefault(channel, {})[self] = None
-            self.reply(Push((b"subscribe", channel, self._count())))
+            self.reply(Push((b"subscribe", channel, self._subscription_count())))
         return _SENT
 
-    def _unsubscribe(self, *channels: bytes) -> Any:
+    def _command_unsubscribe(self, *channels: bytes) -> Any:
         own = [name for name, sessions in self._server.channels.items() if self in sessions]
         for channel in channels or own or (None,):
             if channel is not None:
                 self._server.channels.get(channel, {}).pop(self, None)
-            self.reply(Push((b"unsubscribe", channel, self._count())))
+            self.reply(Push((b"unsubscribe", channel, self._subscription_count())))
         return _SENT
 
-    def _count(self) -> int:
+    def _subscription_count(self) -> int:
         return sum(self in sessions for sessions in self._server.channels.values())
 
     def leave(self) -> None:

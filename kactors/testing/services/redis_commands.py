@@ -44,20 +44,20 @@ def integer(text: bytes) -> int:
 # -- keys ----------------------------------------------------------------------------------
 
 
-def _delete(db: Database, key: bytes, *keys: bytes) -> int:
+def _delete_keys(db: Database, key: bytes, *keys: bytes) -> int:
     return sum(db.has(name) and db.delete(name) for name in (key, *keys))
 
 
-def _exists(db: Database, key: bytes, *keys: bytes) -> int:
+def _count_existing(db: Database, key: bytes, *keys: bytes) -> int:
     return sum(map(db.has, (key, *keys)))
 
 
-def _type(db: Database, key: bytes) -> Status:
+def _type_of_key(db: Database, key: bytes) -> Status:
     value = db.get(key, object)
     return Status("none" if value is None else _TYPES[type(value)])
 
 
-def _matching(db: Database, pattern: bytes) -> list[bytes]:
+def _matching_keys(db: Database, pattern: bytes) -> list[bytes]:
     matches = compile_pattern(translate(pattern.decode("latin-1"))).match
     return [key for key in db.present() if matches(key.decode("latin-1"))]
 
@@ -66,13 +66,15 @@ def _scan(db: Database, cursor: bytes, *options: bytes) -> list[Any]:
     """Return all keys at once, as the protocol permits."""
     integer(cursor)
     settings = _options(options, {b"MATCH": 1, b"COUNT": 1, b"TYPE": 1})
-    keys = _matching(db, settings.get(b"MATCH", b"*"))
+    keys = _matching_keys(db, settings.get(b"MATCH", b"*"))
     if b"TYPE" in settings:
-        keys = [key for key in keys if _type(db, key).text.encode() == settings[b"TYPE"].lower()]
+        keys = [
+            key for key in keys if _type_of_key(db, key).text.encode() == settings[b"TYPE"].lower()
+        ]
     return [b"0", keys]
 
 
-def _expires(unit: float) -> Command:
+def _expire_command(unit: float) -> Command:
     def expire(db: Database, key: bytes, time: bytes) -> int:
         if db.has(key):
             db.expire(key, integer(time) * unit)
@@ -82,7 +84,7 @@ def _expires(unit: float) -> Command:
     return expire
 
 
-def _stays(unit: float) -> Command:
+def _ttl_command(unit: float) -> Command:
     def left(db: Database, key: bytes) -> int:
         if not db.has(key):
             return -2
@@ -92,14 +94,14 @@ def _stays(unit: float) -> Command:
     return left
 
 
-def _persist(db: Database, key: bytes) -> int:
+def _remove_expiry(db: Database, key: bytes) -> int:
     if not db.has(key) or db.left(key) is None:
         return 0
     db.expire(key, None)
     return 1
 
 
-def _clear(db: Database, *_: bytes) -> Status:
+def _flush_database(db: Database, *_: bytes) -> Status:
     for key in db.present():
         db.delete(key)
     return OK
@@ -122,7 +124,7 @@ def _options(words: Sequence[bytes], known: dict[bytes, int]) -> dict[bytes, Any
 _SET_OPTIONS: Final = {b"NX": 0, b"XX": 0, b"GET": 0, b"KEEPTTL": 0, b"EX": 1, b"PX": 1}
 
 
-def _set(db: Database, key: bytes, value: bytes, *options: bytes) -> Any:
+def _set_string(db: Database, key: bytes, value: bytes, *options: bytes) -> Any:
     settings = _options(options, _SET_OPTIONS)
     before = db.get(key, bytes) if b"GET" in settings else None
     if (b"NX" in settings and db.has(key)) or (b"XX" in settings and not db.has(key)):
@@ -137,7 +139,7 @@ def _set(db: Database, key: bytes, value: bytes, *options: bytes) -> Any:
     return before if b"GET" in settings else OK
 
 
-def _get(db: Database, key: bytes) -> bytes | None:
+def _get_string(db: Database, key: bytes) -> bytes | None:
     return db.get(key, bytes)
 
 
@@ -161,7 +163,7 @@ def _get_many(db: Database, key: bytes, *keys: bytes) -> list[bytes | None]:
     return [value if isinstance(value, bytes) else None for value in values]
 
 
-def _add(sign: int, *, one: bool = False) -> Command:
+def _increment_command(sign: int, *, one: bool = False) -> Command:
     def change(db: Database, key: bytes, by: bytes) -> int:
         value = integer(db.get(key, bytes) or b"0") + sign * integer(by)
         db.put(key, b"%d" % value, db.left(key))
@@ -173,7 +175,7 @@ def _add(sign: int, *, one: bool = False) -> Command:
     return change_by_one if one else change
 
 
-def _append(db: Database, key: bytes, value: bytes) -> int:
+def _append_string(db: Database, key: bytes, value: bytes) -> int:
     joined = (db.get(key, bytes) or b"") + value
     db.put(key, joined, db.left(key))
     return len(joined)
@@ -192,19 +194,19 @@ def _hash_set(db: Database, key: bytes, *pairs: bytes) -> int:
 
 
 def _hash_set_new(db: Database, key: bytes, field: bytes, value: bytes) -> int:
-    return 0 if field in _hash(db, key) else _hash_set(db, key, field, value)
+    return 0 if field in _hash_get_all(db, key) else _hash_set(db, key, field, value)
 
 
-def _hash(db: Database, key: bytes) -> dict[bytes, bytes]:
+def _hash_get_all(db: Database, key: bytes) -> dict[bytes, bytes]:
     return dict(db.get(key, dict) or {})
 
 
 def _hash_get(db: Database, key: bytes, field: bytes) -> bytes | None:
-    return _hash(db, key).get(field)
+    return _hash_get_all(db, key).get(field)
 
 
 def _hash_get_many(db: Database, key: bytes, *fields: bytes) -> list[bytes | None]:
-    stored = _hash(db, key)
+    stored = _hash_get_all(db, key)
     return [stored.get(field) for field in fields]
 
 
@@ -215,8 +217,8 @@ def _hash_delete(db: Database, key: bytes, *fields: bytes) -> int:
     return count
 
 
-def _hash_add(db: Database, key: bytes, field: bytes, by: bytes) -> int:
-    value = integer(_hash(db, key).get(field, b"0")) + integer(by)
+def _hash_increment(db: Database, key: bytes, field: bytes, by: bytes) -> int:
+    value = integer(_hash_get_all(db, key).get(field, b"0")) + integer(by)
     db.change(key, dict)[field] = b"%d" % value
     return value
 
@@ -224,7 +226,7 @@ def _hash_add(db: Database, key: bytes, field: bytes, by: bytes) -> int:
 # -- lists ---------------------------------------------------------------------------------------
 
 
-def _push(*, left: bool) -> Command:
+def _push_command(*, left: bool) -> Command:
     def push(db: Database, key: bytes, value: bytes, *values: bytes) -> int:
         items = db.change(key, list)
         for item in (value, *values):
@@ -234,7 +236,7 @@ def _push(*, left: bool) -> Command:
     return push
 
 
-def _pop(*, left: bool) -> Command:
+def _pop_command(*, left: bool) -> Command:
     def pop(db: Database, key: bytes, count: bytes | None = None) -> Any:
         if not db.get(key, list):
             return None
@@ -247,7 +249,7 @@ def _pop(*, left: bool) -> Command:
     return pop
 
 
-def _part(db: Database, key: bytes, first: bytes, last: bytes) -> list[bytes]:
+def _list_range(db: Database, key: bytes, first: bytes, last: bytes) -> list[bytes]:
     items = db.get(key, list) or []
     begin, end = (max(0, n + len(items)) if n < 0 else n for n in map(integer, (first, last)))
     return items[begin : end + 1] if integer(last) >= -len(items) else []
@@ -268,18 +270,18 @@ def _remove(db: Database, key: bytes, count: bytes, value: bytes) -> int:
 # -- sets ----------------------------------------------------------------------------------------
 
 
-def _members(db: Database, key: bytes) -> set[bytes]:
+def _set_members(db: Database, key: bytes) -> set[bytes]:
     return set(db.get(key, set) or ())
 
 
-def _put_in(db: Database, key: bytes, member: bytes, *members: bytes) -> int:
+def _set_add(db: Database, key: bytes, member: bytes, *members: bytes) -> int:
     stored = db.change(key, set)
     before = len(stored)
     stored.update((member, *members))
     return len(stored) - before
 
 
-def _take_out(db: Database, key: bytes, member: bytes, *members: bytes) -> int:
+def _set_remove(db: Database, key: bytes, member: bytes, *members: bytes) -> int:
     stored = db.change(key, set)
     before = len(stored)
     stored.difference_update((member, *members))
@@ -288,54 +290,54 @@ def _take_out(db: Database, key: bytes, member: bytes, *members: bytes) -> int:
 
 
 COMMANDS: Final[dict[str, Command]] = {
-    "append": _append,
+    "append": _append_string,
     "dbsize": lambda db: len(db.present()),
-    "decr": _add(-1, one=True),
-    "decrby": _add(-1),
-    "del": _delete,
-    "exists": _exists,
-    "expire": _expires(1.0),
-    "flushall": _clear,
-    "flushdb": _clear,
-    "get": _get,
+    "decr": _increment_command(-1, one=True),
+    "decrby": _increment_command(-1),
+    "del": _delete_keys,
+    "exists": _count_existing,
+    "expire": _expire_command(1.0),
+    "flushall": _flush_database,
+    "flushdb": _flush_database,
+    "get": _get_string,
     "getdel": _get_and_delete,
     "hdel": _hash_delete,
-    "hexists": lambda db, key, field: int(field in _hash(db, key)),
+    "hexists": lambda db, key, field: int(field in _hash_get_all(db, key)),
     "hget": _hash_get,
-    "hgetall": _hash,
-    "hincrby": _hash_add,
-    "hkeys": lambda db, key: list(_hash(db, key)),
-    "hlen": lambda db, key: len(_hash(db, key)),
+    "hgetall": _hash_get_all,
+    "hincrby": _hash_increment,
+    "hkeys": lambda db, key: list(_hash_get_all(db, key)),
+    "hlen": lambda db, key: len(_hash_get_all(db, key)),
     "hmget": _hash_get_many,
     "hset": _hash_set,
     "hsetnx": _hash_set_new,
-    "hvals": lambda db, key: list(_hash(db, key).values()),
-    "incr": _add(1, one=True),
-    "incrby": _add(1),
-    "keys": _matching,
+    "hvals": lambda db, key: list(_hash_get_all(db, key).values()),
+    "incr": _increment_command(1, one=True),
+    "incrby": _increment_command(1),
+    "keys": _matching_keys,
     "llen": lambda db, key: len(db.get(key, list) or ()),
-    "lpop": _pop(left=True),
-    "lpush": _push(left=True),
-    "lrange": _part,
+    "lpop": _pop_command(left=True),
+    "lpush": _push_command(left=True),
+    "lrange": _list_range,
     "lrem": _remove,
     "mget": _get_many,
     "mset": _set_many,
-    "persist": _persist,
-    "pexpire": _expires(0.001),
-    "pttl": _stays(0.001),
-    "rpop": _pop(left=False),
-    "rpush": _push(left=False),
-    "sadd": _put_in,
+    "persist": _remove_expiry,
+    "pexpire": _expire_command(0.001),
+    "pttl": _ttl_command(0.001),
+    "rpop": _pop_command(left=False),
+    "rpush": _push_command(left=False),
+    "sadd": _set_add,
     "scan": _scan,
-    "scard": lambda db, key: len(_members(db, key)),
-    "set": _set,
-    "setex": lambda db, key, time, value: _set(db, key, value, b"EX", time),
-    "setnx": lambda db, key, value: int(_set(db, key, value, b"NX") is OK),
-    "sismember": lambda db, key, member: int(member in _members(db, key)),
-    "smembers": _members,
-    "srem": _take_out,
-    "ttl": _stays(1.0),
-    "type": _type,
-    "unlink": _delete,
+    "scard": lambda db, key: len(_set_members(db, key)),
+    "set": _set_string,
+    "setex": lambda db, key, time, value: _set_string(db, key, value, b"EX", time),
+    "setnx": lambda db, key, value: int(_set_string(db, key, value, b"NX") is OK),
+    "sismember": lambda db, key, member: int(member in _set_members(db, key)),
+    "smembers": _set_members,
+    "srem": _set_remove,
+    "ttl": _ttl_command(1.0),
+    "type": _type_of_key,
+    "unlink": _delete_keys,
 }
 """Functions of a database and what was sent, by the names of their commands."""

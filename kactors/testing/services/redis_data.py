@@ -45,7 +45,7 @@ class Database:
         value = self.get(key, kind)
         if value is None:
             value = self.values[key] = kind()
-        self._touch(key)
+        self._increment_version(key)
         return value
 
     def put(self, key: bytes, value: Any, seconds: float | None = None) -> None:
@@ -61,7 +61,7 @@ class Database:
     def delete(self, key: bytes) -> bool:
         """Delete a key; return whether it existed."""
         self._ends.pop(key, None)
-        self._touch(key)
+        self._increment_version(key)
         return self.values.pop(key, None) is not None
 
     def has(self, key: bytes) -> bool:
@@ -77,11 +77,11 @@ class Database:
         self._ends.pop(key, None)
         if seconds is not None:
             self._ends[key] = self._now() + seconds
-        self._touch(key)
+        self._increment_version(key)
 
     def left(self, key: bytes) -> float | None:
         """Return the seconds until a key expires; None if it does not."""
         return self._ends[key] - self._now() if key in self._ends else None
 
-    def _touch(self, key: bytes) -> None:
+    def _increment_version(self, key: bytes) -> None:
         self.versions[key] = self.versions.get(key, 0) + 1

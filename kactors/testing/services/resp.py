@@ -44,18 +44,18 @@ def encode(value: Any, version: int) -> bytes:
         case str():
             return encode(value.encode(), version)
         case Push():
-            return _sequence(">" if version >= 3 else "*", value.parts, version)
+            return _encode_sequence(">" if version >= 3 else "*", value.parts, version)
         case Mapping():
             flat = [part for pair in value.items() for part in pair]
             if version >= 3:
                 return f"%{len(value)}\r\n".encode() + b"".join(encode(e, version) for e in flat)
-            return _sequence("*", flat, version)
+            return _encode_sequence("*", flat, version)
         case set() | frozenset():
-            return _sequence("~" if version >= 3 else "*", sorted(value), version)
-    return _sequence("*", value, version)
+            return _encode_sequence("~" if version >= 3 else "*", sorted(value), version)
+    return _encode_sequence("*", value, version)
 
 
-def _sequence(sign: str, parts: Any, version: int) -> bytes:
+def _encode_sequence(sign: str, parts: Any, version: int) -> bytes:
     return f"{sign}{len(parts)}\r\n".encode() + b"".join(encode(part, version) for part in parts)
 
 
@@ -66,21 +66,21 @@ async def read_command(reader: asyncio.StreamReader) -> list[bytes]:
         asyncio.IncompleteReadError: the connection has ended.
         CommandError: this is not the protocol of Redis.
     """
-    line = await _line(reader)
+    line = await _read_line(reader)
     if not line.startswith(b"*"):
         return line.split()  # as typed into a terminal
     words = []
-    for _ in range(_size(line)):
-        size = _size(await _line(reader))
+    for _ in range(_parse_length(line)):
+        size = _parse_length(await _read_line(reader))
         words.append((await reader.readexactly(size + 2))[:-2])
     return words
 
 
-async def _line(reader: asyncio.StreamReader) -> bytes:
+async def _read_line(reader: asyncio.StreamReader) -> bytes:
     return (await reader.readuntil(b"\r\n"))[:-2]
 
 
-def _size(line: bytes) -> int:
+def _parse_length(line: bytes) -> int:
     if line[:1] not in (b"*", b"$") or not line[1:].isdigit():
         raise CommandError(f"ERR Protocol error: expected a length, got {line[:20]!r}")
     return int(line[1:])

@@ -66,34 +66,36 @@ class S3:
 
     def __call__(self) -> Coroutine[Any, Any, None]:
         """Return the main coroutine."""
-        return serve_requests(self.port, self._answer)
+        return serve_requests(self.port, self._handle_request)
 
-    def _answer(self, request: Request) -> Answer:
+    def _handle_request(self, request: Request) -> Answer:
         _, bucket, key = (*request.path.split("/", 2), "", "")[:3]
         try:
             if not bucket:
-                return _page("ListAllMyBucketsResult", _all_buckets(self.buckets))
+                return _xml_response("ListAllMyBucketsResult", _buckets_xml(self.buckets))
             if not key:
-                return self._bucket(request, bucket)
-            return self._object(request, self._objects(bucket), key)
+                return self._handle_bucket(request, bucket)
+            return self._handle_object(request, self._bucket_objects(bucket), key)
         except Refused as problem:
-            text = _tags({"Code": problem.code, "Message": problem.code, "Resource": request.path})
-            return _page("Error", text, status=problem.status)
+            text = _xml_elements(
+                {"Code": problem.code, "Message": problem.code, "Resource": request.path}
+            )
+            return _xml_response("Error", text, status=problem.status)
 
-    def _objects(self, bucket: str) -> dict[str, Stored]:
+    def _bucket_objects(self, bucket: str) -> dict[str, Stored]:
         if bucket not in self.buckets:
             raise Refused(404, "NoSuchBucket")
         return self.buckets[bucket]
 
     # -- buckets -------------------------------------------------------------------------------
 
-    def _bucket(self, request: Request, name: str) -> Answer:
+    def _handle_bucket(self, request: Request, name: str) -> Answer:
         if request.method == "PUT":
             if name in self.buckets:
                 raise Refused(409, "BucketAlreadyOwnedByYou")
             self.buckets[name] = {}
             return Answer(headers={"Location": f"/{name}"})
-        objects = self._objects(name)
+        objects = self._bucket_objects(name)
         match request.method:
             case "HEAD":
                 return Answer()
@@ -103,7 +105,7 @@ class S3:
                 del self.buckets[name]
                 return Answer(204)
             case "GET" if "location" in request.query:
-                return _page("LocationConstraint", "")
+                return _xml_response("LocationConstraint", "")
             case "GET":
                 return _list(name, objects, request.query)
             case "POST" if "delete" in request.query:
@@ -111,21 +113,21 @@ class S3:
                 for key in keys:
                     objects.pop(_xml_unescaped(key), None)
                 gone = "".join(f"<Deleted><Key>{key}</Key></Deleted>" for key in keys)
-                return _page("DeleteResult", gone)
+                return _xml_response("DeleteResult", gone)
         raise Refused(501, "NotImplemented")
 
     # -- objects -------------------------------------------------------------------------------
 
-    def _object(self, request: Request, objects: dict[str, Stored], key: str) -> Answer:
+    def _handle_object(self, request: Request, objects: dict[str, Stored], key: str) -> Answer:
         if "uploads" in request.query or "uploadId" in request.query:
             return self._part(request, objects, key)
         match request.method:
             case "PUT" if "x-amz-copy-source" in request.headers:
                 source = unquote(request.headers["x-amz-copy-source"]).lstrip("/")
                 bucket, _, original = source.partition("/")
-                copied = _found(self._objects(bucket), original)
-                stored = _store(objects, key, copied.body, copied.headers)
-                return _page("CopyObjectResult", _tags({"ETag": stored.tag}))
+                copied = _require_object(self._bucket_objects(bucket), original)
+                stored = _store_object(objects, key, copied.body, copied.headers)
+                return _xml_response("CopyObjectResult", _xml_elements({"ETag": stored.tag}))
             case "PUT":
                 _check(request.headers, objects.get(key))
                 headers = {
@@ -133,10 +135,10 @@ class S3:
                     for name, value in request.headers.items()
                     if name in _KEPT or name.startswith("x-amz-meta-")
                 }
-                stored = _store(objects, key, _body(request), headers)
+                stored = _store_object(objects, key, _body(request), headers)
                 return Answer(headers={"ETag": stored.tag})
             case "GET" | "HEAD":
-                return _read(_found(objects, key), request.headers.get("range", ""))
+                return _read(_require_object(objects, key), request.headers.get("range", ""))
             case "DELETE":
                 objects.pop(key, None)
                 return Answer(204)
@@ -148,34 +150,40 @@ class S3:
             self._begun += 1
             name = f"upload-{self._begun}"
             self._uploads[name] = {}
-            return _page("InitiateMultipartUploadResult", _tags({"Key": key, "UploadId": name}))
+            return _xml_response(
+                "InitiateMultipartUploadResult", _xml_elements({"Key": key, "UploadId": name})
+            )
         name = request.query.get("uploadId", "")
         if name not in self._uploads:
             raise Refused(404, "NoSuchUpload")
         if request.method == "PUT":
             body = _body(request)
             self._uploads[name][int(request.query["partNumber"])] = body
-            return Answer(headers={"ETag": _tag(body)})
+            return Answer(headers={"ETag": _etag(body)})
         parts = self._uploads.pop(name)
         if request.method == "DELETE":
             return Answer(204)
         wanted = [int(digits) for digits in re.findall(rb"<PartNumber>(\d+)<", request.body)]
         if not wanted or any(number not in parts for number in wanted):
             raise Refused(400, "InvalidPart")
-        stored = _store(objects, key, b"".join(parts[number] for number in wanted), {})
-        return _page("CompleteMultipartUploadResult", _tags({"Key": key, "ETag": stored.tag}))
+        stored = _store_object(objects, key, b"".join(parts[number] for number in wanted), {})
+        return _xml_response(
+            "CompleteMultipartUploadResult", _xml_elements({"Key": key, "ETag": stored.tag})
+        )
 
 
-def _tag(body: bytes) -> str:
+def _etag(body: bytes) -> str:
     return f'"{md5(body, usedforsecurity=False).hexdigest()}"'
 
 
-def _store(objects: dict[str, Stored], key: str, body: bytes, headers: Mapping[str, str]) -> Stored:
-    objects[key] = Stored(body, headers, _tag(body), time.time())
+def _store_object(
+    objects: dict[str, Stored], key: str, body: bytes, headers: Mapping[str, str]
+) -> Stored:
+    objects[key] = Stored(body, headers, _etag(body), time.time())
     return objects[key]
 
 
-def _found(objects: dict[str, Stored], key: str) -> Stored:
+def _require_object(objects: dict[str, Stored], key: str) -> Stored:
     if key not in objects:
         raise Refused(404, "NoSuchKey")
     return objects[key]
@@ -229,13 +237,13 @@ def _read(stored: Stored, wanted: str) -> Answer:
 # -- XML -----------------------------------------------------------------------------------------
 
 
-def _page(name: str, content: str, *, status: int = 200) -> Answer:
+def _xml_response(name: str, content: str, *, status: int = 200) -> Answer:
     space = "" if name == "Error" else f" {_SPACE}"
     text = f'<?xml version="1.0" encoding="UTF-8"?><{name}{space}>{content}</{name}>'
     return Answer(status, text.encode(), {"Content-Type": "application/xml"})
 
 
-def _tags(values: Mapping[str, Any]) -> str:
+def _xml_elements(values: Mapping[str, Any]) -> str:
     return "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in values.items())
 
 
@@ -245,13 +253,15 @@ def _xml_unescaped(text: str) -> str:
     return text
 
 
-def _when(at: float) -> str:
+def _iso_time(at: float) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(at))
 
 
-def _all_buckets(names: Mapping[str, Any]) -> str:
-    date = _when(0.0)
-    buckets = (f"<Bucket>{_tags({'Name': n, 'CreationDate': date})}</Bucket>" for n in names)
+def _buckets_xml(names: Mapping[str, Any]) -> str:
+    date = _iso_time(0.0)
+    buckets = (
+        f"<Bucket>{_xml_elements({'Name': n, 'CreationDate': date})}</Bucket>" for n in names
+    )
     return f"<Buckets>{''.join(buckets)}</Buckets>"
 
 
@@ -274,18 +284,20 @@ def _list(bucket: str, objects: Mapping[str, Stored], query: Mapping[str, str]) 
             break
         last = key
         if common:
-            entries[name] = f"<CommonPrefixes>{_tags({'Prefix': name})}</CommonPrefixes>"
+            entries[name] = f"<CommonPrefixes>{_xml_elements({'Prefix': name})}</CommonPrefixes>"
             continue
         stored = objects[key]
         about = {
             "Key": key,
-            "LastModified": _when(stored.at),
+            "LastModified": _iso_time(stored.at),
             "ETag": stored.tag,
             "Size": len(stored.body),
         }
-        entries[name] = f"<Contents>{_tags({**about, 'StorageClass': 'STANDARD'})}</Contents>"
+        entries[name] = (
+            f"<Contents>{_xml_elements({**about, 'StorageClass': 'STANDARD'})}</Contents>"
+        )
     facts = {"Name": bucket, "Prefix": prefix, "KeyCount": len(entries), "MaxKeys": limit}
     facts |= {"IsTruncated": str(more).lower()}
     if more:
         facts |= {"NextContinuationToken": last, "NextMarker": last}
-    return _page("ListBucketResult", _tags(facts) + "".join(entries.values()))
+    return _xml_response("ListBucketResult", _xml_elements(facts) + "".join(entries.values()))

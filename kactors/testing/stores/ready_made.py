@@ -23,21 +23,23 @@ class EtcdClient:
 
     def read(self, key: str) -> str | None:
         """Return the value of a key."""
-        body = self._post("range", key=_encoded(key), serializable=self.serializable)
+        body = self._post_json("range", key=_base64_text(key), serializable=self.serializable)
         kvs = body.get("kvs")
         return b64decode(kvs[0]["value"]).decode() if kvs else None
 
     def write(self, key: str, value: str) -> None:
         """Set a key."""
-        self._post("put", key=_encoded(key), value=_encoded(value))
+        self._post_json("put", key=_base64_text(key), value=_base64_text(value))
 
     def cas(self, key: str, expected: str, new: str) -> bool:
         """Set a key if it has the expected value."""
-        compare = {"key": _encoded(key), "target": "VALUE", "value": _encoded(expected)}
-        put = {"request_put": {"key": _encoded(key), "value": _encoded(new)}}
-        return bool(self._post("txn", compare=[compare], success=[put]).get("succeeded", False))
+        compare = {"key": _base64_text(key), "target": "VALUE", "value": _base64_text(expected)}
+        put = {"request_put": {"key": _base64_text(key), "value": _base64_text(new)}}
+        return bool(
+            self._post_json("txn", compare=[compare], success=[put]).get("succeeded", False)
+        )
 
-    def _post(self, path: str, **body: Any) -> dict[str, Any]:
+    def _post_json(self, path: str, **body: Any) -> dict[str, Any]:
         data = json.dumps(body).encode()
         with urllib.request.urlopen(f"{self._url}/{path}", data, timeout=5) as answer:  # noqa: S310
             decoded: dict[str, Any] = json.load(answer)
@@ -52,7 +54,7 @@ class StaleEtcdClient(EtcdClient):
     serializable = True
 
 
-def _encoded(text: str) -> str:
+def _base64_text(text: str) -> str:
     return b64encode(text.encode()).decode()
 
 
@@ -104,7 +106,7 @@ def _read_answer(answer: Any) -> str | list[Any] | None:
     return str(text)
 
 
-def _etcd(name: str) -> str:
+def _etcd_command(name: str) -> str:
     return (
         f"etcd --name {name} --data-dir /var/lib/etcd --initial-cluster {_PEERS} "
         f"--listen-peer-urls http://0.0.0.0:2380 --initial-advertise-peer-urls http://{name}:2380 "
@@ -135,7 +137,7 @@ def _redis(name: str) -> list[str]:
     return [f"sh -c {quote(server)}", f"sh -c {quote(sentinel)}"]
 
 
-_ETCD: Final = {name: _etcd(name) for name in _MEMBERS}
+_ETCD: Final = {name: _etcd_command(name) for name in _MEMBERS}
 #: The stores by their names on the command line.
 READY_MADE: Final = {
     "etcd": Store(members=_ETCD, client=EtcdClient),

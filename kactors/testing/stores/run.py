@@ -141,10 +141,10 @@ class _Clients:
         """Start clients; the final ones read each key until they get an answer."""
         for number in range(count):
             name = f"reader-{number}" if final else f"client-{number}"
-            main = self._read_all if final else self._use
+            main = self._read_all_keys if final else self._run_client
             self._world.add_host(name).run_program(partial(main, name), name="client")
 
-    def _use(self, name: str) -> None:
+    def _run_client(self, name: str) -> None:
         chance = stream(self._seed, "store", name)
         clients: dict[str, Any] = {}
         seen: dict[str, str | None] = dict.fromkeys(_KEYS)
@@ -166,7 +166,7 @@ class _Clients:
             if done.return_ns is not None and isinstance(action, Get):
                 seen[key] = done.result  # type: ignore[assignment]  # it was checked
 
-    def _read_all(self, name: str) -> None:
+    def _read_all_keys(self, name: str) -> None:
         members = tuple(self._store.members)
         for key in _KEYS:
             turn = 0
@@ -272,7 +272,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             StoreError: the client has a mistake, or a program cannot be run.
         """
         with redirect_stderr(io.StringIO()), World(seed=schedule.seed) as world:
-            programs = list(self._start(world))
+            programs = list(self._start_members(world))
             world.run_for(self.store.start)
             clients = _Clients(world, self.store, schedule.seed)
             clients.start(schedule.clients)
@@ -290,10 +290,10 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             )
             if clients.mistake:
                 raise StoreError(clients.mistake)
-            logs = {name: _end_of(program.output) for name, program in programs}
-        return self._judge(schedule, clients, logs)
+            logs = {name: _last_lines(program.output) for name, program in programs}
+        return self._build_outcome(schedule, clients, logs)
 
-    def _start(self, world: World) -> Iterator[tuple[str, Any]]:
+    def _start_members(self, world: World) -> Iterator[tuple[str, Any]]:
         for member in self.store.members:
             world.add_host(member)
         for member, commands in self.store.members.items():
@@ -307,7 +307,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                     raise StoreError(f"{member}: {problem}") from problem
                 yield (f"{member} {number + 1}" if number else member), program
 
-    def _judge(
+    def _build_outcome(
         self, schedule: Schedule, clients: _Clients, logs: Mapping[str, str]
     ) -> StoreOutcome:
         history = tuple(clients.history)
@@ -345,7 +345,7 @@ def _counts(history: tuple[Operation, ...]) -> tuple[int, int]:
     return answered, sum(operation.unknown for operation in history)
 
 
-def _end_of(text: str) -> str:
+def _last_lines(text: str) -> str:
     return "\n".join(text.splitlines()[-10:])
 
 

@@ -128,7 +128,7 @@ class Call:
 
     async def send(self, message: bytes) -> None:
         """Send a message; wait while a slow client has too many on their way."""
-        await self._send(framed(message))
+        await self._send_data(framed(message))
 
     def push(self, message: bytes) -> bool:
         """Send a message without waiting; return False if `room` has to be awaited before more."""
@@ -152,7 +152,7 @@ class Call:
                 stream.send_data(piece)
         await self._window.wait(self._stream)
 
-    async def _send(self, data: bytes) -> None:
+    async def _send_data(self, data: bytes) -> None:
         stream = self._stream
         if stream.is_open:
             self.begin()

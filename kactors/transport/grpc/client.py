@@ -84,7 +84,7 @@ class ClientCall:
     def cancel(self) -> None:
         """Cancel the call at the server."""
         if not self._over:
-            self._finish(GrpcError(StatusCode.CANCELLED, "the call was cancelled"))
+            self._end_call(GrpcError(StatusCode.CANCELLED, "the call was cancelled"))
             self.stream.reset()
 
     async def receive(self) -> bytes | None:
@@ -110,9 +110,9 @@ class ClientCall:
         """Handle headers or trailers from the server."""
         status = headers.get(":status", "200")
         if status != "200":
-            self._finish(GrpcError(StatusCode.UNKNOWN, f"the server answers with HTTP {status}"))
+            self._end_call(GrpcError(StatusCode.UNKNOWN, f"the server answers with HTTP {status}"))
         elif ended:
-            self._finish(error_in(headers))
+            self._end_call(error_in(headers))
             if not self.stream.local_ended:
                 self.stream.reset()  # the server does not want the rest
 
@@ -121,29 +121,29 @@ class ClientCall:
         try:
             self._messages += self._reader.feed(data)
         except GrpcError as error:
-            self._finish(error)
+            self._end_call(error)
             self.stream.reset()
         if ended:
-            self._finish(GrpcError(StatusCode.INTERNAL, "the server ended without a status"))
-        self._wake()
+            self._end_call(GrpcError(StatusCode.INTERNAL, "the server ended without a status"))
+        self._wake_receiver()
 
     def on_reset(self, code: int) -> None:
         """Handle the failure of the call."""
         default = StatusCode.UNAVAILABLE
         status = next((to for reset, to in CODES_OF_RESETS.items() if reset == code), default)
-        self._finish(GrpcError(status, "the connection or the call was broken off"))
+        self._end_call(GrpcError(status, "the connection or the call was broken off"))
 
     def on_room(self) -> None:
         """Let waiting senders go on."""
         self._window.wake()
 
-    def _finish(self, error: GrpcError | None) -> None:
+    def _end_call(self, error: GrpcError | None) -> None:
         if not self._over:
             self._over, self._error = True, error
-            self._wake()
+            self._wake_receiver()
             self.on_room()
 
-    def _wake(self) -> None:
+    def _wake_receiver(self) -> None:
         waiting, self._waiting = self._waiting, None
         if waiting is not None:
             waiting.wake(None)
@@ -218,14 +218,14 @@ class GrpcClient:
         async with self.open(path, metadata=metadata, timeout=timeout) as call:
             try:
                 if timeout is None:
-                    return await self._exchange(call, message)
+                    return await self._unary_exchange(call, message)
                 with fail_after(timeout):
-                    return await self._exchange(call, message)
+                    return await self._unary_exchange(call, message)
             except TooSlowError as slow:
                 raise GrpcError(StatusCode.DEADLINE_EXCEEDED, str(slow)) from slow
 
     @staticmethod
-    async def _exchange(call: ClientCall, message: bytes) -> bytes:
+    async def _unary_exchange(call: ClientCall, message: bytes) -> bytes:
         await call.send(message)
         call.end()
         answer = await call.receive()

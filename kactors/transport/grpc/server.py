@@ -99,6 +99,7 @@ class Streaming:
         call.keep(messages)
 
     async def _run(self, call: Call) -> None:
+        """Serve a call, then finish it."""
         await self.serve(call)
         call.finish()
 
@@ -181,6 +182,7 @@ class Session:
         self._timed.pop(call, None)
 
     async def _run(self, async_fn: Callable[[Call], Awaitable[None]], call: Call) -> None:
+        """Run a call's handler, and send its error as the call's status."""
         assert call.scope is not None, "it was made with the task"
         with call.scope:
             try:
@@ -214,11 +216,11 @@ class Session:
         try:
             seconds = parse_timeout(headers.get("grpc-timeout"))
         except ValueError as problem:
-            return self._refuse(stream, headers, StatusCode.INTERNAL, str(problem))
+            return self._refuse_call(stream, headers, StatusCode.INTERNAL, str(problem))
         if method is None:
             service, _, name = path.lstrip("/").partition("/")
             unknown = f"unknown method {name} for service {service}"
-            return self._refuse(stream, headers, StatusCode.UNIMPLEMENTED, unknown)
+            return self._refuse_call(stream, headers, StatusCode.UNIMPLEMENTED, unknown)
         call = Call(self, stream, method, headers, inf)
         if seconds == inf and isinstance(method, Unary) and isinstance(headers, HeaderBlock):
             headers.serve = self._serve_whole  # the next call with these headers takes the shortcut
@@ -265,7 +267,7 @@ class Session:
         except Exception as bug:  # noqa: BLE001 - one call must not end the others
             self.report(call, bug)
 
-    def _refuse(self, stream: Stream, headers: Headers, code: int, text: str) -> StreamOwner:
+    def _refuse_call(self, stream: Stream, headers: Headers, code: int, text: str) -> StreamOwner:
         Call(self, stream, _NOTHING, headers, inf).refuse(code, text)
         return _Refused()
 

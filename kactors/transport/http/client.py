@@ -171,7 +171,7 @@ class HttpClient:
             StreamError: there is no connection, or it was lost.
             MalformedMessage: the answer is no HTTP.
         """
-        message = self._message(method, target, headers, body)
+        message = self._encode_request(method, target, headers, body)
         stream, parser = await self._begin(message, head=method == "HEAD")
         reusable = False
         try:
@@ -188,7 +188,9 @@ class HttpClient:
             else:
                 await stream.aclose()
 
-    def _message(self, method: str, target: str, headers: Sequence[Header], body: bytes) -> bytes:
+    def _encode_request(
+        self, method: str, target: str, headers: Sequence[Header], body: bytes
+    ) -> bytes:
         host = f"[{self._host}]" if ":" in self._host else self._host
         lines = [f"{method} {target} HTTP/1.1".encode()]
         if not any(name.lower() == b"host" for name, _ in headers):
@@ -203,20 +205,20 @@ class HttpClient:
         while self._idle:
             stream = self._idle.pop()
             try:
-                return stream, await self._ask(stream, message, head=head)
+                return stream, await self._send_and_read_head(stream, message, head=head)
             except StreamBroken:
                 await stream.aclose()  # the server has ended it meanwhile
         stream = await self._network.connect(
             self._host, self._port, tls=self._tls, server_name=self._server_name
         )
         try:
-            return stream, await self._ask(stream, message, head=head)
+            return stream, await self._send_and_read_head(stream, message, head=head)
         except BaseException:
             await stream.aclose()
             raise
 
     @staticmethod
-    async def _ask(stream: ByteStream, message: bytes, *, head: bool) -> _Parser:
+    async def _send_and_read_head(stream: ByteStream, message: bytes, *, head: bool) -> _Parser:
         parser = _Parser(head=head)
         await stream.send_all(message)
         while not parser.begun:

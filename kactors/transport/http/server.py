@@ -133,15 +133,15 @@ class RequestParser:
         """Take a part of the body."""
         self._size += len(body)
         if self._size > self._limits.body_bytes:
-            self._add(b"", too_large=True)
+            self._add_request(b"", too_large=True)
             raise _TooLarge
         self._body.append(body)
 
     def on_message_complete(self) -> None:
         """Create the request from its parts (called by httptools)."""
-        self._add(b"".join(self._body), too_large=False)
+        self._add_request(b"".join(self._body), too_large=False)
 
-    def _add(self, body: bytes, *, too_large: bool) -> None:
+    def _add_request(self, body: bytes, *, too_large: bool) -> None:
         self.in_body = self.expects = False
         self._size = 0
         parser = self._parser
@@ -255,7 +255,7 @@ class HttpConnection:
                 while not self._taken and (request := await self._next(patience)) is not None:
                     response = await self._handler(Exchange(self, request))
                     if response is not None:
-                        await self._send(request, response)
+                        await self._send_response(request, response)
         except StreamError:
             pass  # the client has gone
         finally:
@@ -267,7 +267,7 @@ class HttpConnection:
         if parser.requests:
             return parser.requests.popleft()
         if self._problem is not None:
-            await self._refuse(self._problem)
+            await self._send_error_and_close(self._problem)
             return None
         phase = 0
         waits = limits.idle_seconds if self._served else limits.head_seconds
@@ -294,7 +294,7 @@ class HttpConnection:
         self._served = True
         return parser.requests.popleft()
 
-    async def _refuse(self, problem: MalformedMessage) -> None:
+    async def _send_error_and_close(self, problem: MalformedMessage) -> None:
         text = f"{problem.status} {problem}".encode()
         head = head_of(
             problem.status,
@@ -314,7 +314,7 @@ class HttpConnection:
             while left > 0 and (data := await self.stream.receive_some(_RECEIVE_BYTES)):
                 left -= len(data)
 
-    async def _send(self, request: Request, response: Response) -> None:
+    async def _send_response(self, request: Request, response: Response) -> None:
         headers = response.headers
         if not request.keep_alive or request.upgrade:
             headers = (*headers, _CLOSE)
@@ -323,7 +323,7 @@ class HttpConnection:
         begin = _remembered if small else _beginning
         head = b"%bdate: %b\r\ncontent-length: %d\r\n\r\n" % (
             begin(response.status, response.content_type, headers),
-            self._date(),
+            self._date_header(),
             len(response.body),
         )
         data = head if request.method == "HEAD" else head + response.body
@@ -334,7 +334,7 @@ class HttpConnection:
         if request.too_large:
             await self._linger()
 
-    def _date(self) -> bytes:
+    def _date_header(self) -> bytes:
         second = self._wall_ns() // 10**9
         if second != _Date.second:
             _Date.second, _Date.text = second, formatdate(second, usegmt=True).encode()
@@ -350,7 +350,7 @@ class HttpConnection:
         """See `Exchange.respond`."""
         stream, chunks = self.stream, request.chunks
         framing = (b"transfer-encoding", b"chunked") if chunks else _CLOSE
-        await stream.send_all(head_of(status, (*headers, (b"date", self._date()), framing)))
+        await stream.send_all(head_of(status, (*headers, (b"date", self._date_header()), framing)))
 
         async with open_nursery() as nursery:
             nursery.start_soon(self._await_end, nursery.cancel_scope)

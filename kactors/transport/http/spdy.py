@@ -135,13 +135,13 @@ class SpdySession:
                 case number if number == _SYN_STREAM:
                     return await self._on_stream(flags, body)
                 case number if number == _RST_STREAM and len(body) >= 4:
-                    self._close(struct.unpack_from(">I", body)[0])
+                    self._close_stream(struct.unpack_from(">I", body)[0])
                 case number if number == _PING:
                     await self._send(struct.pack(">HHI", _VERSION, _PING, len(body)) + body)
                 case number if number == _GOAWAY:
                     break
         for stream in list(self._open):
-            self._close(stream)
+            self._close_stream(stream)
         return None
 
     async def open(self, headers: Mapping[str, str]) -> SpdyStream:
@@ -149,11 +149,11 @@ class SpdySession:
         number, self._next = self._next, self._next + 2
         put, got = open_channel[bytes](_WAITING_MAX)
         stream = self._open[number] = SpdyStream(number, headers, self, put, got)
-        body = struct.pack(">IIH", number, 0, 0) + self._packed(headers)
+        body = struct.pack(">IIH", number, 0, 0) + self._compress_headers(headers)
         await self._send(struct.pack(">HHI", _VERSION, _SYN_STREAM, len(body)) + body)
         return stream
 
-    def _packed(self, headers: Mapping[str, str]) -> bytes:
+    def _compress_headers(self, headers: Mapping[str, str]) -> bytes:
         texts = [text.encode("latin-1") for pair in headers.items() for text in pair]
         block = struct.pack(">I", len(headers))
         block += b"".join(struct.pack(">I", len(text)) + text for text in texts)
@@ -161,19 +161,19 @@ class SpdySession:
 
     async def _frame(self) -> tuple[int, int, bytes] | None:
         """Return the first word, the flags and the body of the next frame."""
-        if not await self._fill(8):
+        if not await self._fill_buffer(8):
             return None
         first, second = struct.unpack_from(">II", self._buffer)
         size = second & 0xFFFFFF
         if size > _FRAME_MAX:
             raise MalformedMessage(400, f"a frame of {size} bytes is too large")
-        if not await self._fill(8 + size):
+        if not await self._fill_buffer(8 + size):
             return None
         body = bytes(self._buffer[8 : 8 + size])
         del self._buffer[: 8 + size]
         return first, second >> 24, body
 
-    async def _fill(self, size: int) -> bool:
+    async def _fill_buffer(self, size: int) -> bool:
         while len(self._buffer) < size:
             data = await self._receive()
             if not data:
@@ -191,9 +191,9 @@ class SpdySession:
         except BrokenResourceError:
             pass
         if flags & _FIN:
-            self._close(number)
+            self._close_stream(number)
 
-    def _close(self, number: int) -> None:
+    def _close_stream(self, number: int) -> None:
         stream = self._open.pop(number, None)
         if stream is not None:
             stream._put.close()
@@ -203,15 +203,15 @@ class SpdySession:
             raise MalformedMessage(400, "a stream is opened with too few bytes")
         (number,) = struct.unpack_from(">I", body)
         put, got = open_channel[bytes](_WAITING_MAX)
-        stream = SpdyStream(number, dict(self._headers(body[10:])), self, put, got)
+        stream = SpdyStream(number, dict(self._decompress_headers(body[10:])), self, put, got)
         self._open[number] = stream
         if flags & _FIN:
-            self._close(number)
-        reply = struct.pack(">I", number) + self._packed({})
+            self._close_stream(number)
+        reply = struct.pack(">I", number) + self._compress_headers({})
         await self._send(struct.pack(">HHI", _VERSION, _SYN_REPLY, len(reply)) + reply)
         return stream
 
-    def _headers(self, packed: bytes) -> Iterator[tuple[str, str]]:
+    def _decompress_headers(self, packed: bytes) -> Iterator[tuple[str, str]]:
         try:
             block = self._inflate.decompress(packed, _HEADERS_MAX)
             (count,) = struct.unpack_from(">I", block)

@@ -86,6 +86,7 @@ class Carrier:
         return why
 
     async def _read(self, first: bytes) -> str:
+        """Feed received data to the connection until it ends; return the protocol error, if any."""
         stream, connection = self._stream, self._connection
         try:
             while data := first or await stream.receive_some(_READ_BYTES):
@@ -101,6 +102,7 @@ class Carrier:
         return ""
 
     async def _write(self) -> None:
+        """Send the connection's output whenever there is some."""
         connection = self._connection
         while True:
             if not connection.out:

@@ -95,9 +95,9 @@ class Http2Connection:
             f.WINDOW_UPDATE: self._on_window,
             f.CONTINUATION: self._on_continuation,
         }
-        self._greet()
+        self._send_settings()
 
-    def _greet(self) -> None:
+    def _send_settings(self) -> None:
         limits = self._limits
         settings = {
             f.INITIAL_WINDOW_SIZE: limits.stream_window,
@@ -202,12 +202,12 @@ class Http2Connection:
             ConnectionFault: the peer has broken the protocol; a GOAWAY with the reason is in `out`.
         """
         try:
-            self._feed(self._rest + data if self._rest else data)
+            self._parse_frames(self._rest + data if self._rest else data)
         except ConnectionFault as fault:
             self.close(fault.code, str(fault))
             raise
 
-    def _feed(self, data: bytes) -> None:
+    def _parse_frames(self, data: bytes) -> None:
         at, end = 0, len(data)
         if self._preface_due:
             if not f.PREFACE.startswith(data[: len(f.PREFACE)]):
@@ -353,7 +353,7 @@ class Http2Connection:
             if self._accept is None or number <= self._last_id:
                 self._check_known(number, "HEADERS")
                 return
-            self._begin(number, headers, ended=ended)
+            self._accept_stream(number, headers, ended=ended)
             return
         if stream.remote_ended:
             raise ConnectionFault(ErrorCode.STREAM_CLOSED, f"headers after the end of {number}")
@@ -362,7 +362,7 @@ class Http2Connection:
         if ended and stream.local_ended and not stream.waiting_bytes:
             self.forget(stream)
 
-    def _begin(self, number: int, headers: Headers, *, ended: bool) -> None:
+    def _accept_stream(self, number: int, headers: Headers, *, ended: bool) -> None:
         assert self._accept is not None, "only a server takes streams"
         if not number & 1:
             raise protocol_fault(f"a client began stream {number}")
@@ -414,9 +414,9 @@ class Http2Connection:
             raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, f"a window of {size} bytes")
         more, self._peer_window = size - self._peer_window, size
         for stream in tuple(self._streams.values()):
-            self._widen(stream, more)
+            self._grow_window(stream, more)
 
-    def _widen(self, stream: Stream, more: int) -> None:
+    def _grow_window(self, stream: Stream, more: int) -> None:
         stream.window += more
         if stream.window > f.WINDOW_MAX:
             raise ConnectionFault(ErrorCode.FLOW_CONTROL_ERROR, "a window is too large")
@@ -434,7 +434,7 @@ class Http2Connection:
             if stream is None:
                 self._check_known(number, "WINDOW_UPDATE")
             else:
-                self._widen(stream, more)
+                self._grow_window(stream, more)
             return
         self.window += more
         if self.window > f.WINDOW_MAX:

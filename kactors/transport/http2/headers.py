@@ -55,11 +55,14 @@ _KNOWN_BYTES_MAX: Final = 1024  # longer blocks are not remembered
 def encode_headers(headers: Iterable[tuple[str, str]]) -> bytes:
     """Compress headers without any reference to what was sent before."""
     return b"".join(
-        [b"\x00" + _text(name.encode()) + _text(value.encode()) for name, value in headers]
+        [
+            b"\x00" + _encode_string(name.encode()) + _encode_string(value.encode())
+            for name, value in headers
+        ]
     )
 
 
-def _text(data: bytes) -> bytes:
+def _encode_string(data: bytes) -> bytes:
     size = len(data)
     if size < 0x7F:
         return bytes([size]) + data
@@ -97,7 +100,7 @@ class HeaderDecoder:
             return known
         self._changed = False
         try:
-            headers = self._decode(block)
+            headers = self._decode_block(block)
         except (HPACKError, UnicodeDecodeError, IndexError) as problem:
             raise ConnectionFault(ErrorCode.COMPRESSION_ERROR, str(problem)) from problem
         if self._changed:
@@ -106,55 +109,55 @@ class HeaderDecoder:
             self.known[block] = headers
         return headers
 
-    def _decode(self, block: bytes) -> HeaderBlock:
+    def _decode_block(self, block: bytes) -> HeaderBlock:
         headers = HeaderBlock()
         at, end, listed = 0, len(block), 0
         while at < end:
             first = block[at]
             if first & 0x80:  # name and value are in a table
                 index, at = _integer(block, at, 0x7F)
-                name, value = self._entry(index)
+                name, value = self._table_entry(index)
             elif first & 0x60 == 0x20:  # a new size of the table
                 size, at = _integer(block, at, 0x1F)
-                self._resize(size)
+                self._resize_table(size)
                 continue
             else:
                 indexed = first & 0x40
                 index, at = _integer(block, at, 0x3F if indexed else 0x0F)
                 if index:
-                    name = self._entry(index)[0]
+                    name = self._table_entry(index)[0]
                 else:
-                    name, at = _string(block, at)
-                value, at = _string(block, at)
+                    name, at = _decode_string(block, at)
+                value, at = _decode_string(block, at)
                 if indexed:
-                    self._add(name, value)
+                    self._add_table_entry(name, value)
             listed += len(name) + len(value) + _ENTRY_BYTES
             if listed > HEADER_LIST_BYTES_MAX:
                 raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, "the headers are too long")
             headers[name] = f"{headers[name]},{value}" if name in headers else value
         return headers
 
-    def _entry(self, index: int) -> tuple[str, str]:
+    def _table_entry(self, index: int) -> tuple[str, str]:
         if index <= len(_STATIC):
             if not index:
                 raise IndexError("a header has the index 0")
             return _STATIC[index - 1]
         return self._entries[index - len(_STATIC) - 1]
 
-    def _add(self, name: str, value: str) -> None:
+    def _add_table_entry(self, name: str, value: str) -> None:
         self._changed = True
         self._entries.appendleft((name, value))
         self._bytes += len(name.encode()) + len(value.encode()) + _ENTRY_BYTES
-        self._evict()
+        self._evict_entries()
 
-    def _resize(self, size: int) -> None:
+    def _resize_table(self, size: int) -> None:
         if size > _TABLE_BYTES_MAX:
             raise IndexError(f"a table of {size} bytes was never allowed")
         self._changed = True
         self._bytes_max = size
-        self._evict()
+        self._evict_entries()
 
-    def _evict(self) -> None:
+    def _evict_entries(self) -> None:
         while self._bytes > self._bytes_max:
             name, value = self._entries.pop()
             self._bytes -= len(name.encode()) + len(value.encode()) + _ENTRY_BYTES
@@ -178,7 +181,7 @@ def _integer(block: bytes, at: int, mask: int) -> tuple[int, int]:
             raise IndexError("an integer is too long")
 
 
-def _string(block: bytes, at: int) -> tuple[str, int]:
+def _decode_string(block: bytes, at: int) -> tuple[str, int]:
     coded = block[at] & 0x80
     size, at = _integer(block, at, 0x7F)
     end = at + size

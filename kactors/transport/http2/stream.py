@@ -112,7 +112,7 @@ class Stream:
         self._check_open()
         self._connection.write(header_frames(self.id, block, end_stream=end))
         if end:
-            self._end()
+            self._mark_local_end()
 
     def send_data(self, data: bytes) -> None:
         """Send data as soon as the peer allows it."""
@@ -126,7 +126,7 @@ class Stream:
     def end(self, trailers: bytes | None = None) -> None:
         """Send trailers, or nothing, after all data, and nothing after that."""
         self._check_open()
-        self._end()
+        self._mark_local_end()
         if trailers is None:
             self._last = frame(DATA, END_STREAM, self.id)
         else:
@@ -193,7 +193,7 @@ class Stream:
         self._waiting.clear()
         self._last = None
 
-    def _end(self) -> None:
+    def _mark_local_end(self) -> None:
         self.local_ended = True
 
     def _check_open(self) -> None:

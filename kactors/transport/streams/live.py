@@ -143,7 +143,7 @@ class LiveStream:
         self._stream = stream
         self._resources = resources
         resources[stream] = None
-        self.peer = _peer_of(stream.socket)
+        self.peer = _peer_address_text(stream.socket)
 
     def __repr__(self) -> str:
         return f"<stream to {self.peer}>"
@@ -196,7 +196,7 @@ class LiveStream:
         await self._stream.aclose()
 
 
-def _peer_of(connected: trio.socket.SocketType) -> str:
+def _peer_address_text(connected: trio.socket.SocketType) -> str:
     try:
         if connected.family == socket.AF_UNIX:
             return str(connected.getpeername())

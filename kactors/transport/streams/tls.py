@@ -139,7 +139,7 @@ class TlsStream:
         if not rest:
             await self._raw.send_all(b"")
         while rest:
-            self._write(rest[:MAX_BYTES])
+            self._write_plaintext(rest[:MAX_BYTES])
             rest = rest[MAX_BYTES:]
             await self._flush()
 
@@ -189,7 +189,7 @@ class TlsStream:
             else:
                 self._incoming.write_eof()
 
-    def _write(self, data: memoryview) -> None:
+    def _write_plaintext(self, data: memoryview) -> None:
         try:
             while data:
                 data = data[self._tls.write(data) :]

@@ -164,6 +164,7 @@ class ServiceHealthChecks(Actor):
         await HttpConnection(stream, partial(self._answer, port), HttpLimits(), wall_ns).run()
 
     async def _answer(self, port: int, exchange: Exchange) -> Response:
+        """Respond with the number of the Service's local endpoints: 200, or 503 if none."""
         del exchange
         service = self._services.get(port, "")
         count = self._life.services.local_endpoints(service)

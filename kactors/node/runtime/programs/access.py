@@ -43,9 +43,9 @@ class _Relay:
         self._waiting.append((data, is_error))
         self._size += len(data)
         self._changed.set()
-        self._hold(held=self._size > _WAITING_MAX)
+        self._set_output_held(held=self._size > _WAITING_MAX)
 
-    def _hold(self, *, held: bool) -> None:
+    def _set_output_held(self, *, held: bool) -> None:
         if self._process is not None and held != self._is_held:
             self._is_held = held
             self._process.hold_output(held=held)
@@ -68,7 +68,7 @@ class _Relay:
                 nursery.cancel_scope.cancel()
         finally:
             self._is_over = True
-            self._hold(held=False)
+            self._set_output_held(held=False)
 
     async def _send_output(self) -> None:
         while self._waiting or not self._is_over:
@@ -79,7 +79,7 @@ class _Relay:
             data, is_error = self._waiting.popleft()
             await self.terminal.write(data, error=is_error)
             self._size -= len(data)
-            self._hold(held=self._size > _WAITING_MAX)
+            self._set_output_held(held=self._size > _WAITING_MAX)
 
     async def _send_input(self, process: ContainerProcess, owns_input: bool) -> None:
         while data := await self.terminal.read():
@@ -87,13 +87,14 @@ class _Relay:
         if owns_input:
             await process.write(b"")
         else:
-            self._finish()
+            self._mark_over()
 
     async def _wait_for(self, ended: Event) -> None:
+        """Wait until the command ends, then mark the relay as over."""
         await ended.wait()
-        self._finish()
+        self._mark_over()
 
-    def _finish(self) -> None:
+    def _mark_over(self) -> None:
         self._is_over = True
         self._changed.set()
 

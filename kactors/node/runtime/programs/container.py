@@ -102,13 +102,13 @@ class ProgramContainer:
             target: the container whose processes an ephemeral one sees.
         """
         self.options = ContainerOptions(
-            on_output=self._print,
+            on_output=self._write_output,
             output=Output.TERMINAL if self.spec.get("tty") else Output.ONE_PIPE,
             takes_input=bool(self.spec.get("stdin")),
             memory_limit=memory_limit,
             mounts=tuple(self.volumes.limited_mounts(self.spec)),
         )
-        self.first = self._begin(self.label, self.launch, self.options, target)
+        self.first = self._start_process(self.label, self.launch, self.options, target)
 
     def execute(
         self, words: Sequence[str], on_output: OnOutput, *, stdin: bool = False, tty: bool = False
@@ -128,7 +128,7 @@ class ProgramContainer:
             takes_input=stdin,
             memory_limit=limit and max(1, limit - self.first.process.memory_bytes()),
         )
-        return self._begin(f"{self.label}/exec-{self._started_commands}", launch, options)
+        return self._start_process(f"{self.label}/exec-{self._started_commands}", launch, options)
 
     @property
     def is_alive(self) -> bool:
@@ -161,12 +161,12 @@ class ProgramContainer:
 
     # -- inside --------------------------------------------------------------------------
 
-    def _print(self, data: bytes, is_error: bool) -> None:
+    def _write_output(self, data: bytes, is_error: bool) -> None:
         self.log.write(data)
         for receiver in tuple(self.attached):
             receiver(data, is_error)
 
-    def _begin(
+    def _start_process(
         self,
         name: str,
         launch: Launch,
@@ -205,7 +205,7 @@ class ProgramContainer:
                     self.kill("OOMKilled")
                 leaves_unsynced = command.process.retire()
                 if command is self.first:
-                    self._note_end()
+                    self._record_exit()
                 if leaves_unsynced:
                     await sleep(_WRITE_BACK_SECONDS)
         finally:
@@ -225,7 +225,7 @@ class ProgramContainer:
             if command is not self.first and command.process.status is None:
                 command.kill()
 
-    def _note_end(self) -> None:
+    def _record_exit(self) -> None:
         ended_ns = self.log.close()
         code, error = self.first.exit_code, self.first.start_error
         message = self.volumes.message(self.status.name, _MESSAGE_BYTES).decode(errors="replace")

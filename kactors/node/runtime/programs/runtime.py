@@ -91,10 +91,10 @@ class ProgramRuntime(SimulatedRuntime):
         self._programs: dict[str, ProgramContainer] = {}  # by ID
         self._processes: dict[ContainerProcess, None] = {}
         self._probe_errors: dict[str, str] = {}  # by ID
-        self._images.known_size = self._size_of
+        self._images.known_size = self._image_size
         self.access = ProgramAccess(self._programs, disk, self.networks, self.simulated_access)
 
-    def _size_of(self, reference: str) -> int | None:
+    def _image_size(self, reference: str) -> int | None:
         image = self._known.find(reference)
         return None if image is None else image.size
 
@@ -102,18 +102,20 @@ class ProgramRuntime(SimulatedRuntime):
 
     def containers(self, pod_uid: str | None = None) -> tuple[ContainerStatus, ...]:
         """See `ContainerRuntime.containers`."""
-        own = self._programs if pod_uid is None else self._of(pod_uid)
+        own = self._programs if pod_uid is None else self._containers_of(pod_uid)
         return (*super().containers(pod_uid), *(program.status for program in own.values()))
 
-    def _of(self, pod_uid: str) -> Mapping[str, ProgramContainer]:
+    def _containers_of(self, pod_uid: str) -> Mapping[str, ProgramContainer]:
         return self._pods[pod_uid].containers if pod_uid in self._pods else {}
 
-    def _running(self, pod_uid: str) -> list[ProgramContainer]:
-        return [program for program in self._of(pod_uid).values() if program.status.running]
+    def _running_containers(self, pod_uid: str) -> list[ProgramContainer]:
+        return [
+            program for program in self._containers_of(pod_uid).values() if program.status.running
+        ]
 
     def listener(self, pod_uid: str, port: int, protocol: str) -> ContainerStatus | None:
         """See `SimulatedRuntime.listener`; of several programs, the one that declares the port."""
-        running = self._running(pod_uid)
+        running = self._running_containers(pod_uid)
         if not (running and protocol == "TCP" and self.networks.program_listens(pod_uid, port)):
             return super().listener(pod_uid, port, protocol)
         declaring = (
@@ -193,7 +195,9 @@ class ProgramRuntime(SimulatedRuntime):
         sandbox = self._sandboxes[sandbox_id].status
         program = self._create(sandbox, pod, container, attempt, image, environment or {})
         wanted = container.get("targetContainerName")
-        target = next((other for other in self._running(uid) if other.status.name == wanted), None)
+        target = next(
+            (other for other in self._running_containers(uid) if other.status.name == wanted), None
+        )
         program.start(memory_limit_of(pod, container) or 0, target)
         self._programs[program.status.id] = self._pods[uid].containers[program.status.id] = program
         self.disk.logs.setdefault(uid, {})[program.status.id] = program.log
@@ -220,7 +224,7 @@ class ProgramRuntime(SimulatedRuntime):
         names = self.networks.files(pod, sandbox)
         hostname = names["etc/hostname"].strip()
         launch = launch_of(pod, container, image, variables, hostname)
-        own = self._pod(pod)
+        own = self._ensure_pod(pod)
         if sandbox.id not in own.namespaces:
             shares = bool(pod["spec"].get("shareProcessNamespace"))
             own.namespaces[sandbox.id] = Sandbox(self._host, hostname, init=shares)
@@ -257,23 +261,23 @@ class ProgramRuntime(SimulatedRuntime):
             stop_signal=stop_signal_of(container, image),
             cpu_milli=fate.cpu_milli,
             on_node=self._processes,
-            on_end=partial(self._note_end, uid),
+            on_end=partial(self._notify_container_ended, uid),
         )
 
-    def _pod(self, pod: Object) -> _Pod:
+    def _ensure_pod(self, pod: Object) -> _Pod:
         uid = uid_of(pod)
         if uid not in self._pods:
-            contents, wake = self._contents.get(uid, {}), partial(self._wake, uid)
+            contents, wake = self._contents.get(uid, {}), partial(self._wake_containers, uid)
             self._pods[uid] = _Pod(
                 PodFolders(self._host, pod, contents, self.disk, self._shared, self._known, wake)
             )
         return self._pods[uid]
 
-    def _wake(self, pod_uid: str) -> None:
-        for program in self._running(pod_uid):
+    def _wake_containers(self, pod_uid: str) -> None:
+        for program in self._running_containers(pod_uid):
             program.wake()
 
-    def _note_end(self, pod_uid: str) -> None:
+    def _notify_container_ended(self, pod_uid: str) -> None:
         if self._notify is not None:
             self._notify(pod_uid)
 
@@ -339,7 +343,7 @@ class ProgramRuntime(SimulatedRuntime):
     def _leave(self, uid: str, sandbox_id: str) -> None:
         """Remove the programs of a sandbox, and their namespaces."""
         if uid in self._pods and sandbox_id in self._pods[uid].namespaces:
-            for program in reversed(tuple(self._of(uid).values())):
+            for program in reversed(tuple(self._containers_of(uid).values())):
                 if program.status.sandbox_id == sandbox_id:
                     self._remove(program)
             self._pods[uid].namespaces.pop(sandbox_id).remove()

@@ -77,9 +77,11 @@ class _Folder:
 
     @property
     def real(self) -> Path:
+        """The folder's path on the real file system."""
         return self.volume.path / self.path
 
     def change(self, function: Callable[..., object], *args: Any) -> None:
+        """Call a function with the folder's path, as a change of the volume."""
         self.volume.change(lambda top: function(top / self.path, *args))
 
 
@@ -126,14 +128,14 @@ class PodFolders:
                 _REASON, "a container in virtual time cannot have volumeDevices: use volumeMounts"
             )
         for mount in container.get("volumeMounts") or ():
-            spec, path = self._specs[mount["name"]], _path_of(mount)
+            spec, path = self._specs[mount["name"]], _mount_path_of(mount)
             part = part_of_volume(mount, variables)
             image = self._images.find(spec["image"]["reference"]) if "image" in spec else None
             if image is not None and image.root:
                 yield Mount(path, inside(Path(image.root), part), read_only=True)
                 continue
             try:
-                folder = self._folder(spec)
+                folder = self._ensure_folder(spec)
                 if part:
                     folder = _part_of(folder, part, mount["name"], container["name"])
             except (OSError, ValueError) as problem:  # the latter for a zero in a path
@@ -148,9 +150,9 @@ class PodFolders:
         for mount in container.get("volumeMounts") or ():
             spec, content = self._specs[mount["name"]], self._contents[mount["name"]]
             if content.source:
-                yield LimitedMount(_path_of(mount), content, _Capacity(content))
+                yield LimitedMount(_mount_path_of(mount), content, _Capacity(content))
             elif _is_in_memory(spec) and (limit := spec["emptyDir"].get("sizeLimit")):
-                yield LimitedMount(_path_of(mount), content, partial(int, value(limit)))
+                yield LimitedMount(_mount_path_of(mount), content, partial(int, value(limit)))
 
     def message_mount(self, container: Object) -> Mount:
         """Return the mount of an empty file for a container's termination message."""
@@ -197,30 +199,32 @@ class PodFolders:
 
     # -- the kinds of volumes ------------------------------------------------------------
 
-    def _folder(self, spec: Object) -> _Folder:
+    def _ensure_folder(self, spec: Object) -> _Folder:
         if spec["name"] not in self._folders:
-            self._folders[spec["name"]] = self._make(spec, self._contents[spec["name"]])
+            self._folders[spec["name"]] = self._create_folder(spec, self._contents[spec["name"]])
         return self._folders[spec["name"]]
 
-    def _make(self, spec: Object, content: VolumeDir) -> _Folder:
+    def _create_folder(self, spec: Object, content: VolumeDir) -> _Folder:
         user, group = folders.common_user(self._pod), folders.volume_group(self._pod)
         if not keeper().has_all_users:
             user = group = None
         own = _Folder(self._own, f"{spec['name']}.volume")
         if modes := folders.file_modes(spec, user, group):
-            content.publish = partial(self._publish, own, modes)
+            content.publish = partial(self._publish_files, own, modes)
             own.change(folders.write_atomically, content.files, modes)
-            own.change(_finish_folder, group)
+            own.change(_set_folder_permissions, group)
             return own
         source = content.source.get("spec") or spec
         if "hostPath" in source:
-            return self._of_node(source["hostPath"])
+            return self._host_path_folder(source["hostPath"])
         if "local" in source:
-            folder = self._of_node({"path": source["local"]["path"]})
+            folder = self._host_path_folder({"path": source["local"]["path"]})
         elif "nfs" in source:
-            folder = self._of_cluster(f"{source['nfs']['server']}:{source['nfs']['path']}", content)
+            folder = self._shared_storage_folder(
+                f"{source['nfs']['server']}:{source['nfs']['path']}", content
+            )
         elif content.source:
-            folder = self._of_cluster(name_of(content.source), content)
+            folder = self._shared_storage_folder(name_of(content.source), content)
         else:
             folder = own
             folder.change(_make_folder, _is_in_memory(spec))
@@ -229,13 +233,13 @@ class PodFolders:
             folder.change(folders.give_to_group, group)
         return folder
 
-    def _publish(
+    def _publish_files(
         self, folder: _Folder, modes: folders.FileModes, files: Mapping[str, bytes]
     ) -> None:
         folder.change(folders.write_atomically, files, modes)
         self._on_change()
 
-    def _of_cluster(self, storage: str, content: VolumeDir) -> _Folder:
+    def _shared_storage_folder(self, storage: str, content: VolumeDir) -> _Folder:
         is_new = storage not in self._shared
         if is_new:
             self._shared[storage] = Volume(self._host)
@@ -243,7 +247,7 @@ class PodFolders:
         _follow(folder, content, copies=is_new)
         return folder
 
-    def _of_node(self, source: Object) -> _Folder:
+    def _host_path_folder(self, source: Object) -> _Folder:
         if self._disk.root is None:
             self._disk.root = Volume(self._host, 0o755)
             self._disk.root.change(_make_node_folders)
@@ -269,7 +273,7 @@ class _Capacity:
         return self._bytes
 
 
-def _path_of(mount: Object) -> str:
+def _mount_path_of(mount: Object) -> str:
     return f"/{mount['mountPath'].strip('/')}"
 
 
@@ -315,7 +319,7 @@ def _make_folder(folder: Path, is_in_memory: bool) -> None:
         folder.chmod(_OPEN)
 
 
-def _finish_folder(folder: Path, group: int | None) -> None:
+def _set_folder_permissions(folder: Path, group: int | None) -> None:
     folder.chmod(_OPEN if group is None else 0o2000 | _OPEN)
     if group is not None:
         shutil.chown(folder, group=group)

@@ -38,18 +38,18 @@ class Handlers:
         """Handle a message."""
         kind = _kind_of(message)
         if kind not in self._chosen:
-            method = self._find(kind)
+            method = self._find_handler(kind)
             self._chosen[kind] = method, takes_sender_first(method)
         method, sender_first = self._chosen[kind]
         if sender_first is None:
             return method(message)
         return method(sender, message) if sender_first else method(message, sender)
 
-    def _find(self, kind: str) -> Callable[..., Any]:
-        words, is_answer = _words(kind)
+    def _find_handler(self, kind: str) -> Callable[..., Any]:
+        words, is_answer = _words_and_is_answer(kind)
         likeness = {}
         for name in self._methods:
-            others, answers = _words(name)
+            others, answers = _words_and_is_answer(name)
             if answers == is_answer:
                 likeness[name] = len(words & others) / len(words | others)
         best = max(likeness, key=lambda name: likeness[name], default="")
@@ -71,6 +71,6 @@ def _kind_of(message: Any) -> str:
     return snake_case(str(getattr(kind, "name", kind)))
 
 
-def _words(kind: str) -> tuple[frozenset[str], bool]:
+def _words_and_is_answer(kind: str) -> tuple[frozenset[str], bool]:
     words = frozenset(kind.split("_")) - _EMPTY
     return words - _ANSWERS, bool(words & _ANSWERS)

@@ -59,13 +59,13 @@ class ClassRaft(Adapter):
     def _look(self) -> None:
         """Start single members, to detect the class's log format and time unit."""
         CLOCK.was_read = False
-        member = self._alone(0)
+        member = self._standalone_member(0)
         self._reader = LogReader.of_new(member.last_index)
         self.base = 1 if member.view().commit_index < 0 else 0
         source = time_source(member.tick_method)
         if source is TimeSource.CLOCK and self._counts_calls():
             source = TimeSource.CALLS
-        waits = [self._wait(self._alone(seed), source) for seed in range(1, _ASKED + 1)]
+        waits = [self._wait(self._standalone_member(seed), source) for seed in range(1, _ASKED + 1)]
         self.pace = Pace.of(source, sum(waits) / len(waits))
 
     def _counts_calls(self) -> bool:
@@ -73,7 +73,7 @@ class ClassRaft(Adapter):
 
         It may still read the clock for its log messages.
         """
-        member = self._alone(0)
+        member = self._standalone_member(0)
         for _ in range(_CALLS_MAX // 10):
             member.tick_at(0, TimeSource.CALLS)
             member.output()
@@ -99,7 +99,7 @@ class ClassRaft(Adapter):
             "alone, and not from a clock or a thread"
         )
 
-    def _alone(self, seed: int) -> ClassMember:
+    def _standalone_member(self, seed: int) -> ClassMember:
         def chance(term: int, attempt: int) -> Dice:
             return Dice(seed, term, attempt)
 

@@ -285,11 +285,11 @@ class ClassMember:
         if self._outbox is not None:
             box = getattr(self._raft, self._outbox)
             if box:
-                self._send(list(box))
+                self._send_all(list(box))
                 box.clear()
         if self._ready is not None:
             for messages in self._ready.take(lambda: self._disk.save(self._present())):
-                self._send(messages)
+                self._send_all(messages)
         if self._to_itself:
             self.receive(self._member, self._to_itself.pop(0))
 
@@ -302,20 +302,20 @@ class ClassMember:
             if all(isinstance(part, bool | int) for part in result):
                 return  # the index and the term of a command, or nothing
             if len(result) == 2 and is_sequence(result[1]) and not self._is_addressed(result[0]):
-                self._save(result[0])
-                self._send(result[1])
+                self._save_state(result[0])
+                self._send_all(result[1])
             else:
-                self._send(result)
+                self._send_all(result)
             return
         state, messages = field(result, _TO_SAVE, None), field(result, _TO_SEND, None)
         if state is not None:
-            self._save(state)
+            self._save_state(state)
         if messages is not None:
-            self._send(messages)
+            self._send_all(messages)
         elif self._is_addressed(result):
             self._send_one(result)
 
-    def _save(self, state: Any) -> None:
+    def _save_state(self, state: Any) -> None:
         if state is not None and state not in ((), []):
             self._disk.save(state)
 
@@ -332,7 +332,7 @@ class ClassMember:
             return len(message) == 2 and message[0] in self._members
         return field(message, _RECIPIENT, None) in self._members
 
-    def _send(self, messages: Iterable[Any]) -> None:
+    def _send_all(self, messages: Iterable[Any]) -> None:
         for message in messages:
             self._send_one(message)
 

@@ -85,7 +85,9 @@ def missing_methods(raft_class: type) -> str:
         for key, name in members.items()
         if key not in known and callable(getattr(raft_class, name)) and not name.startswith("_")
     ]
-    if {"request_vote", "append_entries"} <= members.keys() and "receive" in _first(missing):
+    if {"request_vote", "append_entries"} <= members.keys() and "receive" in _preferred_names(
+        missing
+    ):
         return (
             f"{raft_class.__name__} answers request_vote() and append_entries() at once, but "
             "messages take time: add receive(sender, message), which calls them and sends "
@@ -93,14 +95,14 @@ def missing_methods(raft_class: type) -> str:
         )
     is_adapter = " If it is an adapter, let it inherit from kactors.testing.raft.Adapter"
     return (
-        f"{raft_class.__name__} has no method like {' or '.join(_first(missing))}; "
+        f"{raft_class.__name__} has no method like {' or '.join(_preferred_names(missing))}; "
         f"found {', '.join(sorted(others)) or 'no other'}. Rename the one that is meant, or add "
         "it: tick() for time, receive(sender, message), propose(command)."
         + (is_adapter if len(missing) == len(METHODS) else "")
     )
 
 
-def _first(names: Iterable[Names]) -> list[str]:
+def _preferred_names(names: Iterable[Names]) -> list[str]:
     return [name[0] for name in names]
 
 

@@ -177,7 +177,7 @@ class Endpoint:
             self.end()
         self._received.clear()
         self.unread = 0
-        self._forget()
+        self._remove_if_finished()
 
     def abort(self, cause: Segment | None = None) -> None:
         """End the connection at once, and notify the other side; see `SegmentFlow.reset`."""
@@ -195,7 +195,7 @@ class Endpoint:
         if self.peer.sending and not self.peer.room:
             self.peer.flow.send(What.PROBE)
 
-    def _forget(self) -> None:
+    def _remove_if_finished(self) -> None:
         if self.closed and self.ended and self.peer.ended:
             self.stack.endpoints.pop(self, None)
 
@@ -216,8 +216,8 @@ class Endpoint:
                 self.room += segment.credit
             case What.END:
                 self.ended = True
-                self._forget()
-                self.peer._forget()
+                self._remove_if_finished()
+                self.peer._remove_if_finished()
             case What.ACCEPT:
                 self.opened = True
                 self.flow.send(What.CONFIRM)
@@ -244,16 +244,20 @@ class Endpoint:
         if self.sending:
             there = f"{self.stack.name} -> {self.target}"
             if self.opened:
-                self._break(ConnectionReset(f"{there}: the other side has reset the connection"))
+                self._fail_with(
+                    ConnectionReset(f"{there}: the other side has reset the connection")
+                )
             else:
-                self._break(ConnectionRefused(f"{there}: nothing listens there; start it first"))
+                self._fail_with(
+                    ConnectionRefused(f"{there}: nothing listens there; start it first")
+                )
 
     def on_give_up(self, seconds: float) -> None:
         """Handle a timeout: sent segments do not arrive."""
         there = f"{self.stack.name} -> {self.target}"
-        self._break(ConnectionTimedOut(f"{there}: no answer for {seconds:.0f} s"))
+        self._fail_with(ConnectionTimedOut(f"{there}: no answer for {seconds:.0f} s"))
 
-    def _break(self, error: StreamError) -> None:
+    def _fail_with(self, error: StreamError) -> None:
         self.error = error
         self.stack.network.failed(self)
         self.abandon()

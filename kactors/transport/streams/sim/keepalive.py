@@ -36,26 +36,26 @@ class Keepalive:
         self._count = count
         self._unanswered = 0
         endpoint.keepalive = self
-        self._wait(self._idle_ns)
+        self._set_timer(self._idle_ns)
 
-    def _wait(self, ns: int) -> None:
+    def _set_timer(self, ns: int) -> None:
         scheduler = self._endpoint.stack.network.scheduler
-        scheduler.call_at(scheduler.now_ns + ns, self._expire, None)
+        scheduler.call_at(scheduler.now_ns + ns, self._on_timer, None)
 
-    def _expire(self, _: None) -> None:
+    def _on_timer(self, _: None) -> None:
         endpoint = self._endpoint
         if endpoint.keepalive is not self or not endpoint.sending or endpoint.closed:
             return
         silent_ns = endpoint.stack.network.scheduler.now_ns - endpoint.heard_ns
         if not endpoint.opened or endpoint.resending or endpoint.stack.paused:
-            self._wait(self._idle_ns)
+            self._set_timer(self._idle_ns)
         elif silent_ns < self._idle_ns:
             self._unanswered = 0
-            self._wait(self._idle_ns - silent_ns)
+            self._set_timer(self._idle_ns - silent_ns)
         elif self._has_failed(silent_ns / NANOSECONDS):
             endpoint.on_give_up(silent_ns / NANOSECONDS)
         else:
-            self._probe()
+            self._send_probe()
 
     def _has_failed(self, silent_seconds: float) -> bool:
         patience = self._endpoint.patience
@@ -63,17 +63,17 @@ class Keepalive:
             return self._unanswered >= self._count
         return self._unanswered > 0 and silent_seconds >= patience
 
-    def _probe(self) -> None:
+    def _send_probe(self) -> None:
         endpoint = self._endpoint
         ours, theirs = endpoint.stack, endpoint.peer.stack
         runs = theirs.answers and not theirs.paused
         if not (_passes(ours, theirs) and runs and _passes(theirs, ours)):
             self._unanswered += 1
-            self._wait(self._interval_ns)
+            self._set_timer(self._interval_ns)
         elif endpoint.peer.sending:
             self._unanswered = 0
             endpoint.heard_ns = ours.network.scheduler.now_ns
-            self._wait(self._idle_ns)
+            self._set_timer(self._idle_ns)
         else:
             endpoint.on_reset()
 

@@ -36,7 +36,7 @@ def covers(bound: str, address: str) -> bool:
     return bound == LOCAL and is_loopback(address)
 
 
-def _overlap(first: str, second: str) -> bool:
+def _addresses_overlap(first: str, second: str) -> bool:
     if LOCAL in {first, second} and ANY_V6 in {first, second}:
         return True
     return covers(first, second) or covers(second, first)
@@ -69,7 +69,7 @@ class Binding(Generic[Receiver]):
             return False
         if self.reuse_address and other.reuse_address and not self.listens:
             return False
-        return _overlap(self.address, other.address)
+        return _addresses_overlap(self.address, other.address)
 
     @property
     def rank(self) -> int:
@@ -125,7 +125,7 @@ class Ports(Generic[Receiver]):
             for binding in self._bindings.get(port, ())
             if binding.receiver is not None
             and binding.peer in {None, sender}
-            and _overlap(binding.address, address)
+            and _addresses_overlap(binding.address, address)
         ]
 
     def find(self, address: str, port: int, sender: tuple[str, int]) -> Receiver | None:
