@@ -309,7 +309,8 @@ class Course:
         environment.timeline.phases["chaos"] = self.clock.now_s
         self._start_clients()
         self.injector.start(until_s=0.0)
-        environment.admin.start(self.scenario.script)
+        # A program's webhook holds steps up while it is down; their retries would race afterwards.
+        environment.admin.start(self.scenario.script, in_order=bool(self.scenario.programs))
         self.goal_checker.look(environment.view())
 
     def _chaos(self) -> bool:

@@ -7,11 +7,12 @@ import attrs
 
 from kactors.actors.errors import RequestError
 from kactors.api.errors import ApiError, BadRequest, Forbidden, Invalid, UnknownKind
+from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.apiserver.storage import ETCD_ERRORS
 from kactors.client.errors import ClientError
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
-from kactors.runtime import move_on_after, open_nursery, sleep
+from kactors.runtime import Event, move_on_after, open_nursery, sleep
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.view import ScenarioClock
 from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
@@ -82,21 +83,36 @@ class Administrator:
         """
         self.start([Apply((manifest,), at_s=0.0, patience_s=patience_s) for manifest in manifests])
 
-    def start(self, script: Iterable[AnyStep]) -> None:
-        """Start to execute each step at its time, in the background."""
+    def start(self, script: Iterable[AnyStep], *, in_order: bool = False) -> None:
+        """Start to execute each step at its time, in the background.
+
+        Args:
+            in_order: whether a step waits for earlier ones with an object of the same name.
+        """
         steps = tuple(script)
         self.pending += len(steps)
         machine = self._cluster.world.hosts[ADMIN_HOST].machine
-        machine.spawn(self._perform_all, steps, name="script")
+        machine.spawn(self._perform_all, steps, in_order, name="script")
 
-    async def _perform_all(self, script: tuple[AnyStep, ...]) -> None:
+    async def _perform_all(self, script: tuple[AnyStep, ...], in_order: bool) -> None:
+        latest: dict[str, Event] = {}
         async with open_nursery() as nursery:
             for step in script:
-                nursery.start_soon(self._perform, step)
+                nursery.start_soon(self._perform_in_turn, step, latest if in_order else {})
+
+    async def _perform_in_turn(self, step: AnyStep, latest: dict[str, Event]) -> None:
+        """Perform a step at its time; ``latest`` has the end of the last step for each name."""
+        await sleep(step.at_s)
+        names = list(map(name_of, step.manifests)) if isinstance(step, Apply) else [_name_of(step)]
+        earlier, ended = [latest[name] for name in names if name in latest], Event()
+        latest.update(dict.fromkeys(filter(None, names), ended))
+        for event in earlier:
+            await event.wait()
+        await self._perform(step)
+        ended.set()
 
     async def _perform(self, step: AnyStep) -> None:
-        """Perform a step at its time, with retries, and record it."""
-        await sleep(step.at_s)
+        """Perform a step, with retries, and record it."""
         begun_s = self._clock.now_s
         attempt = self._attempt_of(step)
         tries, problem, done = 0, "no answer", False

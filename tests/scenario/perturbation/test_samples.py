@@ -1,5 +1,6 @@
 """An operator's manifests become an installation and the changes that users make."""
 
+import asyncio
 from pathlib import Path
 
 import pytest
@@ -182,3 +183,25 @@ def test_an_object_waits_for_the_definition_that_an_earlier_one_asks_for(deploy:
     )
 
     assert scenario.run().violations == ()
+
+
+async def idle() -> None:
+    """Do nothing, as a program."""
+    await asyncio.Event().wait()
+
+
+def test_a_step_that_is_held_up_is_not_overtaken_by_the_next_for_its_object() -> None:
+    held = Patch("web", kind="services", patch={}, at_s=0, patience_s=4, may_fail=True)
+    scenario = Scenario(
+        name="order",
+        topology=Topology.of(masters=1, nodes=1, dns_replicas=0),
+        programs=(idle,),
+        script=(held, Apply(service("web"), at_s=1), Apply(service("db"), at_s=1)),
+        chaos_s=2,
+    )
+
+    assert [step.summary for step in scenario.run().timeline.steps] == [
+        "Apply Service db",
+        "Patch web",
+        "Apply Service web",
+    ]
