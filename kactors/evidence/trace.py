@@ -112,20 +112,20 @@ class Recorder:
         self._kinds = None if kinds is None else frozenset(kinds)
         self._sequence = 0
 
-    def wants(self, kind: str, level: int = Level.EVENT) -> bool:
+    def wants(self, event: str, level: int = Level.EVENT) -> bool:
         """Return whether records of this kind and level are stored."""
-        return level >= self._level and (self._kinds is None or kind in self._kinds)
+        return level >= self._level and (self._kinds is None or event in self._kinds)
 
     def record(
-        self, host: Observed, actor: str, kind: str, level: int = Level.EVENT, **fields: Value
+        self, host: Observed, actor: str, event: str, level: int = Level.EVENT, **fields: Value
     ) -> None:
         """Record an event of an actor, at the current time."""
         local_ns = host.clock.monotonic_ns()
-        self._append_record(local_ns, host.name, host.incarnation, actor, kind, level, fields)
+        self._append_record(local_ns, host.name, host.incarnation, actor, event, level, fields)
 
-    def record_world(self, kind: str, level: int = Level.EVENT, **fields: Value) -> None:
+    def record_world(self, event: str, level: int = Level.EVENT, **fields: Value) -> None:
         """Record an event of the whole world; its local time is the true time."""
-        self._append_record(self._now_ns(), "", 0, "", kind, level, fields)
+        self._append_record(self._now_ns(), "", 0, "", event, level, fields)
 
     def _append_record(
         self,
@@ -133,18 +133,18 @@ class Recorder:
         host: str,
         incarnation: int,
         actor: str,
-        kind: str,
+        event: str,
         level: int,
         fields: Mapping[str, Value],
     ) -> None:
         self._sequence = sequence = self._sequence + 1
-        if not self.wants(kind, level):
+        if not self.wants(event, level):
             return
         if len(self.records) == self._capacity:
             self.forgotten += 1
         self.records.append(
             Record(
-                sequence, self._now_ns(), local_ns, host, incarnation, actor, kind, level, fields
+                sequence, self._now_ns(), local_ns, host, incarnation, actor, event, level, fields
             )
         )
 

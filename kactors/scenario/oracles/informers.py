@@ -88,8 +88,8 @@ class Informers(Oracle):
             if mine != true and self._changed_ns.get((plural, key), 0) < late_ns:
                 subject = thing(plural, *split_key(key))
                 seconds = _UNDER_WAY_NS / 1e9
-                held, stored = _cached_text(subject, mine), _stored_text(subject, true)
-                return f"{held}, though for more than {seconds:g} s {stored}"
+                cached, truth = _cached_text(subject, mine), _stored_text(subject, true)
+                return f"{cached}, though for more than {seconds:g} s {truth}"
         return ""
 
     def _stored(self, plural: str, selection: Selection) -> dict[str, int]:
