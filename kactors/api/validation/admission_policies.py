@@ -190,7 +190,7 @@ _POLICY: Final = k8s.table(
     ),
     k8s.required_pointer("matchConstraints", _MATCH, k8s.required("resourceRules")),
 )
-_VARIABLES: Final = k8s.optional("variables", k8s.items(k8s.using(_variable, "environment")))
+_VARIABLES: Final = k8s.items_of("variables", k8s.using(_variable, "environment"))
 _NOT_BLANK: Final = k8s.satisfies(str.strip, "must be non-empty if specified")
 _ONE_LINE: Final = k8s.satisfies(
     lambda text: not re.search("[\n\r]", text.strip()), "must not contain line breaks"
@@ -213,7 +213,7 @@ _VALIDATING_SPEC: Final = k8s.table(
     MATCH_CONDITIONS,
     _VARIABLES,
     _has_effect,
-    k8s.optional("validations", k8s.items(_VALIDATION)),
+    k8s.items_of("validations", _VALIDATION),
     k8s.optional(
         "auditAnnotations",
         k8s.max_items(20, "must not have more than 20 auditAnnotations"),
@@ -235,7 +235,7 @@ _MUTATING_SPEC: Final = k8s.table(
 )
 _WARNING: Final = k8s.table(k8s.required("warning"), k8s.text("fieldRef", _field_reference))
 validate_policy_status: Final = k8s.status(
-    k8s.optional("typeChecking", k8s.optional("expressionWarnings", k8s.items(_WARNING))),
+    k8s.optional("typeChecking", k8s.items_of("expressionWarnings", _WARNING)),
     k8s.optional("conditions", CONDITIONS),
 )
 

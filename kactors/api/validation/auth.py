@@ -62,9 +62,9 @@ _AGGREGATION: Final = k8s.required(
     k8s.items(k8s.using(_role_selector, "any_label_value")),
     detail="at least one clusterRoleSelector required if aggregationRule is non-nil",
 )
-validate_role: Final = k8s.optional("rules", k8s.items(_VERBS, _NO_URLS, _RESOURCES_OR_URLS))
+validate_role: Final = k8s.items_of("rules", _VERBS, _NO_URLS, _RESOURCES_OR_URLS)
 validate_cluster_role: Final = k8s.table(
-    k8s.optional("rules", k8s.items(_VERBS, _RESOURCES_OR_URLS)),
+    k8s.items_of("rules", _VERBS, _RESOURCES_OR_URLS),
     k8s.pointer("aggregationRule", _AGGREGATION),
 )
 

@@ -183,7 +183,7 @@ _SPEC: Final = k8s.table(
     k8s.required("maxReplicas", k8s.minimum(1), detail="must be set and greater than 0"),
     k8s.having("minReplicas", _replica_range),
     k8s.struct("scaleTargetRef", KIND_AND_NAME, k8s.unless("same_target", _TARGET_VERSION)),
-    k8s.optional("metrics", k8s.items(k8s.using(_metric, "any_described_version"))),
+    k8s.items_of("metrics", k8s.using(_metric, "any_described_version")),
     k8s.when("minReplicas", 0, _scales_from_zero),
     k8s.optional(
         "behavior", k8s.pointer("scaleUp", _SCALING_RULES), k8s.pointer("scaleDown", _SCALING_RULES)

@@ -155,11 +155,11 @@ _REQUIREMENT: Final = k8s.table(
     VALUES_OF_OPERATOR,
     selector_operator(*SET_OPERATORS),
     k8s.text("key", k8s.LABEL_KEY),
-    k8s.unless("any_label_value", k8s.optional("values", k8s.items(k8s.LABEL_VALUE))),
+    k8s.unless("any_label_value", k8s.items_of("values", k8s.LABEL_VALUE)),
 )
 LABEL_SELECTOR: Final = k8s.table(
     k8s.optional("matchLabels", validate_labels),
-    k8s.optional("matchExpressions", k8s.items(_REQUIREMENT)),
+    k8s.items_of("matchExpressions", _REQUIREMENT),
 )
 """With the option ``any_label_value``, the values of expressions are not checked."""
 

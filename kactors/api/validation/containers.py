@@ -103,7 +103,7 @@ _CONTAINER: Final = k8s.table(
     k8s.required("name", k8s.DNS_LABEL),
     k8s.required("image"),
     k8s.required("terminationMessagePolicy", k8s.enum("File", "FallbackToLogsOnError")),
-    k8s.optional("ports", k8s.items(_PORT)),
+    k8s.items_of("ports", _PORT),
     k8s.optional("env", ENV),
     k8s.optional("envFrom", ENV_FROM),
     k8s.having("volumeMounts", k8s.using(validate_mounts, "volumes")),
@@ -154,13 +154,9 @@ _NOT_A_SIDECAR: Final = k8s.table(
     k8s.pointer("startupProbe", _NOT_FOR_INIT),
     k8s.unless(
         "any_resize_policy",
-        k8s.optional(
+        k8s.items_of(
             "resizePolicy",
-            k8s.items(
-                k8s.when(
-                    "restartPolicy", "RestartContainer", k8s.text("restartPolicy", _NO_RESTART)
-                )
-            ),
+            k8s.when("restartPolicy", "RestartContainer", k8s.text("restartPolicy", _NO_RESTART)),
         ),
     ),
 )
@@ -203,5 +199,5 @@ EPHEMERAL_CONTAINERS: Final = k8s.items(
     k8s.pointer("readinessProbe", _NOT_FOR_EPHEMERAL),
     k8s.pointer("startupProbe", _NOT_FOR_EPHEMERAL),
     k8s.pointer("lifecycle", _NOT_FOR_EPHEMERAL),
-    k8s.optional("volumeMounts", k8s.items(_EPHEMERAL_MOUNT)),
+    k8s.items_of("volumeMounts", _EPHEMERAL_MOUNT),
 )

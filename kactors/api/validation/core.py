@@ -71,7 +71,10 @@ def _hiding_value(rule: k8s.Rule) -> k8s.Check:
 
 
 def _at_most(limit: int) -> k8s.Check:
-    return _hiding_value(k8s.max_bytes(limit, f"can have at most {limit} characters"))
+    detail = f"can have at most {limit} characters"
+    return k8s.satisfies(
+        lambda text: len(text.encode()) <= limit, lambda path, _: invalid(path, "", detail)
+    )
 
 
 def _event_namespace(event: Object, _: str) -> list[FieldError]:

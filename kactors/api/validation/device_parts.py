@@ -129,6 +129,6 @@ def _paired_conditions(device: Object, path: str) -> list[FieldError]:
 BINDING_CONDITIONS: Final = k8s.table(
     k8s.optional("bindingConditions", limited(4, k8s.LABEL_KEY)),
     k8s.optional("bindingFailureConditions", limited(4, k8s.LABEL_KEY)),
-    k8s.optional("bindingConditions", k8s.items(k8s.unique())),
+    k8s.items_of("bindingConditions", k8s.unique()),
     _paired_conditions,
 )

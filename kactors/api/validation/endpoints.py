@@ -4,6 +4,8 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``validateEndpointSub
 pkg/apis/discovery/validation/validation.go.
 """
 
+from collections.abc import Sequence
+from functools import lru_cache
 from typing import Final
 
 from kactors.api.field_errors import FieldError, invalid, required, too_many
@@ -49,11 +51,11 @@ _PORTS: Final = k8s.items(
 )
 _SUBSET: Final = k8s.table(
     _has_addresses,
-    k8s.optional("addresses", k8s.items(_POINT)),
-    k8s.optional("notReadyAddresses", k8s.items(_POINT)),
+    k8s.items_of("addresses", _POINT),
+    k8s.items_of("notReadyAddresses", _POINT),
     k8s.optional("ports", lambda ports, path: _PORTS(ports, path, single_port=len(ports) == 1)),
 )
-validate_endpoints: Final = k8s.optional("subsets", k8s.items(_SUBSET))
+validate_endpoints: Final = k8s.items_of("subsets", _SUBSET)
 
 
 def validate_endpoints_update(new: Object, old: Object) -> list[FieldError]:
@@ -111,6 +113,16 @@ def validate_endpoint_slice_update(new: Object, old: Object) -> list[FieldError]
     return errors + immutable(new.get("addressType"), old.get("addressType"), "addressType")
 
 
+@lru_cache(maxsize=8192)  # each update of a slice repeats all of its addresses
+def _is_address(text: str, kind: str) -> bool:
+    return not _address(text, "", kind)
+
+
+def _addresses(texts: Sequence[str], path: str, kind: str) -> list[FieldError]:
+    return [error for index, text in enumerate(texts) if not _is_address(text, kind)
+            for error in _address(text, f"{path}[{index}]", kind)]  # fmt: skip
+
+
 def _address(text: str, path: str, kind: str) -> list[FieldError]:
     if kind == "FQDN":
         return _validate_domain_name(text, path)
@@ -155,7 +167,7 @@ _HINT_NAMES: Final = {
     "forZones": k8s.items(k8s.text("name", k8s.unique(), k8s.LABEL_VALUE)),
     "forNodes": k8s.items(k8s.text("name", k8s.unique(), k8s.DNS_SUBDOMAIN)),
 }
-_ADDRESSES: Final = k8s.table(k8s.max_items(100), k8s.items(k8s.using(_address, "address_type")))
+_ADDRESSES: Final = k8s.table(k8s.max_items(100), k8s.using(_addresses, "address_type"))
 _ENDPOINT: Final = k8s.table(
     k8s.required("addresses", _ADDRESSES, detail="must contain at least 1 address"),
     k8s.pointer("nodeName", k8s.DNS_SUBDOMAIN),

@@ -153,8 +153,8 @@ _RULE: Final = k8s.table(
         "subjects", k8s.items(_SUBJECT), detail="subjects must contain at least one value"
     ),
     _has_rules,
-    k8s.optional("resourceRules", k8s.items(_RESOURCE_RULE)),
-    k8s.optional("nonResourceRules", k8s.items(_RULE_VERBS, _URLS)),
+    k8s.items_of("resourceRules", _RESOURCE_RULE),
+    k8s.items_of("nonResourceRules", _RULE_VERBS, _URLS),
 )
 _SCHEMA_SPEC: Final = k8s.table(
     k8s.number(
@@ -168,7 +168,7 @@ _SCHEMA_SPEC: Final = k8s.table(
         "priorityLevelConfiguration",
         k8s.required("name", k8s.DNS_SUBDOMAIN, detail="must reference a priority level"),
     ),
-    k8s.optional("rules", k8s.items(_RULE)),
+    k8s.items_of("rules", _RULE),
 )
 
 

@@ -143,14 +143,12 @@ _RULE: Final = k8s.table(
     k8s.optional("host", NOT_AN_IP, _HOST), k8s.using(_http, "any_wildcard_rule")
 )
 _SECRET_NAME: Final = k8s.optional("secretName", k8s.DNS_SUBDOMAIN)
-_TLS: Final = k8s.table(
-    k8s.optional("hosts", k8s.items(_HOST)), k8s.unless("any_secret", _SECRET_NAME)
-)
+_TLS: Final = k8s.table(k8s.items_of("hosts", _HOST), k8s.unless("any_secret", _SECRET_NAME))
 _SPEC: Final = k8s.table(
     _has_backends,
     k8s.pointer("defaultBackend", _BACKEND),
-    k8s.optional("rules", k8s.items(_RULE)),
-    k8s.optional("tls", k8s.items(_TLS)),
+    k8s.items_of("rules", _RULE),
+    k8s.items_of("tls", _TLS),
     k8s.pointer("ingressClassName", k8s.DNS_SUBDOMAIN),
 )
 _STATUS_POINTS: Final = k8s.items(

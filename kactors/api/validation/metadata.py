@@ -57,7 +57,10 @@ def validate_object_meta(
             errors.append(required(f"{path}.namespace"))
         elif faults := is_dns1123_label(namespace):
             errors += [invalid(f"{path}.namespace", namespace, fault) for fault in faults]
-    return errors + _maps_and_lists(meta, path) + _finalizers(meta, path) + _managers(meta, path)
+    errors += _maps_and_lists(meta, path)
+    if finalizers := meta.get("finalizers"):
+        errors += _FINALIZER_NAMES(finalizers, f"{path}.finalizers")
+    return errors + _managers(meta, path) if "managedFields" in meta else errors
 
 
 def _maps_and_lists(meta: Object, path: str) -> list[FieldError]:
@@ -136,21 +139,6 @@ def _owners(references: Sequence[Object], path: str) -> list[FieldError]:
     return errors
 
 
-def _finalizers(meta: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the finalizers of an object of any kind."""
-    finalizers: Sequence[str] = meta.get("finalizers") or ()
-    if not finalizers:
-        return []
-    field_path = f"{path}.finalizers"
-    errors = [
-        invalid(field_path, name, fault) for name in finalizers for fault in is_qualified_name(name)
-    ]
-    if "orphan" in finalizers and "foregroundDeletion" in finalizers:
-        detail = "finalizer orphan and foregroundDeletion cannot be both set"
-        errors.append(invalid(field_path, list(finalizers), detail))
-    return errors
-
-
 def validate_standard_finalizers(meta: Object, path: str) -> list[FieldError]:
     """Return errors for unknown finalizers without a domain, which only custom kinds may have."""
     return [
@@ -224,6 +212,13 @@ def validate_conditions(obj: Object, path: str) -> list[FieldError]:
 
 
 _CONDITION_TYPES: Final = k8s.items(k8s.text("type", k8s.unique()), k8s.required("type"))
+_FINALIZER_NAMES: Final = k8s.table(
+    k8s.items(k8s.LABEL_KEY, indexed=False),
+    k8s.satisfies(
+        lambda names: "orphan" not in names or "foregroundDeletion" not in names,
+        "finalizer orphan and foregroundDeletion cannot be both set",
+    ),
+)
 FINALIZER: Final = k8s.table(k8s.LABEL_KEY, _standard)
 FINALIZERS: Final = k8s.items(FINALIZER)
 _NOT_IN_TEMPLATES: Final = (

@@ -117,8 +117,8 @@ def _block(block: Object, path: str, known: Collection[str]) -> list[FieldError]
     return errors
 
 
-_PORTS: Final = k8s.optional(
-    "ports", k8s.items(k8s.pointer("protocol", k8s.enum("TCP", "UDP", "SCTP")), _port_range)
+_PORTS: Final = k8s.items_of(
+    "ports", k8s.pointer("protocol", k8s.enum("TCP", "UDP", "SCTP")), _port_range
 )
 _PEERS: Final = k8s.items(
     k8s.optional("podSelector", LABEL_SELECTOR),
@@ -133,8 +133,8 @@ _POLICY_TYPES: Final = k8s.first(
 _POLICY: Final = k8s.struct(
     "spec",
     k8s.optional("podSelector", LABEL_SELECTOR),
-    k8s.optional("ingress", k8s.items(_PORTS, k8s.optional("from", _PEERS))),
-    k8s.optional("egress", k8s.items(_PORTS, k8s.optional("to", _PEERS))),
+    k8s.items_of("ingress", _PORTS, k8s.optional("from", _PEERS)),
+    k8s.items_of("egress", _PORTS, k8s.optional("to", _PEERS)),
     k8s.optional("policyTypes", _POLICY_TYPES),
 )
 

@@ -12,6 +12,7 @@ from kactors.api.errors import BadRequest
 from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid, required
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.addresses import is_dual_stack, network_warnings, validate_network
 from kactors.api.validation.pod_annotations import mistyped, read_annotation, read_list
 from kactors.api.validation.resources import validate_amount
@@ -19,6 +20,7 @@ from kactors.api.validation.scheduling import validate_taints
 
 _TAINTS: Final = "scheduler.alpha.kubernetes.io/taints"
 _AVOIDED: Final = "scheduler.alpha.kubernetes.io/preferAvoidPods"
+_SWAP: Final = k8s.pointer("capacity", k8s.POSITIVE)
 _LONGEST_FEATURE: Final = 253
 _FEATURE: Final = re.compile("[A-Z][a-zA-Z0-9]*(/[a-zA-Z][a-zA-Z0-9]*)*")
 _ONLY_ONCE: Final = 'node updates may not change {} except from "" to valid'
@@ -27,12 +29,10 @@ _ONLY_ONCE: Final = 'node updates may not change {} except from "" to valid'
 def validate_node(node: Object) -> list[FieldError]:
     """Return what is wrong with a new Node."""
     spec: Object = node.get("spec") or {}
-    errors = _annotations(node) + _taints(spec) + _status(node.get("status") or {})
-    information: Object = (node.get("status") or {}).get("nodeInfo") or {}
-    capacity = (information.get("swap") or {}).get("capacity")
-    if capacity is not None and capacity <= 0:
-        path = "metadata.nodeSwapStatus.capacity"
-        errors.append(invalid(path, capacity, "must be greater than zero"))
+    status: Object = node.get("status") or {}
+    errors = _annotations(node) + _taints(spec) + _status(status)
+    if swap := (status.get("nodeInfo") or {}).get("swap"):
+        errors += _SWAP(swap, "metadata.nodeSwapStatus")
     blocks: Sequence[str] = spec.get("podCIDRs") or ()
     for index, block in enumerate(blocks):
         errors += validate_network(block, f"spec.podCIDRs[{index}]")

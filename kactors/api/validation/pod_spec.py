@@ -70,8 +70,9 @@ def validate_pod_spec(
 
 def _is_named(spec: Object) -> bool:
     """Return whether the spec has fields whose validation needs the pod's metadata."""
-    return "resourceClaims" in spec or any(
-        "ephemeral" in volume for volume in spec.get("volumes") or ()
+    volumes = spec.get("volumes")
+    return "resourceClaims" in spec or bool(
+        volumes and any("ephemeral" in volume for volume in volumes)
     )
 
 
@@ -93,6 +94,7 @@ def _validate(
         pod=pod,
         volumes=volumes,  # only the valid ones, by name
         claims=claims,
+        containers=list(containers_with_paths(spec, path)),
         container_names=set(),  # filled as the three lists of containers are checked
         **tolerated,
     )
@@ -139,14 +141,6 @@ def _search_domain(search: str, path: str) -> list[FieldError]:
     return [] if search == "." else faulty(path, name, is_dns_search_domain(name))
 
 
-def _host_processes(spec: Object, path: str) -> list[FieldError]:
-    return validate_host_processes(spec, containers_with_paths(spec, path), path)
-
-
-def _operating_system(spec: Object, path: str) -> list[FieldError]:
-    return validate_operating_system(spec, containers_with_paths(spec, path), path)
-
-
 def _no_devices(spec: Object, path: str) -> list[FieldError]:
     return [forbidden(f"{container_path}.volumeDevices", "when `hostUsers` is false")
             for container_path, container in containers_with_paths(spec, path)
@@ -162,10 +156,10 @@ def _overhead(overhead: Object, path: str, any_huge_pages: bool) -> list[FieldEr
     return validate_resources({"limits": overhead}, path, any_huge_pages=any_huge_pages)
 
 
-def _file_keys(spec: Object, path: str) -> list[FieldError]:
+def _file_keys(spec: Object, _: str, containers: Sequence[tuple[str, Object]]) -> list[FieldError]:
     """Check that variables from files refer to ``emptyDir`` volumes."""
     errors = []
-    for container_path, container in containers_with_paths(spec, path):
+    for container_path, container in containers:
         for index, variable in enumerate(container.get("env") or ()):
             reference = (variable.get("valueFrom") or {}).get("fileKeyRef")
             if reference is None:
@@ -196,7 +190,7 @@ _DNS_CONFIG: Final = k8s.table(
         ),
         k8s.items(_search_domain),
     ),
-    k8s.optional("options", k8s.items(k8s.required("name", detail="must not be empty", at=""))),
+    k8s.items_of("options", k8s.required("name", detail="must not be empty", at="")),
 )
 _NAME_SERVER: Final = k8s.required(
     "nameservers", detail="must provide at least one DNS nameserver when `dnsPolicy` is None"
@@ -213,9 +207,9 @@ _OWN_USERS: Final = k8s.table(
     k8s.optional("hostIPC", _NOT_WITH_OWN_USERS, at="HostIPC"),
     k8s.unless("any_device", _no_devices),
 )
-_HOST_NETWORK_PORTS: Final = k8s.optional("ports", k8s.items(k8s.using(_host_network_port, "pod")))
+_HOST_NETWORK_PORTS: Final = k8s.items_of("ports", k8s.using(_host_network_port, "pod"))
 _HOST_ALIAS: Final = k8s.table(
-    k8s.text("ip", validate_address), k8s.optional("hostnames", k8s.items(k8s.DNS_SUBDOMAIN))
+    k8s.text("ip", validate_address), k8s.items_of("hostnames", k8s.DNS_SUBDOMAIN)
 )
 _SPEC: Final = k8s.table(
     k8s.optional("resourceClaims", k8s.using(_claims, "pod")),
@@ -223,7 +217,7 @@ _SPEC: Final = k8s.table(
     k8s.optional("initContainers", INIT_CONTAINERS),
     k8s.optional("ephemeralContainers", EPHEMERAL_CONTAINERS),
     k8s.pointer("resources", k8s.using(validate_pod_resources, "spec", "claims")),
-    k8s.when("hostNetwork", True, k8s.optional("containers", k8s.items(_HOST_NETWORK_PORTS))),
+    k8s.when("hostNetwork", True, k8s.items_of("containers", _HOST_NETWORK_PORTS)),
     k8s.required("restartPolicy", k8s.enum("Always", "OnFailure", "Never")),
     k8s.required(
         "dnsPolicy", k8s.enum("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
@@ -232,14 +226,12 @@ _SPEC: Final = k8s.table(
     k8s.struct("securityContext", POD_SECURITY),
     k8s.optional("affinity", AFFINITY),
     k8s.when("dnsPolicy", "None", _OWN_DNS, otherwise=k8s.pointer("dnsConfig", _DNS_CONFIG)),
-    k8s.optional("readinessGates", k8s.items(k8s.text("conditionType", k8s.LABEL_KEY))),
-    k8s.optional(
-        "schedulingGates", k8s.items(k8s.text("name", k8s.LABEL_KEY, k8s.unique(), at=""))
-    ),
+    k8s.items_of("readinessGates", k8s.text("conditionType", k8s.LABEL_KEY)),
+    k8s.items_of("schedulingGates", k8s.text("name", k8s.LABEL_KEY, k8s.unique(), at="")),
     k8s.optional(
         "topologySpreadConstraints", k8s.using(validate_topology_spread, "any_spread_selector")
     ),
-    _host_processes,
+    k8s.using(validate_host_processes, "containers"),
     k8s.when("hostUsers", False, _OWN_USERS),
     k8s.pointer("hostnameOverride", k8s.using(_hostname_override, "spec")),
     k8s.pointer("hostnameOverride", k8s.max_length(64), k8s.DNS_SUBDOMAIN),
@@ -249,22 +241,23 @@ _SPEC: Final = k8s.table(
     k8s.optional("hostname", k8s.DNS_LABEL),
     k8s.optional("subdomain", k8s.DNS_LABEL),
     k8s.optional("tolerations", TOLERATIONS),
-    k8s.optional("hostAliases", k8s.items(_HOST_ALIAS)),
+    k8s.items_of("hostAliases", _HOST_ALIAS),
     k8s.optional("priorityClassName", k8s.DNS_SUBDOMAIN),
     k8s.pointer("runtimeClassName", k8s.DNS_SUBDOMAIN),
     k8s.pointer("preemptionPolicy", PREEMPTION_POLICY),
     k8s.optional("overhead", k8s.using(_overhead, "any_huge_pages")),
-    k8s.having("os", _operating_system),
-    _file_keys,
+    k8s.having("os", k8s.using(validate_operating_system, "containers")),
+    k8s.using(_file_keys, "containers"),
 )
 _NO_TOKEN: Final = k8s.pointer(
     "serviceAccountToken", k8s.forbidden("must not be specified when serviceAccountName is not set")
 )
-_VOLUME_WITHOUT_TOKEN: Final = k8s.optional(
-    "projected", k8s.optional("sources", k8s.items(_NO_TOKEN))
-)
+_VOLUME_WITHOUT_TOKEN: Final = k8s.optional("projected", k8s.items_of("sources", _NO_TOKEN))
 _ONLY_OF_PODS: Final = k8s.table(
-    k8s.when("serviceAccountName", "", k8s.optional("volumes", k8s.items(_VOLUME_WITHOUT_TOKEN))),
-    k8s.optional("containers", k8s.items(TRIMMED_IMAGE)),
-    k8s.optional("initContainers", k8s.items(TRIMMED_IMAGE)),
+    k8s.having(
+        "volumes",
+        k8s.when("serviceAccountName", "", k8s.items_of("volumes", _VOLUME_WITHOUT_TOKEN)),
+    ),
+    k8s.items_of("containers", TRIMMED_IMAGE),
+    k8s.items_of("initContainers", TRIMMED_IMAGE),
 )

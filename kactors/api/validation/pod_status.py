@@ -145,7 +145,7 @@ _EXTENDED_CLAIM_STATUS: Final = k8s.table(
     k8s.required("resourceClaimName", k8s.DNS_SUBDOMAIN),
 )
 _CLAIMS: Final = k8s.table(
-    k8s.optional("resourceClaimStatuses", k8s.items(_CLAIM_STATUS)),
+    k8s.items_of("resourceClaimStatuses", _CLAIM_STATUS),
     k8s.pointer("extendedResourceClaimStatus", _EXTENDED_CLAIM_STATUS),
 )
 
@@ -170,7 +170,7 @@ def _addresses(after: Object, before: Object, name: str, alone: str) -> list[Fie
 _LINUX_USER: Final = k8s.table(
     k8s.optional("uid", USER_OR_GROUP_ID),
     k8s.optional("gid", USER_OR_GROUP_ID),
-    k8s.optional("supplementalGroups", k8s.items(USER_OR_GROUP_ID)),
+    k8s.items_of("supplementalGroups", USER_OR_GROUP_ID),
 )
 _NOT_ON_WINDOWS: Final = k8s.forbidden("cannot be set for a windows pod")
 _RESOURCE_HEALTH: Final = k8s.items(

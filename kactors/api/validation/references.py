@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
+from kactors.api.codec import Memo
 from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
 from kactors.api.names import (
     is_config_map_key,
@@ -175,6 +176,8 @@ DOWNWARD_FILE: Final = k8s.table(
 _DEFAULT_MODE: Final = k8s.pointer("defaultMode", FILE_MODE)
 _TOKEN_LIFETIME: Final = k8s.number("expirationSeconds", TOKEN_LIFETIME)
 _TOKEN_PATH: Final = k8s.required("path", k8s.unless("any_token_path", _PATH_IN_VOLUME))
+_valid_projections: Final[Memo[bool]] = Memo()
+"""Nearly every pod has the same projected volume, that of its service account's token."""
 
 
 def validate_projected(source: Object, path: str, any_token_path: bool = False) -> list[FieldError]:
@@ -183,6 +186,9 @@ def validate_projected(source: Object, path: str, any_token_path: bool = False) 
     Args:
         any_token_path: accept token paths that leave the volume.
     """
+    key = _valid_projections.key_of(source)
+    if _valid_projections.get(key):
+        return []
     errors = _DEFAULT_MODE(source, path)
     taken: set[str] = set()
     for index, projection in enumerate(source.get("sources") or ()):
@@ -201,6 +207,8 @@ def validate_projected(source: Object, path: str, any_token_path: bool = False) 
         if len(projection) > 1:
             detail = "may not specify more than 1 volume type per source"
             errors.append(forbidden(field_path, detail))
+    if not errors and not any_token_path:
+        _valid_projections.put(key, True)
     return errors
 
 

@@ -113,7 +113,7 @@ _EXACT_REQUEST: Final = k8s.table(
     k8s.text("allocationMode", k8s.enum("All", "ExactCount")),
     k8s.when("allocationMode", "All", k8s.optional("count", _NO_COUNT)),
     k8s.when("allocationMode", "ExactCount", k8s.number("count", k8s.POSITIVE)),
-    k8s.optional("tolerations", k8s.items(DEVICE_TOLERATION)),
+    k8s.items_of("tolerations", DEVICE_TOLERATION),
 )
 _REQUEST: Final = k8s.first(
     _one_kind_of_request,
@@ -259,5 +259,5 @@ _DEVICE_STATUS: Final = k8s.table(
 _CONSUMER: Final = k8s.requires("resource", "name", "uid")
 _STATUS: Final = k8s.table(
     k8s.optional("reservedFor", limited(256, _CONSUMER, key=unique_by("uid"))),
-    k8s.optional("devices", k8s.items(_DEVICE_STATUS)),
+    k8s.items_of("devices", _DEVICE_STATUS),
 )

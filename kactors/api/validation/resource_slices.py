@@ -234,8 +234,8 @@ _VERSION: Final = k8s.table(
 _ATTRIBUTE: Final = k8s.table(
     k8s.pointer("string", _STRING),
     k8s.pointer("version", _VERSION),
-    k8s.optional("strings", k8s.items(_STRING)),
-    k8s.optional("versions", k8s.items(_VERSION)),
+    k8s.items_of("strings", _STRING),
+    k8s.items_of("versions", _VERSION),
     _one_value,
 )
 _COUNTERS: Final = k8s.required(

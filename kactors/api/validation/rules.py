@@ -18,7 +18,8 @@ Example:
 """
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache
 from typing import Any, Final, TypeAlias
 
 from kactors.api import field_errors, names
@@ -29,6 +30,9 @@ Check: TypeAlias = Callable[[Any, str], Iterable[FieldError]]
 """A rule or a plain function: returns the errors of a value at a path."""
 _Options: TypeAlias = dict[str, Any]
 _Apply: TypeAlias = Callable[[Any, str, _Options, list[FieldError]], None]
+_Test: TypeAlias = Callable[[Any], object]
+_Step: TypeAlias = tuple[str, _Test | None, _Apply]
+_MAX_PLANS: Final = 256
 _SEEN: Final = "values seen in the innermost list"
 
 
@@ -37,14 +41,22 @@ class Rule:
 
     Attributes:
         apply: appends the errors of a value to a list, given its path and the options.
-        needs: a field without which the rule cannot fail, so that a table skips the call.
+        needs: a field without which the rule cannot fail.
+        accepts: for the rule of a single value, its test.
+        shortcut: for a row with at most one such rule, the field and the test.
+        parts: for a table, its rules, which an enclosing table applies itself.
+
+    All but `apply` only save calls: pods, nodes, leases and events are validated very often.
     """
 
-    __slots__ = ("apply", "needs")
+    __slots__ = ("accepts", "apply", "needs", "parts", "shortcut")
 
-    def __init__(self, apply: _Apply, needs: str = "") -> None:
+    def __init__(self, apply: _Apply, needs: str = "", accepts: _Test | None = None) -> None:
         self.apply = apply
         self.needs = needs
+        self.accepts = accepts
+        self.shortcut: tuple[str, _Test | None] = ("", None)
+        self.parts: Sequence[Rule] = ()
 
     def __call__(self, value: Any, path: str = "", /, **options: Any) -> list[FieldError]:
         """Return the errors of a value."""
@@ -55,17 +67,32 @@ class Rule:
 
 def table(*checks: Check) -> Rule:
     """Apply rules in order."""
-    rules = [check if isinstance(check, Rule) else using(check) for check in checks]
+    rules: list[Rule] = []
+    for check in checks:
+        rules += (check.parts or [check]) if isinstance(check, Rule) else [using(check)]
     if len(rules) == 1:
         return rules[0]
-    steps = [(rule.needs, rule.apply) for rule in rules]
+    has_rows = any(rule.needs for rule in rules)
+    # Most fields of most structs are absent, so the rules that apply are looked up by the keys.
+    plans: dict[tuple[str, ...], list[_Step]] = {}
 
     def apply(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
-        for needed, step in steps:
-            if not needed or needed in value:
+        keys = tuple(value) if has_rows else ()
+        if (steps := plans.get(keys)) is None:
+            if len(plans) >= _MAX_PLANS:
+                plans.clear()
+            steps = plans[keys] = _plan(rules, keys)
+        for name, accepts, step in steps:
+            if accepts is None or not ((inner := value.get(name)) and accepts(inner)):
                 step(value, path, options, errors)
 
-    return Rule(apply)
+    whole = Rule(apply)
+    whole.parts = rules
+    return whole
+
+
+def _plan(rules: Sequence[Rule], keys: tuple[str, ...]) -> list[_Step]:
+    return [(*rule.shortcut, rule.apply) for rule in rules if not rule.needs or rule.needs in keys]
 
 
 def first(*checks: Check) -> Rule:
@@ -88,37 +115,37 @@ def first(*checks: Check) -> Rule:
 
 def required(name: str, *checks: Check, detail: str = "", at: str | None = None) -> Rule:
     """Check a field that must not be absent, empty or zero (``+k8s:required``)."""
-    return Rule(_row(name, checks, at, missing=detail))
+    return _row(name, checks, at, missing=detail)
 
 
 def required_pointer(name: str, *checks: Check, detail: str = "", at: str | None = None) -> Rule:
     """Check a field that must be present, and may be empty, zero or false."""
-    return Rule(_row(name, checks, at, missing=detail, even_empty=True))
+    return _row(name, checks, at, missing=detail, even_empty=True)
 
 
 def optional(name: str, *checks: Check, at: str | None = None) -> Rule:
     """Check a field unless it is absent, empty or zero (``+k8s:optional``)."""
-    return Rule(_row(name, checks, at), name)
+    return _row(name, checks, at)
 
 
 def pointer(name: str, *checks: Check, at: str | None = None) -> Rule:
     """Check a field if it is present, even if it is empty, zero or false."""
-    return Rule(_row(name, checks, at, even_empty=True), name)
+    return _row(name, checks, at, even_empty=True)
 
 
 def text(name: str, *checks: Check, at: str | None = None) -> Rule:
     """Check a string field; an absent one is checked as an empty string."""
-    return Rule(_row(name, checks, at, even_empty=True, zero=""))
+    return _row(name, checks, at, even_empty=True, zero="")
 
 
 def number(name: str, *checks: Check) -> Rule:
     """Check a numeric field; an absent one is checked as 0."""
-    return Rule(_row(name, checks, None, even_empty=True, zero=0))
+    return _row(name, checks, None, even_empty=True, zero=0)
 
 
 def struct(name: str, *checks: Check, at: str | None = None) -> Rule:
     """Check a struct or map field; an absent one is checked as empty."""
-    return Rule(_row(name, checks, at, even_empty=True, zero={}))
+    return _row(name, checks, at, even_empty=True, zero={})
 
 
 def _row(
@@ -129,8 +156,9 @@ def _row(
     even_empty: bool = False,
     zero: object = None,
     missing: str | None = None,
-) -> _Apply:
-    check = table(*checks).apply if checks else None
+) -> Rule:
+    rule = table(*checks)
+    check = rule.apply
     shown = name if at is None else at
     suffix = f".{shown}" if shown else ""
 
@@ -139,12 +167,13 @@ def _row(
         if value is None:
             value = zero
         if value or (even_empty and value is not None):
-            if check is not None:
-                check(value, path + suffix if path else shown, options, errors)
+            check(value, path + suffix if path else shown, options, errors)
         elif missing is not None:
             errors.append(field_errors.required(path + suffix if path else shown, missing))
 
-    return apply
+    row = Rule(apply, name if zero is None and missing is None else "")
+    row.shortcut = name, rule.accepts if checks else bool
+    return row
 
 
 def requires(*fields: str) -> Rule:
@@ -224,6 +253,11 @@ def items(*checks: Check, indexed: bool = True) -> Rule:
     return Rule(apply)
 
 
+def items_of(name: str, *checks: Check) -> Rule:
+    """Abbreviate the `optional` row of a list with rules for its `items`."""
+    return optional(name, items(*checks))
+
+
 def unique(detail: str = "") -> Rule:
     """Refuse a value that this rule saw in an earlier item of the list (``+k8s:unique``).
 
@@ -243,7 +277,7 @@ def unique(detail: str = "") -> Rule:
 
 def max_items(limit: int, detail: str = "") -> Rule:
     """Limit the length of a list or map (``+k8s:maxItems``)."""
-    return _rule(
+    return satisfies(
         lambda values: len(values) <= limit,
         detail or (lambda path, values: field_errors.too_many(path, len(values), limit)),
     )
@@ -252,24 +286,21 @@ def max_items(limit: int, detail: str = "") -> Rule:
 # Single values. With a ``detail``, the error is an invalid value with this text.
 
 
-def _rule(test: Callable[[Any], object], error: str | Callable[[str, Any], FieldError]) -> Rule:
+def satisfies(test: _Test, error: str | Callable[[str, Any], FieldError]) -> Rule:
+    """Refuse a value for which a test is false, with a detail or a function of path and value."""
+
     def apply(value: Any, path: str, _: _Options, errors: list[FieldError]) -> None:
         if not test(value):
             errors.append(
                 invalid(path, value, error) if isinstance(error, str) else error(path, value)
             )
 
-    return Rule(apply)
-
-
-def satisfies(test: Callable[[Any], object], detail: str) -> Rule:
-    """Refuse a value for which a test is false."""
-    return _rule(test, detail)
+    return Rule(apply, accepts=test)
 
 
 def enum(*values: str, detail: str = "") -> Rule:
     """Allow only these values (``+k8s:enum``); the error lists them in this order."""
-    return _rule(
+    return satisfies(
         values.__contains__,
         detail or (lambda path, value: field_errors.not_supported(path, value, values)),
     )
@@ -277,23 +308,23 @@ def enum(*values: str, detail: str = "") -> Rule:
 
 def minimum(limit: int, detail: str = "") -> Rule:
     """Refuse a smaller number (``+k8s:minimum``)."""
-    return _rule(limit.__le__, detail or f"must be greater than or equal to {limit}")
+    return satisfies(limit.__le__, detail or f"must be greater than or equal to {limit}")
 
 
 def maximum(limit: int, detail: str = "") -> Rule:
     """Refuse a larger number (``+k8s:maximum``)."""
-    return _rule(limit.__ge__, detail or f"must be less than or equal to {limit}")
+    return satisfies(limit.__ge__, detail or f"must be less than or equal to {limit}")
 
 
 def between(low: int, high: int, detail: str = "") -> Rule:
     """Refuse a number outside of a range that includes both ends."""
     detail = detail or f"must be between {low} and {high}, inclusive"
-    return _rule(range(low, high + 1).__contains__, detail)
+    return satisfies(range(low, high + 1).__contains__, detail)
 
 
 def max_length(limit: int, detail: str = "") -> Rule:
     """Limit the characters of a string (``+k8s:maxLength``)."""
-    return _rule(
+    return satisfies(
         lambda value: len(value) <= limit,
         detail or (lambda path, _: field_errors.too_long(path, limit)),
     )
@@ -301,7 +332,7 @@ def max_length(limit: int, detail: str = "") -> Rule:
 
 def max_bytes(limit: int, detail: str = "") -> Rule:
     """Limit the bytes of a string (``+k8s:maxBytes``)."""
-    return _rule(
+    return satisfies(
         lambda value: len(value.encode()) <= limit,
         detail or (lambda path, _: field_errors.too_long(path, limit)),
     )
@@ -309,32 +340,33 @@ def max_bytes(limit: int, detail: str = "") -> Rule:
 
 def pattern(expression: str, detail: str) -> Rule:
     """Refuse a string that a regular expression does not match; it is compiled on first use."""
-    return _rule(lambda value: re.fullmatch(expression, value), detail)
+    return satisfies(lambda value: re.fullmatch(expression, value), detail)
 
 
 def not_empty(detail: str = "") -> Rule:
     """Report an empty list item or `pointer` as a missing value."""
-    return _rule(bool, lambda path, _: field_errors.required(path, detail))
+    return satisfies(bool, lambda path, _: field_errors.required(path, detail))
 
 
 def forbidden(detail: str) -> Rule:
     """Refuse every value as forbidden (``+k8s:forbidden``)."""
-    return _rule(lambda _: False, lambda path, _: field_errors.forbidden(path, detail))
+    return satisfies(lambda _: False, lambda path, _: field_errors.forbidden(path, detail))
 
 
 def rejected(detail: str) -> Rule:
     """Refuse every value as invalid; unlike `forbidden`, the error shows the value."""
-    return _rule(lambda _: False, detail)
+    return satisfies(lambda _: False, detail)
 
 
 def formatted(find_faults: Callable[[Any], Iterable[str]]) -> Rule:
     """Report each fault that a function of `kactors.api.names` finds (``+k8s:format``)."""
+    accepts = lru_cache(maxsize=4096)(lambda value: not find_faults(value))
 
     def apply(value: Any, path: str, _: _Options, errors: list[FieldError]) -> None:
-        for fault in find_faults(value):
-            errors.append(invalid(path, value, fault))  # noqa: PERF401 - cheaper without faults
+        if not accepts(value):
+            errors += [invalid(path, value, fault) for fault in find_faults(value)]
 
-    return Rule(apply)
+    return Rule(apply, accepts=accepts)
 
 
 DNS_LABEL: Final = formatted(names.is_dns1123_label)

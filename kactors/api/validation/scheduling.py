@@ -82,14 +82,15 @@ _TAINT: Final = k8s.table(
 def validate_taints(taints: Sequence[Object], path: str) -> list[FieldError]:
     """Return what is wrong with the taints of a node."""
     errors = []
-    pairs = [(taint.get("key") or "", taint.get("effect") or "") for taint in taints]
+    seen = []
     for index, taint in enumerate(taints):
         errors += _TAINT(taint, f"{path}[{index}]")
-        if pairs[index] in pairs[:index]:
+        if (pair := (taint.get("key") or "", taint.get("effect") or "")) in seen:
             error = duplicate(f"{path}[{index}]", as_internal("core.Taint", taint))
             errors.append(
                 attrs.evolve(error, detail="taints must be unique by key and effect pair")
             )
+        seen.append(pair)
     return errors
 
 
@@ -175,7 +176,7 @@ _NODE_EXPRESSION: Final = k8s.table(
     ),
     selector_operator(*SET_OPERATORS, "Gt", "Lt"),
     k8s.text("key", k8s.LABEL_KEY),
-    k8s.unless("any_node_value", k8s.optional("values", k8s.items(k8s.LABEL_VALUE))),
+    k8s.unless("any_node_value", k8s.items_of("values", k8s.LABEL_VALUE)),
 )
 _ONE_NODE: Final = (
     "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
@@ -184,12 +185,12 @@ _NODE_FIELD: Final = k8s.table(
     k8s.first(selector_operator("In", "NotIn"), _single_value(_ONE_NODE)),
     k8s.first(
         k8s.text("key", k8s.enum("metadata.name", detail="not a valid field selector key")),
-        k8s.optional("values", k8s.items(k8s.DNS_SUBDOMAIN)),
+        k8s.items_of("values", k8s.DNS_SUBDOMAIN),
     ),
 )
 _NODE_TERM: Final = k8s.table(
-    k8s.optional("matchExpressions", k8s.items(_NODE_EXPRESSION)),
-    k8s.optional("matchFields", k8s.items(_NODE_FIELD)),
+    k8s.items_of("matchExpressions", _NODE_EXPRESSION),
+    k8s.items_of("matchFields", _NODE_FIELD),
 )
 NODE_SELECTOR: Final = k8s.required(
     "nodeSelectorTerms", k8s.items(_NODE_TERM), detail="must have at least one node selector term"
@@ -213,14 +214,14 @@ _POD_TERM: Final = k8s.table(
     k8s.text("topologyKey", k8s.LABEL_KEY),
 )
 _POD_AFFINITY: Final = k8s.table(
-    k8s.optional(REQUIRED, k8s.items(_POD_TERM)),
-    k8s.optional(PREFERRED, k8s.items(_WEIGHT, k8s.struct("podAffinityTerm", _POD_TERM))),
+    k8s.items_of(REQUIRED, _POD_TERM),
+    k8s.items_of(PREFERRED, _WEIGHT, k8s.struct("podAffinityTerm", _POD_TERM)),
 )
 AFFINITY: Final = k8s.table(
     k8s.optional(
         "nodeAffinity",
         k8s.pointer(REQUIRED, NODE_SELECTOR),
-        k8s.optional(PREFERRED, k8s.items(_WEIGHT, _PREFERENCE)),
+        k8s.items_of(PREFERRED, _WEIGHT, _PREFERENCE),
     ),
     k8s.optional("podAffinity", _POD_AFFINITY),
     k8s.optional("podAntiAffinity", _POD_AFFINITY),

@@ -61,7 +61,7 @@ def host_sysctl_fault(name: str, spec: Object) -> str:
 
 
 def validate_operating_system(
-    spec: Object, containers: Iterable[tuple[str, Object]], path: str
+    spec: Object, path: str, containers: Iterable[tuple[str, Object]]
 ) -> list[FieldError]:
     """Return errors for fields that the pod's operating system does not support.
 
@@ -123,7 +123,7 @@ def _user_faults(name: str) -> list[str]:
 
 
 def validate_host_processes(
-    spec: Object, containers: Iterable[tuple[str, Object]], path: str
+    spec: Object, path: str, containers: Iterable[tuple[str, Object]]
 ) -> list[FieldError]:
     """Return what is wrong with HostProcess containers of a Windows pod."""
     of_pod = _host_process(spec)
@@ -153,8 +153,8 @@ def validate_host_processes(
 
 
 def _host_process(holder: Object) -> bool | None:
-    options = (holder.get("securityContext") or {}).get("windowsOptions") or {}
-    host_process: bool | None = options.get("hostProcess")
+    options = (context := holder.get("securityContext")) and context.get("windowsOptions")
+    host_process: bool | None = options.get("hostProcess") if options else None
     return host_process
 
 
@@ -263,7 +263,7 @@ POD_SECURITY: Final = k8s.table(
     k8s.pointer("fsGroup", USER_OR_GROUP_ID),
     k8s.pointer("runAsUser", USER_OR_GROUP_ID),
     k8s.pointer("runAsGroup", USER_OR_GROUP_ID),
-    k8s.optional("supplementalGroups", k8s.items(USER_OR_GROUP_ID)),
+    k8s.items_of("supplementalGroups", USER_OR_GROUP_ID),
     k8s.using(_shared_processes, "spec"),
     k8s.optional("sysctls", _SYSCTLS),
     k8s.pointer("fsGroupChangePolicy", k8s.enum("Always", "OnRootMismatch")),

@@ -135,7 +135,7 @@ def _families(spec: Object, _: str, old_spec: Object) -> list[FieldError]:
 
 
 _FAMILIES: Final = k8s.table(
-    k8s.optional("ipFamilies", k8s.items(k8s.enum(IPV4, IPV6), k8s.unique())),
+    k8s.items_of("ipFamilies", k8s.enum(IPV4, IPV6), k8s.unique()),
     k8s.pointer("ipFamilyPolicy", k8s.enum("PreferDualStack", "RequireDualStack", "SingleStack")),
 )
 _NOT_FOR_EXTERNAL_NAME: Final = k8s.forbidden("may not be set for ExternalName services")
@@ -192,13 +192,13 @@ _HEALTH_CHECK_PORT: Final = k8s.first(
 _SPEC: Final = k8s.table(
     k8s.when("type", "ExternalName", _EXTERNAL_NAME, otherwise=_HAS_PORTS),
     k8s.when("type", _WITH_NODE_PORTS, k8s.when("clusterIP", "None", _not_headless)),
-    k8s.optional("ports", k8s.items(_PORT)),
+    k8s.items_of("ports", _PORT),
     k8s.optional("selector", validate_labels),
     _AFFINITY,
     k8s.when("type", "ExternalName", otherwise=k8s.using(_families, "old_spec")),
-    k8s.optional("externalIPs", k8s.items(k8s.using(_external_address, "old_spec"))),
+    k8s.items_of("externalIPs", k8s.using(_external_address, "old_spec")),
     k8s.required("type", k8s.enum("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")),
-    k8s.when("type", "ClusterIP", k8s.optional("ports", k8s.items(_NO_NODE_PORT))),
+    k8s.when("type", "ClusterIP", k8s.items_of("ports", _NO_NODE_PORT)),
     k8s.optional("ports", _unique_ports),
     k8s.using(_source_ranges, "annotations", "old"),
     k8s.when("type", "LoadBalancer", otherwise=_NO_ALLOCATION),

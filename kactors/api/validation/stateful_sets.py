@@ -113,9 +113,7 @@ _SPEC: Final = k8s.table(
         k8s.text("whenScaled", k8s.enum("Retain", "Delete")),
     ),
     # Immutable fields are not checked again: older StatefulSets may have errors in them.
-    k8s.unless(
-        "is_update", k8s.optional("volumeClaimTemplates", k8s.items(k8s.struct("spec", CLAIM_SPEC)))
-    ),
+    k8s.unless("is_update", k8s.items_of("volumeClaimTemplates", k8s.struct("spec", CLAIM_SPEC))),
     k8s.non_negative("replicas", "minReadySeconds"),
     k8s.optional("ordinals", k8s.non_negative("start")),
     k8s.unless("is_update", k8s.optional("serviceName", k8s.DNS_LABEL)),

@@ -190,7 +190,7 @@ _NODE_DRIVER: Final = k8s.table(
     k8s.text("name", k8s.unique()),
     k8s.optional("topologyKeys", _TOPOLOGY_KEYS, at=""),
 )
-validate_csi_node: Final = k8s.optional("spec", k8s.optional("drivers", k8s.items(_NODE_DRIVER)))
+validate_csi_node: Final = k8s.optional("spec", k8s.items_of("drivers", _NODE_DRIVER))
 
 
 def validate_csi_node_update(new: Object, old: Object) -> list[FieldError]:
@@ -221,7 +221,7 @@ validate_csi_driver: Final = k8s.struct(
     k8s.required_pointer("podInfoOnMount"),
     k8s.required_pointer("storageCapacity"),
     k8s.pointer("fsGroupPolicy", k8s.enum("File", "None", "ReadWriteOnceWithFSType")),
-    k8s.optional("tokenRequests", k8s.items(_TOKEN_REQUEST)),
+    k8s.items_of("tokenRequests", _TOKEN_REQUEST),
     k8s.optional(
         "volumeLifecycleModes", k8s.items(k8s.enum("Persistent", "Ephemeral"), indexed=False)
     ),

@@ -46,9 +46,11 @@ def single_source(
         always: the source that is allowed in addition to another one.
     """
     errors: list[FieldError] = []
-    present = [name for name in sources if name in volume]
+    present = [name for name in volume if name in sources]
+    if len(present) > 1:
+        present.sort(key=list(sources).index)
     for name in present:
-        if name in {present[0], always}:
+        if name in (present[0], always):
             shown = "persistentDisk" if name == "gcePersistentDisk" else name
             errors += sources[name](volume[name], f"{path}.{shown}")
         else:

@@ -54,6 +54,8 @@ def validate_volumes(
         of_pod: whether the volumes belong to a pod, not to a template.
         any_token_path: accept token paths that leave the volume.
     """
+    if not volumes:
+        return {}, []
     valid: dict[str, Object] = {}
     errors: list[FieldError] = []
     claims = [f"{pod_name}-{volume.get('name') or ''}" for volume in volumes
@@ -98,7 +100,7 @@ def _size_limit(amount: str, path: str) -> list[FieldError]:
 
 
 _DEFAULT_MODE: Final = k8s.pointer("defaultMode", FILE_MODE)
-_KEYS: Final = k8s.optional("items", k8s.items(KEY_TO_PATH))
+_KEYS: Final = k8s.items_of("items", KEY_TO_PATH)
 _SECRET: Final = k8s.pointer("secretRef", k8s.required("name"))
 _SOURCES: Final[Mapping[str, k8s.Check]] = {
     "emptyDir": k8s.optional("sizeLimit", _size_limit),

@@ -211,7 +211,7 @@ MATCH_POLICY: Final = k8s.enum("Equivalent", "Exact")
 REINVOCATION_POLICY: Final = k8s.enum("IfNeeded", "Never")
 _OPERATION: Final = k8s.enum("*", "CONNECT", "CREATE", "DELETE", "UPDATE")
 RULES: Final = k8s.items(
-    k8s.optional("resourceNames", k8s.items(k8s.PATH_SEGMENT, k8s.unique())),
+    k8s.items_of("resourceNames", k8s.PATH_SEGMENT, k8s.unique()),
     k8s.required("operations", wildcard_alone("operations"), k8s.items(_OPERATION)),
     k8s.required("apiGroups", wildcard_alone("API groups")),
     k8s.required("apiVersions", wildcard_alone("API versions"), k8s.items(k8s.not_empty())),
@@ -254,7 +254,7 @@ _WEBHOOK: Final = k8s.table(
     ),
     k8s.unless("any_name", k8s.optional("name", k8s.unique())),
 )
-_WEBHOOKS: Final = k8s.optional("webhooks", k8s.items(_WEBHOOK))
+_WEBHOOKS: Final = k8s.items_of("webhooks", _WEBHOOK)
 
 
 def _api_service_name(service: Object, _: str) -> list[FieldError]:
