@@ -64,8 +64,8 @@ class Installation:
         self.notes: list[str] = []
         self._command = command
         own, workload = self._read_deployment(deployment) if deployment else ((), None)
-        self._namespace = (workload and namespace_of(workload)) or "default"
         manifests = [*own, *self._read(paths)]
+        self._namespace = "default" if workload is None else _home_of(workload, manifests)
         self.definitions = {
             (obj["spec"].get("group"), obj["spec"]["names"].get("kind")): obj
             for obj in manifests
@@ -347,6 +347,19 @@ def _each_once(*objects: Object) -> tuple[Object, ...]:
     for obj in objects:
         firsts.setdefault((kind_of(obj), namespace_of(obj), name_of(obj)), obj)
     return tuple(firsts.values())
+
+
+def _home_of(workload: Object, manifests: Sequence[Object]) -> str:
+    """Return the namespace of a Deployment; ``helm template`` may write it only into bindings."""
+    account = field(workload, "spec", "template", "spec", "serviceAccountName")
+    bound = (
+        subject["namespace"]
+        for binding in manifests
+        if kind_of(binding) in _BINDINGS
+        for subject in binding.get("subjects") or ()
+        if subject.get("name") == account and subject.get("namespace")
+    )
+    return namespace_of(workload) or next(bound, "default")
 
 
 def _pod_spec(workload: Object) -> Object | None:

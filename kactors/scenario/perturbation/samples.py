@@ -31,6 +31,8 @@ _COMPOUND_COUNT: Final = re.compile(
 _MEMBERS: Final = ("brokers", "members", "nodes")
 _SWITCH: Final = re.compile(r"(enable|disable)d?|enable[A-Z]\w*|\w+Enabled")
 _VOLUME: Final = re.compile(r"storage|size|capacity|(storage|volume|disk|data)(Size|Capacity)")
+#: A size as a plain number, whose unit is in the name.
+_VOLUME_UNITS: Final = re.compile(r"(size|storage|volume|disk)(Size|Request)?(Bytes|[MG]i?[Bb]?)")
 _QUANTITY: Final = re.compile(r"(\d+)([MGT]i?)")
 #: Parts of pods and claims that a resource passes on; their fields are not the operator's own.
 _PASSED_ON: Final = ("affinity", "containers", "emptyDir", "initContainers", "limits", "override")
@@ -226,6 +228,8 @@ def changes_of(resource: Object) -> list[_Change]:
             and (size := _QUANTITY.fullmatch(value))
         ):
             volumes.append(_Change("larger", path, (f"{2 * int(size[1])}{size[2]}",)))
+        elif type(value) is int and value > 0 and _VOLUME_UNITS.fullmatch(key):
+            volumes.append(_Change("larger", path, (2 * value,)))
         elif isinstance(value, str) and value and key.lower().endswith("image") and len(path) == 2:
             # Another registry, because operators read versions from tags.
             images.append(

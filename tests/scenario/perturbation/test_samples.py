@@ -19,7 +19,7 @@ def test_changes_follow_from_the_names_of_fields() -> None:
         "image": "example/db:4.4",
         "replsets": [{"size": 3, "arbiter": {"enabled": False, "size": 1}}],
         "sharding": {"enabled": True, "minReplicas": 1},
-        "volume": {"storage": "3Gi"},
+        "volume": {"storage": "3Gi", "sizeGb": 5, "storageRequestBytes": 100, "maxBytes": 7},
         "resources": {"limits": {"storage": "1Gi"}},
         "nodes": [{"id": 1}, {"id": 2}],
         "port": 3,
@@ -28,6 +28,8 @@ def test_changes_follow_from_the_names_of_fields() -> None:
 
     assert changes == [
         ("volume.storage", ("6Gi",)),
+        ("volume.sizeGb", (10,)),
+        ("volume.storageRequestBytes", (200,)),
         ("replsets.0.arbiter.enabled", (True, False, True)),
         ("sharding.enabled", (False, True)),
         ("replsets.0.size", (5, 4)),
@@ -40,6 +42,21 @@ def test_changes_follow_from_the_names_of_fields() -> None:
 def test_only_the_secrets_that_samples_name_are_installed(deploy: Path) -> None:
     objects = Installation("./manager", [str(deploy)]).objects
     assert [obj["metadata"]["name"] for obj in objects if obj["kind"] == "Secret"] == ["db-admins"]
+
+
+def test_a_deployment_without_a_namespace_goes_where_it_has_its_rights(deploy: Path) -> None:
+    file = deploy / "operator.yaml"
+    binding = """---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: operator}
+subjects: [{kind: ServiceAccount, name: operator, namespace: charts}]
+"""
+    file.write_text(file.read_text().replace(", namespace: system", "") + binding)
+    installation = Installation("./manager", [str(deploy)], str(file))
+
+    assert installation.program().pod == "charts/operator-pod"
+    assert not any("all rights" in note for note in installation.notes)
 
 
 def test_manifests_are_read_as_kubectl_reads_them(tmp_path: Path) -> None:
