@@ -65,7 +65,8 @@ class Cluster:
         process_type = RealTimeProcess if self.real_time else TracedProcess
         for name in self.nodes:
             host = self.world.add_host(name)
-            process = process_type(host.machine, settings.command, settings.folder / name)
+            machine = self.world.simulation.hosts[name]
+            process = process_type(machine, settings.command, settings.folder / name)
             self.processes.append(process)
             host.deploy(partial(Node, self, process), _ACTOR)
         for name, make in SERVICES.items():
