@@ -339,7 +339,7 @@ def _run(
                     if number:
                         record.baseline = result.records[0].baseline
                     result.records.append(record)
-                    tell = partial(_tell, shown, number * workload.pods)
+                    tell = partial(_update_progress, shown, number * workload.pods)
                     problems = run_workload(
                         record, tell, seed=seed, masters=masters, settings=settings
                     )
@@ -352,7 +352,7 @@ def _run(
     return session
 
 
-def _tell(shown: Progress, before: int, count: int) -> None:
+def _update_progress(shown: Progress, before: int, count: int) -> None:
     """Update the progress with the scheduled pods of this round."""
     shown.advance(before + count - shown.done)
 

@@ -119,7 +119,7 @@ def compare(
 
 
 def _show(comparison: Comparison) -> None:
-    """Print a comparison, for people; equal differences of several objects in one place."""
+    """Print a comparison; equal differences of several objects are grouped."""
     verdict = (
         "INTERRUPTED" if not comparison.complete else "alike" if comparison.alike else "DIFFERENT"
     )
@@ -130,7 +130,7 @@ def _show(comparison: Comparison) -> None:
             click.echo(f"  {name}: {outcome.verdict}, {times}")
     objects: dict[tuple[str, str, str], list[str]] = {}
     for difference in comparison.differences:
-        key = (difference.field, _text(difference.ours), _text(difference.theirs))
+        key = (difference.field, _value_text(difference.ours), _value_text(difference.theirs))
         objects.setdefault(key, []).append(difference.what)
     for (field, ours, theirs), names in objects.items():
         more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
@@ -138,7 +138,7 @@ def _show(comparison: Comparison) -> None:
         click.echo(f"    {field or 'number'}: built-in {ours}, programs {theirs}")
 
 
-def _text(value: Any) -> str:
-    """Return a value for people; it may be long."""
+def _value_text(value: Any) -> str:
+    """Return a value as text, which may be long."""
     text = "none" if value is None else value if isinstance(value, str) else json.dumps(value)
     return text if len(text) <= _LONG else f"{text[:_LONG]}..."

@@ -103,7 +103,7 @@ def hunt(
 
     def at_once(group: Group, run: Run) -> None:
         if failures.add(run):
-            _tell(run, Path(group.name), failures, images)
+            _announce_failure(run, Path(group.name), failures, images)
 
     def add(run: Run) -> None:
         failure = campaign.add(run)
@@ -148,8 +148,8 @@ def _groups(files: Sequence[Path], seeds: Sequence[int], size: int) -> Iterator[
                 yield Group(str(path), (str(path),), alike[first : first + size])
 
 
-def _tell(run: Run, path: Path, files: FailureFiles, images: Sequence[str]) -> None:
-    """Say that a new failure was found, and how to repeat it."""
+def _announce_failure(run: Run, path: Path, files: FailureFiles, images: Sequence[str]) -> None:
+    """Print that a new failure was found, and how to repeat it."""
     from kactors.scenario.shipped import replay_command
 
     file = files.found[run.scenario, run.signature][1]

@@ -54,7 +54,7 @@ resume_option: Final = click.option(
 
 
 def hunting_options(*time_limit: str) -> Callable[[CommandT], CommandT]:
-    """Return the options of every command with many runs, given to it as ``hunting``.
+    """Return the options of commands with many runs, passed to the command as ``hunting``.
 
     Args:
         time_limit: names of the option that limits the time. Default: ``--time-limit``.
@@ -80,7 +80,7 @@ def hunting_options(*time_limit: str) -> Callable[[CommandT], CommandT]:
 
 @attrs.frozen
 class Group:
-    """Runs that one process makes, one after the other, since they share work.
+    """Runs that one process executes in sequence, because they share work.
 
     Attributes:
         name: the name of the runs in messages.
@@ -129,13 +129,13 @@ class Hunting:
         return not self.interrupted and not self.lost
 
     def number_of(self, schedules: int) -> int:
-        """Return how many schedules to run: without end if only the time is limited."""
+        """Return the number of schedules to run; unlimited if only the time is limited."""
         source = click.get_current_context().get_parameter_source("schedules")
         is_default = source is ParameterSource.DEFAULT
         return _UNLIMITED if is_default and self.until < inf else schedules
 
     def group_size(self, runs: int, most: int) -> int:
-        """Return how many runs a process makes, so that no core is idle for long in the end."""
+        """Return the number of runs for each process, so that no core idles long at the end."""
         return max(1, min(most, runs // (_GROUPS_EACH * cores_of(self.jobs))))
 
     def make_runs(
@@ -152,7 +152,7 @@ class Hunting:
         preload: Sequence[str] = (),
         at_once: Callable[[Group, T], object] = lambda _group, _result: None,
     ) -> None:
-        """Make runs in the workers, until they are done, one is enough, time is up, or Ctrl-C.
+        """Execute runs in the workers until all are done, one suffices, time is up, or Ctrl-C.
 
         A run whose worker has died is made once more, by itself.
 
@@ -201,7 +201,7 @@ class Hunting:
             raise click.exceptions.Exit(2) from None
 
     def write(self, campaign: Campaign, body: Any, text: Callable[[], object]) -> None:
-        """Write the result in all forms that were asked for.
+        """Write the result in all requested formats.
 
         Args:
             body: the object for JSON.
@@ -251,7 +251,7 @@ class _Runs(Generic[T]):
         self._expected = 0
 
     def series(self) -> Iterator[tuple[tuple[Any, ...], int]]:
-        """Yield the arguments for each group, and how many results there will be.
+        """Yield the arguments for each group, with its number of results.
 
         Runs that the journal has are left out. The second time, those are yielded that were lost,
         each by itself.
@@ -279,7 +279,7 @@ class _Runs(Generic[T]):
                 yield (*group.arguments, tuple(left)), self._results * len(left)
 
     def take(self, done: Done[T], then: str) -> int:
-        """Take a result, or the death of a worker, and say what follows from that.
+        """Handle a result or the death of a worker.
 
         Return how many runs are done since the last time.
         """
@@ -309,7 +309,7 @@ class _Runs(Generic[T]):
             self.ended = result is not None and self._add(result) is True
 
     def add_rest(self) -> None:
-        """Add the results that still wait for earlier ones, which will not come."""
+        """Add the results that wait for earlier ones which will never arrive."""
         for index in sorted(self._early):
             self._expected = index
             self._add_ready()

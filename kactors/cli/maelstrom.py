@@ -285,7 +285,7 @@ def maelstrom(
     folder = context.with_resource(writable_directory(store))
     first = Settings(
         workload=workload,
-        command=(_found(program), *args),
+        command=(_find_program(program), *args),
         folder=folder.resolve(),
         node_count=node_count,
         concurrency=_concurrency(concurrency, node_count),
@@ -373,7 +373,7 @@ def as_json(campaign: Campaign, outcome: MaelstromOutcome | None, wall_s: float)
     }
 
 
-def _found(program: str) -> str:
+def _find_program(program: str) -> str:
     """Return the path of a program: a local file, or a command.
 
     Raises:

@@ -258,7 +258,7 @@ def _told(
     perturbed: Perturbed,
     result: Outcome | Death,
 ) -> None:
-    """Display the progress; a run of another workload than the first one says which."""
+    """Display the progress, with the workload's name unless it is the first one."""
     from kactors.evidence.forked_process import Death
 
     if isinstance(result, Death):
@@ -284,7 +284,7 @@ class _Saver:
     names: dict[tuple[str, ...], str] = attrs.Factory(dict)
 
     def save_at_once(self, finding: Found) -> None:
-        """Save a new finding, and say so."""
+        """Save a new finding, and print a message."""
         file = self.save(finding)
         click.echo(f"  found: {finding.outcome.violations[0].text}", err=True)
         if file is not None:

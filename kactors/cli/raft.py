@@ -354,7 +354,7 @@ def as_json(
 
 
 def _ranges(numbers: Iterable[int]) -> list[list[int]]:
-    """Return ``[first, behind the last]`` of numbers without a gap."""
+    """Return the ranges of consecutive numbers as ``[start, stop]`` pairs."""
     places = count()
     runs = (list(run) for _, run in groupby(sorted(numbers), lambda number: number - next(places)))
     return [[run[0], run[-1] + 1] for run in runs]

@@ -79,7 +79,7 @@ class Conversation:
         self._answered(request, status)
         if status == _SWITCHING:
             self._mark_upgraded()
-        elif _lasts(request):
+        elif _is_stream(request):
             self._pending.popleft()
 
     def on_message_complete(self) -> None:
@@ -92,7 +92,7 @@ class Conversation:
         self._pending.clear()
 
 
-def _lasts(request: Request) -> bool:
+def _is_stream(request: Request) -> bool:
     """Return whether the response is a stream: a watch, or a followed log."""
     path, _, query = request.target.partition("?")
     lasting = ("watch=true", "watch=1", "follow=true", "follow=1")

@@ -77,11 +77,11 @@ class History:
             "resource": change.resource,
             "namespace": change.namespace,
             "name": change.name,
-            "who": self._who(change),
+            "who": self._author_of(change),
             "paths": paths,
         }
 
-    def _who(self, change: Change) -> str:
+    def _author_of(self, change: Change) -> str:
         """Return the user who made a change, or else the component that is responsible for it."""
         author = None if self._records is None else self._records.author(change)
         return who(change) if author is None else author_text(author).removeprefix("the ")

@@ -182,7 +182,7 @@ INCIDENTS: Final = (
 )  # fmt: skip
 
 
-def _healthy() -> Scenario:
+def _healthy_cluster() -> Scenario:
     """Return the cluster that all incidents begin with."""
     web = deployment("web", 6, strategy={"type": "Recreate"},
                      container={"resources": {"requests": {"cpu": "200m"}}})  # fmt: skip
@@ -210,15 +210,15 @@ def incident_numbered(number: str) -> Incident:
 
 
 def rehearsal(number: str) -> Opening:
-    """Return the cluster of an incident, which breaks it. Raises: as `incident_numbered`."""
+    """Return the cluster of an incident, with its fault. Raises: as `incident_numbered`."""
     from kactors.play.opening import Opening
 
     incident = incident_numbered(number)
-    return Opening(_healthy(), incident=incident, notes=(incident.symptom,))
+    return Opening(_healthy_cluster(), incident=incident, notes=(incident.symptom,))
 
 
 def standing(played: PlayedCluster, *, tell: bool = False) -> dict[str, Any]:
-    """Return how the incident stands; what it was is told when it is mended, or if asked.
+    """Return the status of an incident; its cause once it is repaired, or if requested.
 
     Raises:
         CannotPlay: no incident is being rehearsed.

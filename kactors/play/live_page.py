@@ -60,7 +60,7 @@ class _Clock:
 
 
 class LiveObjects:
-    """The objects of a live cluster, as watches tell them.
+    """The objects of a live cluster, kept up to date by watches.
 
     Args:
         on_change: called with each change after the first list.

@@ -81,20 +81,20 @@ def opened(source: str) -> Opening:
 
 
 def with_storm(opening: Opening) -> Opening:
-    """Return the same with random faults."""
+    """Return a copy with random faults."""
     scenario = opening.scenario
     stormy = attrs.evolve(scenario, faults=Storm(), chaos_s=max(scenario.chaos_s, _STORM_S))
     return attrs.evolve(opening, scenario=stormy)
 
 
 def with_release(opening: Opening, kubernetes: str) -> Opening:
-    """Return the same with another release of Kubernetes."""
+    """Return a copy with another release of Kubernetes."""
     topology = attrs.evolve(opening.scenario.topology, kubernetes=kubernetes)
     return attrs.evolve(opening, scenario=attrs.evolve(opening.scenario, topology=topology))
 
 
 def with_images(opening: Opening, images: Sequence[str]) -> Opening:
-    """Return the same with real containers for the images at these paths."""
+    """Return a copy with real containers for the images at these paths."""
     return attrs.evolve(opening, scenario=attrs.evolve(opening.scenario, images=images))
 
 

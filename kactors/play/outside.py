@@ -44,7 +44,7 @@ class Outside:
         """Connect a new client to a healthy apiserver."""
         machine = self._cluster.world.hosts[ADMIN_HOST].machine
         connection = _Connection(
-            self._master(number), partial(self._send_to_client, number), self._answered
+            self._healthy_master(number), partial(self._send_to_client, number), self._answered
         )
         self._connections[number] = connection
         machine.spawn(connection.run, name=f"client {number}")
@@ -74,7 +74,7 @@ class Outside:
                 del self._connections[number]
             self._emit(number, data)
 
-    def _master(self, number: int) -> str:
+    def _healthy_master(self, number: int) -> str:
         """Return a master whose apiserver responds and whose etcd member knows a leader."""
         observer = self._cluster.observer
         with_leader = {

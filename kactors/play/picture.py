@@ -58,7 +58,7 @@ class Picture:
                 self._nodes[change.name] = "n" if not ready else "c" if cordoned else "u"
 
     def whole(self) -> dict[str, Any]:
-        """Return everything, for a page that was just opened."""
+        """Return the complete state, for a newly opened page."""
         played = self._played
         truth, environment = played.environment.truth, played.environment
         topology = played.scenario.topology

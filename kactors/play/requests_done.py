@@ -157,7 +157,7 @@ def _step_for_request(done: Done, target: Place) -> Step | None:
     body: Any = decode_request(body_of(request))
     if target.subresource == "scale":
         return _scale_step(target, body["spec"]["replicas"], at_s)
-    return Apply((_wanted(body, target),), at_s=at_s) if not target.subresource else None
+    return Apply((_manifest_in(body, target),), at_s=at_s) if not target.subresource else None
 
 
 def _patch_step(target: Place, body: Any, media_type: str, at_s: float) -> Step:
@@ -171,7 +171,7 @@ def _patch_step(target: Place, body: Any, media_type: str, at_s: float) -> Step:
             case {"unschedulable": None | False}:
                 return Uncordon(target.name, at_s=at_s)
     if media_type == _APPLY:
-        return Apply((_wanted(body, target),), at_s=at_s)
+        return Apply((_manifest_in(body, target),), at_s=at_s)
     return Patch(
         target.name,
         kind=target.resource,
@@ -190,7 +190,7 @@ def _scale_step(target: Place, replicas: int, at_s: float) -> Scale:
     )
 
 
-def _wanted(body: Object, target: Place) -> Object:
+def _manifest_in(body: Object, target: Place) -> Object:
     """Return the manifest in a request body, without fields that the server sets."""
     metadata = {key: value for key, value in body["metadata"].items() if key not in _WRITTEN}
     if target.namespace:

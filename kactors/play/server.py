@@ -72,7 +72,7 @@ class PlayServer:
         self._opened = 0
         self._last_message = ""
         self._token = TokenAuthority.from_seed(beginning_of(seed)).for_user(admin_user())
-        self.worlds = Worlds(self._take)
+        self.worlds = Worlds(self._handle_frame)
         self._page = PageServer(self.command)
         directory.make()
         self._check_free()
@@ -178,7 +178,7 @@ class PlayServer:
             with trio.move_on_after(1, shield=True), suppress(StreamError):
                 await stream.aclose()
 
-    def _take(self, frame: Frame) -> None:
+    def _handle_frame(self, frame: Frame) -> None:
         """Handle a message of the simulation."""
         match frame["kind"]:
             case "data":
@@ -232,10 +232,10 @@ class PlayServer:
         """
         match name:
             case "back":
-                return await self._back(**arguments)
+                return await self._rewind(**arguments)
             case "rehearse":
                 incident = incident_numbered(str(arguments.get("number", "0")))
-                await self._back(to_s=0.0)
+                await self._rewind(to_s=0.0)
                 await self.worlds.ask("rehearse", {"name": incident.name})
                 return incident.symptom
             case "logs":
@@ -260,7 +260,7 @@ class PlayServer:
         answer = b"".join([data async for data in receive])
         return answer.partition(b"\r\n\r\n")[2].decode("utf-8", "replace")
 
-    async def _back(self, seconds: float | None = None, to_s: float | None = None) -> Any:
+    async def _rewind(self, seconds: float | None = None, to_s: float | None = None) -> Any:
         """Set the time back, by a number of seconds or to a given time."""
         worlds = self.worlds
         await worlds.ready.wait()

@@ -115,7 +115,7 @@ class Worlds:
                 self.begins = self.begins or self.snapshots[-1]
                 self.snapshots.sort(key=lambda snapshot: snapshot.at_ns)
                 self._copied.set()
-                await self._thin()
+                await self._thin_snapshots()
             case "failed":
                 self._lost(frame["text"])
             case "input":
@@ -131,7 +131,7 @@ class Worlds:
                     self.ready.set()
                 self._take(frame)
 
-    async def _thin(self) -> None:
+    async def _thin_snapshots(self) -> None:
         """End surplus snapshots, so that older ones are further apart."""
         while len(self.snapshots) > self._snapshots_max:
             snapshots, now_ns = self.snapshots, self.snapshots[-1].at_ns + NANOSECONDS

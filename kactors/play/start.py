@@ -20,7 +20,7 @@ def play(
     opened: Callable[[Opened], None],
     until: Callable[[PlayServer], Awaitable[Any]],
 ) -> None:
-    """Play a cluster until ``until`` returns.
+    """Run an interactive simulated cluster until ``until`` returns.
 
     Args:
         directory: the directory for the kubeconfig.

@@ -116,7 +116,7 @@ class _World:
                 {"kind": "ready", "picture": self.picture.whole() | self._pace_state()}
             )
             self._pace.anchor(monotonic(), self.played.now_ns)
-            self._follow()
+            self._start_recording_changes()
             gc.collect()
             self._keep_snapshot()
             if (incident := self._settings.opening.incident) is not None and not self._taken:
@@ -144,7 +144,7 @@ class _World:
             now_s, played.now_ns, waits=played.waits(), connections=played.connections
         )
         runs = goal > played.now_ns and not played.ended
-        if not self._hear(0.0 if runs else 0.1 if pace.stopped else 0.01):
+        if not self._receive_commands(0.0 if runs else 0.1 if pace.stopped else 0.01):
             return False
         if runs:
             self._advance_towards(goal)
@@ -219,7 +219,7 @@ class _World:
             self._link.sendall(self._out)
             self._out.clear()
 
-    def _hear(self, seconds: float) -> bool:
+    def _receive_commands(self, seconds: float) -> bool:
         """Execute commands, and wait up to ``seconds`` for them; return False at the end."""
         if not self._waiting and select.select([self._link], [], [], seconds)[0]:
             data = self._link.recv(1 << 18)
@@ -240,7 +240,7 @@ class _World:
             self._record_input(kind, frame["connection"], frame.get("data", b""))
         elif kind == "ask":
             try:
-                self._obey(frame["number"], frame["name"], frame["arguments"])
+                self._execute_command(frame["number"], frame["name"], frame["arguments"])
             except CannotPlay as problem:
                 self._queue_answer(frame["number"], error=str(problem))
             except Exception as problem:  # noqa: BLE001 - a question must not end the cluster
@@ -263,7 +263,7 @@ class _World:
         """Return the time, the speed and the leaders."""
         return self.picture.now() | self._pace_state() | {"digest": self.played.digest}
 
-    def _obey(self, number: int, name: str, arguments: dict[str, Any]) -> None:
+    def _execute_command(self, number: int, name: str, arguments: dict[str, Any]) -> None:
         """Execute a command or query."""
         pace, played = self._pace, self.played
         if played.ended and name in {"forward", "step", "fault"}:
@@ -284,17 +284,17 @@ class _World:
                 self._queue_answer(number, self.picture.whole() | self._pace_state())
                 return
             case _:
-                self._change(name, arguments)
+                self._change_state(name, arguments)
         pace.anchor(monotonic(), played.now_ns)
         self._queue_answer(number, self.status())
 
-    def _change(self, name: str, arguments: dict[str, Any]) -> None:
+    def _change_state(self, name: str, arguments: dict[str, Any]) -> None:
         """Change the speed or the state of the cluster."""
         pace, played = self._pace, self.played
         match name:
             case "stop":
                 pace.stopped, pace.until_ns = True, 0
-                self._follow()
+                self._start_recording_changes()
             case "go":
                 pace.stopped = False
             case "speed":
@@ -330,14 +330,14 @@ class _World:
         truth = self.played.environment.truth
         if not self._pace.stopped:
             self._pace.stopped = True
-            self._follow()
+            self._start_recording_changes()
         writes, revision = self._followed
         until_ns = self.played.now_ns + _CHANGE_MAX_NS
         changed = self.played.run_until(lambda: truth.writes > writes, until_ns)
-        self._follow()
+        self._start_recording_changes()
         return self.status() | {"changes": self.history.since(revision) if changed else []}
 
-    def _follow(self) -> None:
+    def _start_recording_changes(self) -> None:
         """Start to record changes for the next step."""
         truth = self.played.environment.truth
         self._followed = truth.writes, truth.revision
@@ -376,10 +376,10 @@ class _World:
             pid = os.fork()
             if pid:
                 self._copies.append(pid)
-                self._wake(frame)
+                self._replay_inputs(frame)
                 return
 
-    def _wake(self, frame: Frame) -> None:
+    def _replay_inputs(self, frame: Frame) -> None:
         """Run to the requested time, applying the recorded inputs."""
         self._forwards.clear()
         self._out.clear()
@@ -391,7 +391,7 @@ class _World:
         self._record_input("rewind", frame["revision"])
         self._pace = Pace(speed=frame["speed"], stopped=frame["stopped"])
         self._pace.anchor(monotonic(), self.played.now_ns)
-        self._follow()
+        self._start_recording_changes()
         picture = self.picture.whole() | self._pace_state() | {"digest": digest}
         self._queue_frame({"kind": "ready", "picture": picture})
         self._flush_frames()

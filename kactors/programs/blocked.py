@@ -36,7 +36,7 @@ class _Watch:
         self.ended = _thread.allocate_lock()
 
     def look_on(self, state: str, main: int, running: Mapping[str, Any]) -> None:
-        """Monitor the main thread until the lock `stop` is released."""
+        """Watch the main thread for blocking calls until the lock `stop` is released."""
         turn, asleep = -1, 0
         while not self.stop.acquire(True, _LOOK_SECONDS):
             if running.get("thread") is None or running["turn"] != turn:

@@ -24,7 +24,7 @@ _PANIC: Final = re.compile(r"^(?:panic: runtime error|fatal error: concurrent ma
 
 
 def ends_at_every_start(program: Program | NativeProgram, since: int = 0) -> str:
-    """Return a sentence with the last words of a program that fails at every start; else nothing.
+    """Return a message if a program fails at every start; an empty string otherwise.
 
     That is a program whose last `EQUAL_ENDS` lives have ended with the same status other than 0, or
     one that is not restarted and has failed.
@@ -48,7 +48,7 @@ def last_output(text: str) -> str:
 
 
 def last_words(program: Program | NativeProgram) -> str:
-    """Return the uncaught exception of the last life that has ended, or the end of its output."""
+    """Return the last uncaught exception of a program, or the end of its output."""
     if not program.exits:
         return ""
     end = program.exits[-1]

@@ -89,7 +89,7 @@ Names = dict[str, ModuleType]
 
 
 class _Table:
-    """The present module table.
+    """The state of `sys.modules`: the private modules that are installed in it.
 
     Attributes:
         owner: the process whose private modules are in place.
@@ -121,7 +121,7 @@ _TABLE: Final = _Table()
 
 
 @cache
-def _in_c(location: str) -> bool:
+def _has_c_extensions(location: str) -> bool:
     """Return whether a package contains C extensions."""
     endings = tuple(EXTENSION_SUFFIXES)
     if not Path(location).is_dir():
@@ -155,7 +155,7 @@ def is_private(name: str) -> bool:
     location = _location_of(sys.modules.get(top) or sys.modules.get(name))
     if not location or (top.startswith("_") and _LIBRARY.search(location) is not None):
         return False  # made by Python itself, or by a package in C
-    return not _in_c(location)
+    return not _has_c_extensions(location)
 
 
 def _look_for_needed() -> None:
@@ -203,17 +203,17 @@ def private_names() -> list[str]:
     return names
 
 
-def _take_out(last: Collection[str] = ()) -> Names:
+def _pop_private_modules(last: Collection[str] = ()) -> Names:
     """Remove the private modules from the table, and return them.
 
     Args:
         last: the names at the last exchange, which are valid if nothing was imported since.
     """
-    names = last if last and _TABLE.seen == _names_now() else private_names()
+    names = last if last and _TABLE.seen == _import_state() else private_names()
     return {name: sys.modules.pop(name) for name in tuple(names)}
 
 
-def _names_now() -> tuple[int, str, int]:
+def _import_state() -> tuple[int, str, int]:
     """Return a value that changes with every import."""
     return len(sys.modules), next(reversed(sys.modules)), len(_TABLE.needed)
 
@@ -250,20 +250,20 @@ class ModuleSpace:
         leave()
         if self._shared:
             return
-        table.outside, table.path = _take_out(table.outside), list(sys.path)
+        table.outside, table.path = _pop_private_modules(table.outside), list(sys.path)
         sys.modules.update(self._modules)
         sys.path[:] = self._path
-        table.seen = _names_now()
+        table.seen = _import_state()
         table.owner = self
         self._loggers = _exchange_loggers(self._loggers)
         self._warnings = _exchange_warnings(self._warnings)
 
     def put_away(self) -> None:
         """Remove the private modules of this process, and store them."""
-        imported = _TABLE.seen != _names_now()
+        imported = _TABLE.seen != _import_state()
         if imported:
             _look_for_needed()
-        self._modules = _take_out(self._modules)
+        self._modules = _pop_private_modules(self._modules)
         if imported:
             _TABLE.used.update(dict.fromkeys(self._modules))
         self._path = list(sys.path)
@@ -289,7 +289,7 @@ def leave() -> None:
         table.owner.put_away()
         table.owner = None
         sys.modules.update(table.outside)
-        table.seen = _names_now()
+        table.seen = _import_state()
         sys.path[:] = table.path
 
 
@@ -331,12 +331,12 @@ def _exchange_warnings(own: list[Any]) -> list[Any]:
 
 def _restore_shared() -> None:
     """Undo changes by processes to shared modules and their classes."""
-    for owner, name, value in _changed():
+    for owner, name, value in _changed_attributes():
         with suppress(Exception):
             setattr(owner, name, value)
 
 
-def _changed() -> list[tuple[Any, str, Any]]:
+def _changed_attributes() -> list[tuple[Any, str, Any]]:
     """Return the changed attributes of shared modules, with their original values."""
     return [
         (owner, name, value)
@@ -350,7 +350,7 @@ def _changed() -> list[tuple[Any, str, Any]]:
 def _remember_shared() -> None:
     """Store the state of shared modules, which tests may have patched deliberately."""
     known = _TABLE.pristine
-    for owner, name, _ in _changed():
+    for owner, name, _ in _changed_attributes():
         if name in vars(owner):
             known[owner][name] = vars(owner)[name]
         else:
@@ -380,7 +380,7 @@ def _functions(namespace: Any) -> dict[str, Any]:
 
 
 @contextmanager
-def _preparing() -> Iterator[None]:
+def _importing_for_programs() -> Iterator[None]:
     """Set up locks and random numbers for importing the modules of programs."""
     state = random.getstate()
     random.seed(0)
@@ -406,18 +406,18 @@ def _import_sets(load: Callable[[], object], sets: int) -> None:
     Meanwhile the present private modules are removed from the table, because the modules of a set
     must refer to one another, and never to those of the test run.
     """
-    outside = _take_out()
+    outside = _pop_private_modules()
     try:
-        with _preparing():
+        with _importing_for_programs():
             for _ in range(sets):
                 sys.modules.update({_MAIN: ModuleType(_MAIN), **stand_ins()})
                 load()
                 _look_for_needed()
-                modules = _take_out()
+                modules = _pop_private_modules()
                 if modules:
                     _TABLE.stocked.append(modules)
     finally:
-        _take_out()
+        _pop_private_modules()
         sys.modules.update(outside)
 
 

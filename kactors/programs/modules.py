@@ -33,7 +33,7 @@ def _kubeconfig_path(environment: Mapping[str, str]) -> str:
     return environment.get("KUBECONFIG", "~/.kube/config")
 
 
-def _none(_: Mapping[str, str]) -> None:
+def _no_initial_value(_: Mapping[str, str]) -> None:
     """Return None, because the library creates the value on use."""
 
 
@@ -43,7 +43,7 @@ _OWN: Final = tuple(
     for own in (
         Own(f"{client}.config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig_path),
         Own(f"{client}.config.kube_config", "KUBE_CONFIG_DEFAULT_LOCATION", _kubeconfig_path),
-        Own(f"{client}.client.configuration", "Configuration._default", _none),
+        Own(f"{client}.client.configuration", "Configuration._default", _no_initial_value),
     )
 )
 

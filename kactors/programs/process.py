@@ -139,7 +139,7 @@ class Process:
 
     @property
     def number(self) -> int:
-        """The process ID: the same in every run, and different in each life."""
+        """The process ID: the same in every run, and different after each restart."""
         return 100 * self.host.incarnation + self.life
 
     def monotonic(self) -> float:
@@ -305,7 +305,7 @@ class Process:
 
 
 def _ignore() -> None:
-    """Do nothing about a change: the process has ended."""
+    """Ignore a change, because the process has ended."""
 
 
 @contextmanager

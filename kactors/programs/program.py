@@ -61,12 +61,12 @@ class ProgramHost(Protocol):
         """The simulated machine."""
 
     def run_program(self, program: str | Main, **options: Any) -> Any:
-        """Run a program in each life of the host."""
+        """Run a program now and after each restart of the host."""
 
 
 @attrs.frozen
 class Exit:
-    """The end of a program's process by itself.
+    """The record of a process that has exited by itself.
 
     Attributes:
         status: the exit status; 0 for success.
@@ -119,12 +119,12 @@ class Program:
 
     @property
     def running(self) -> bool:
-        """True if it runs at present."""
+        """True if the program is running."""
         return self.process is not None and not self.process.dead
 
     @property
     def restarts(self) -> bool:
-        """True if it is started again when it ends by itself."""
+        """True if the program is restarted after it exits."""
         return self._restart_after is not None
 
     def signal(self, number: int = signal.SIGTERM) -> None:
@@ -133,11 +133,11 @@ class Program:
             self.process.signal(number)
 
     def mount(self, path: str, file: str) -> None:
-        """Let the program find a file of this machine at a path, from now on."""
+        """Make a real file visible to the program at a path."""
         self._files[path] = file
 
     async def live(self) -> None:
-        """Run it, and again if it is to be restarted."""
+        """Run the program, and restart it if that is configured."""
         while True:
             self.exits.append(await self._live_once())
             if self._restart_after is None:
@@ -161,7 +161,7 @@ class Program:
                 thread = await process.run(lambda: _run(process, self._main))
             finally:
                 process.kill()
-        status, error = _outcome(process, thread)
+        status, error = _exit_status_and_error(process, thread)
         message = thread.error.code if isinstance(thread.error, SystemExit) else None
         now = machine.clock.monotonic_ns() / NANOSECONDS
         return Exit(status, error, now, message if isinstance(message, str) else "")
@@ -261,7 +261,9 @@ def _run(process: Process, main: Main) -> Any:
             process.finish()
 
 
-def _outcome(process: Process, thread: ProgramThread) -> tuple[int, BaseException | None]:
+def _exit_status_and_error(
+    process: Process, thread: ProgramThread
+) -> tuple[int, BaseException | None]:
     """Return Python's exit status, and the unhandled exception if there is one."""
     error = thread.error
     if process.status is not None:

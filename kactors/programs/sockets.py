@@ -88,10 +88,10 @@ class SimulatedSocket:
         return self._peer
 
     def setsockopt(self, *_: Any) -> None:
-        """Do nothing: bytes leave at once, and addresses can be used again."""
+        """Do nothing: data is sent at once, and addresses are always reusable."""
 
     def getsockopt(self, *_: Any) -> int:
-        """Return 0, which is no error."""
+        """Return 0, which means no error."""
         return 0
 
     def setblocking(self, _: bool) -> None:

@@ -36,7 +36,7 @@ _ASK_SECONDS: Final = 0.000_000_1
 
 
 class ProgramThread:
-    """Runs ``function()`` for a process.
+    """A simulated thread, which runs ``function()`` for a process.
 
     Attributes:
         process: the process that it belongs to.
@@ -84,7 +84,7 @@ class ProgramThread:
         return self._ending
 
     def join(self, thread: ProgramThread, timeout: float) -> None:
-        """Let another thread wait for the end of this one; for ever if ``timeout`` is below 0."""
+        """Wait in another thread until this one ends; forever if ``timeout`` is negative."""
         self._joining.append(thread)
         try:
             thread.wait_until(lambda: self._ending, timeout)
@@ -96,9 +96,9 @@ class ProgramThread:
     async def run(self) -> None:
         """Run the code until it returns; kill it if this coroutine is cancelled or closed."""
         try:
-            while not self._over():
+            while not self._has_ended():
                 seconds = self._switch()
-                if self._over():
+                if self._has_ended():
                     break
                 if self._deaf and seconds is not None:
                     await sleep(seconds)
@@ -111,20 +111,20 @@ class ProgramThread:
                     self._waiter = None
         finally:
             self._waiter = None
-            if not self._over():
+            if not self._has_ended():
                 self.process.kill()
         if isinstance(self.error, StepTooLong) or (
             isinstance(self.error, KeyboardInterrupt) and not self.process.interrupted
         ):
             raise self.error  # it is the run that shall end, not the program
 
-    def _over(self) -> bool:
+    def _has_ended(self) -> bool:
         """Return whether the code has ended."""
         return bool(self._greenlet.dead)
 
     def kill(self) -> None:
-        """End the code by an error where it waits; the process is dead, so it has no effect."""
-        while not self._over():
+        """Unwind the thread by raising an exception where it waits, after its process has died."""
+        while not self._has_ended():
             self._switch(GreenletExit())
         self.wake()
 
@@ -164,12 +164,12 @@ class ProgramThread:
     # -- the code's side -----------------------------------------------------------------
 
     def wait(self, seconds: float | None) -> None:
-        """Wait until `wake` is called, at most for so many seconds."""
+        """Wait until `wake` is called, or until the timeout."""
         self._switch_to_scheduler(seconds, deaf=False)
         self._woken = False
 
     def wait_until(self, condition: Callable[[], bool], timeout: float) -> bool:
-        """Wait until ``condition()`` holds, asked after each `wake`; return whether it does.
+        """Wait until ``condition()`` holds, checked after each `wake`; return whether it does.
 
         Args:
             condition: the condition; the function may also take the object that it finds.
@@ -205,13 +205,13 @@ class ProgramThread:
         process.handle_signals(self)
 
     def ask_time(self) -> None:
-        """Count a reading of the clock; after many without any waiting, let a little time pass."""
+        """Count a clock reading; after many without a wait, advance the time a little."""
         self._asked += 1
         if self._asked >= _ASKED_MAX and not self.process.dead:
             self.sleep(_ASKED_MAX * _ASK_SECONDS)
 
     def clear_wake(self) -> None:
-        """Forget earlier calls of `wake`, before looking at what they were about."""
+        """Discard earlier calls of `wake`; called before checking a condition."""
         self._woken = False
 
     def interrupt(self) -> None:

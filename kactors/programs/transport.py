@@ -36,13 +36,13 @@ _ERRORS: Final[dict[type[StreamError], tuple[type[OSError], int, str]]] = {
 
 
 def system_error(error: StreamError) -> OSError:
-    """Return the error that sockets raise, with the number that libraries look at."""
+    """Return the `OSError` that a real socket would raise, with its error number."""
     kind, number, text = _ERRORS.get(type(error), (OSError, errno.EIO, str(error)))
     return kind(number, text)
 
 
 class StreamTransport(asyncio.Transport):
-    """Hands the bytes of a connection to a protocol, and takes those that it writes.
+    """An asyncio transport for a simulated connection.
 
     Args:
         endpoint: one side of an open connection.
@@ -116,7 +116,7 @@ class StreamTransport(asyncio.Transport):
     def _look_for_the_end(self) -> None:
         """Notify the protocol of the end of the stream, once all data has been delivered."""
         if self._endpoint.error is not None:
-            self._lose(system_error(self._endpoint.error))
+            self._close_connection(system_error(self._endpoint.error))
         elif self._endpoint.ended and self.is_reading() and not self._seen_end:
             self._seen_end = True
             if not self._protocol.eof_received():
@@ -147,9 +147,9 @@ class StreamTransport(asyncio.Transport):
             if self._ending:
                 self._endpoint.end()
             if self._closing:
-                self._lose(None)
+                self._close_connection(None)
 
-    def _lose(self, error: BaseException | None) -> None:
+    def _close_connection(self, error: BaseException | None) -> None:
         """End the connection; the protocol is notified in the event loop's next iteration."""
         if self._lost:
             return
@@ -223,7 +223,7 @@ class StreamTransport(asyncio.Transport):
         return self._low, self._high
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        """Set what `get_write_buffer_limits` returns."""
+        """Set the buffer's high and low water marks."""
         if high is None:
             high = HIGH_WATER if low is None else 4 * low
         if low is None:
@@ -241,11 +241,11 @@ class StreamTransport(asyncio.Transport):
         if not self._closing:
             self._closing = True
             if not self._buffer:
-                self._lose(None)
+                self._close_connection(None)
 
     def abort(self) -> None:
         """Close immediately, and drop what has not been sent."""
         if not self._lost:
             self._buffer.clear()
             self._endpoint.abort()
-            self._lose(None)
+            self._close_connection(None)

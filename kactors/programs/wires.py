@@ -227,7 +227,7 @@ class Wires:
     def attempt(
         self, thread: ProgramThread, wire: Any, action: Callable[[], T], timeout: float | None
     ) -> T:
-        """Call a function for a socket, again and again in virtual time while it would block.
+        """Call a socket function, retrying in virtual time while it would block.
 
         Raises:
             TimeoutError: the timeout has expired.

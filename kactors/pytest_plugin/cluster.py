@@ -143,7 +143,7 @@ class Cluster:
         objects = [obj for source in manifests for obj in read_manifests(source, self._folder)]
         self._wait_a_while()
         self.timeline.add(f"applied: {', '.join(map(_kind_and_name, objects))}")
-        return self._insist(lambda: self.simulated.apply(*objects))
+        return self._call_with_retries(lambda: self.simulated.apply(*objects))
 
     def images(self, *paths: str | Path) -> None:
         """Run containers of these images as real programs, if they start from now on.
@@ -179,7 +179,7 @@ class Cluster:
                 with suppress(NotFound):
                     await client.resource(objects).delete(name, scope)
 
-        self._insist(lambda: self.simulated.call(once))
+        self._call_with_retries(lambda: self.simulated.call(once))
 
     def run_program(
         self, program: str | Callable[[], Any], *, service_account: str = "", **options: Any
@@ -197,7 +197,9 @@ class Cluster:
             options: further arguments of `kactors.cluster.SimulatedCluster.run_program`.
         """
         if isinstance(program, str):
-            program = shlex.join(self._beside(word) for word in shlex.split(program))
+            program = shlex.join(
+                self._resolve_in_test_directory(word) for word in shlex.split(program)
+            )
         options = {"restart_after": 1.0, **options}
         if service_account:
             options["user"] = user_of(None, (), service_account)
@@ -242,7 +244,7 @@ class Cluster:
         plan = FaultPlan()
         for item in faults:
             plan += item if isinstance(item, FaultPlan) else FaultPlan((item,))
-        line = self._line()
+        line = self._current_test_line()
         return self.faults.inject(plan, f"{self._file.name}:{line}" if line else "")
 
     def require(self, *goals: Goal) -> None:
@@ -350,7 +352,7 @@ class Cluster:
         *,
         labels: Mapping[str, str] | None = None,
     ) -> int:
-        """Return how many `objects` there are."""
+        """Return the number of objects that `objects` would return."""
         return len(self.objects(resource, namespace, labels=labels))
 
     def get(self, resource: str, name: str, namespace: str = "default") -> Object | None:
@@ -407,7 +409,7 @@ class Cluster:
             return self._chaos_ends_s
         if self.steps is not None:
             self.steps.begin_part()
-        seconds = self.faults.begin_part(self.writers, self._line())
+        seconds = self.faults.begin_part(self.writers, self._current_test_line())
         self._chaos_ends_s = self._environment.clock.now_s + seconds
         return self._chaos_ends_s
 
@@ -418,7 +420,7 @@ class Cluster:
             if self._chance.below(2):
                 self.run_for(round(self._options.chaos * _ACTS_WITHIN * self._chance.random(), 3))
 
-    def _insist(self, action: Callable[[], T]) -> T:
+    def _call_with_retries(self, action: Callable[[], T]) -> T:
         """Call the API as an administrator, and retry while faults make that fail."""
         for _ in range(_TRIES):
             try:
@@ -427,7 +429,7 @@ class Cluster:
                 self.run_for(1.0)
         return action()
 
-    def _line(self) -> int:
+    def _current_test_line(self) -> int:
         """Return the line of the test that is being executed; 0 if unknown."""
         line = 0
         frame: FrameType | None = sys._getframe()
@@ -455,7 +457,7 @@ class Cluster:
         """The programs and controllers at which faults are aimed."""
         return tuple(self._writers.values())
 
-    def _beside(self, word: str) -> str:
+    def _resolve_in_test_directory(self, word: str) -> str:
         """Return the path of a file in the test's directory; return any other word as it is."""
         path = self._folder / word
         return str(path) if path.is_file() else word

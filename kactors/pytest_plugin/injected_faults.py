@@ -68,7 +68,7 @@ class InjectedFaults:
                 self._misses.look_for(pattern)
 
     def waits_for(self, settling_since_ns: int) -> str:
-        """Return which fault has not begun or not ended yet; an empty text if there is none.
+        """Describe a fault that has not begun or not ended yet; empty if there is none.
 
         Faults that wait for a trigger stay armed, but are not waited for. Faults without an end are
         ended here when their time is over.
@@ -101,7 +101,8 @@ class InjectedFaults:
             FaultWithoutEffect: a fault had no effect; the message says what it waited for.
         """
         ineffective = [
-            (fault, line, _missing(fault, tuple(self._world.hosts))) for fault, line in unarmed
+            (fault, line, _missing_host_text(fault, tuple(self._world.hosts)))
+            for fault, line in unarmed
         ]
         ineffective += [
             (missed.fault, injected.place, self._reason(missed))
@@ -126,14 +127,14 @@ class InjectedFaults:
         """Return why a fault had no effect, with the event that came closest to its trigger."""
         fault = missed.fault
         if missed.began:
-            return self._unfelt(fault)
+            return self._why_no_effect(fault)
         if missed.due:
-            return self._impossible(fault)
+            return self._why_not_begun(fault)
         if isinstance(fault.start, At):
             return f"The test ended before {fault.start!r}: let more time pass, or begin earlier."
         return self._misses.text(fault.start.trigger, fault.start.occurrence)
 
-    def _unfelt(self, fault: Fault) -> str:
+    def _why_no_effect(self, fault: Fault) -> str:
         """Return why a fault that has begun had no effect."""
         match fault:
             case Drop(messages=messages) | Hold(messages=messages):
@@ -144,7 +145,7 @@ class InjectedFaults:
                 return "It began, but no call has met it while it lasted."
         return f"It began, but nothing has met it on {', '.join(fault.hosts())} while it lasted."
 
-    def _impossible(self, fault: Fault) -> str:
+    def _why_not_begun(self, fault: Fault) -> str:
         """Return why a fault could not begin at its time or trigger."""
         hosts = self._world.hosts
         symbols = [name for name in fault.hosts() if name.startswith(SYMBOL)]
@@ -168,7 +169,7 @@ class InjectedFaults:
         return f"{opening} when its target was not there."
 
 
-def _missing(fault: Fault, hosts: Sequence[str]) -> str:
+def _missing_host_text(fault: Fault, hosts: Sequence[str]) -> str:
     """Return which host of a fault does not exist, and which similar name does."""
     try:
         FaultPlan((fault,)).check(hosts)

@@ -96,9 +96,9 @@ class LiveCluster:
     def apply(self, *manifests: str | Path | Object) -> list[Object]:
         """Create or update objects from files or dicts."""
         objects = [obj for source in manifests for obj in read_manifests(source, self._folder)]
-        return [self._insist(obj) for obj in objects]
+        return [self._apply_with_retries(obj) for obj in objects]
 
-    def _insist(self, manifest: Object) -> Object:
+    def _apply_with_retries(self, manifest: Object) -> Object:
         """Apply a manifest; retry while the definition of its custom resource is not served yet."""
         until = time.monotonic() + 10.0
         while True:
@@ -137,7 +137,7 @@ class LiveCluster:
         return [obj for obj in objects if wanted <= dict(labels_of(obj)).items()]
 
     def count(self, resource: str, namespace: str | None = None, **options: Any) -> int:
-        """Return how many `objects` there are."""
+        """Return the number of objects that `objects` would return."""
         return len(self.objects(resource, namespace, **options))
 
     def get(self, resource: str, name: str, namespace: str = "default") -> Object | None:

@@ -56,7 +56,7 @@ class NearMisses:
             world.probes.on_hit.append(lambda name: self._probes.update([name]))
 
     def look_for(self, pattern: Messages | Trigger) -> None:
-        """Also record what is needed to tell which event came closest to a pattern."""
+        """Also record the events needed to find the closest match of a pattern."""
         self.follow()
         if isinstance(pattern, Messages):
             self._fields.setdefault(pattern, Counter())
@@ -82,12 +82,14 @@ class NearMisses:
         """Return the pattern and the event that came closest to it."""
         match pattern:
             case ProbeHit(name=name):
-                return _of_names(f"probe {name!r} was hit", name, self._probes, occurrence)
+                return _nearest_by_name(f"probe {name!r} was hit", name, self._probes, occurrence)
             case ActorStarted(address=address):
                 description = f"actor {address} was started"
-                return _of_names(description, address, self._started, occurrence)
+                return _nearest_by_name(description, address, self._started, occurrence)
             case ActorDied(address=address):
-                return _of_names(f"actor {address} has ended", address, self._died, occurrence)
+                return _nearest_by_name(
+                    f"actor {address} has ended", address, self._died, occurrence
+                )
         return self._explain_message_trigger(pattern, occurrence)
 
     def _explain_message_trigger(self, pattern: Messages, occurrence: int) -> str:
@@ -180,7 +182,7 @@ def _too_few(description: str, count: int, occurrence: int) -> str:
     return f"{description} {_times_text(count)}, and the fault waits for number {occurrence}."
 
 
-def _of_names(description: str, wanted: str, counts: Counter[str], occurrence: int) -> str:
+def _nearest_by_name(description: str, wanted: str, counts: Counter[str], occurrence: int) -> str:
     """Return which event came closest, for events that have only a name."""
     count = sum(n for name, n in counts.items() if _is_named(wanted, name))
     if count:

@@ -11,7 +11,7 @@ _LINE_S: Final = 30.0
 
 
 class Progress:
-    """Shows what a test is doing: on a terminal at once, in logs after 2 s and then every 30 s.
+    """Displays a test's progress: on a terminal at once, in logs after 2 s, then every 30 s.
 
     Attributes:
         text: the latest step, in words.
@@ -29,7 +29,7 @@ class Progress:
         self._shown_s = monotonic() - (0 if verbosity < 0 else _LINE_S - _FIRST_S)
 
     def __call__(self, text: str) -> None:
-        """Show what is being done."""
+        """Display the current activity."""
         self.text = text
         if self._terminal:
             # The cursor goes back, so that pytest's own output takes the place of this.

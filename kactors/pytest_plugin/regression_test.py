@@ -68,13 +68,13 @@ def regression_test(
         head, members = _class(lines, outer_class)
         text = "\n\n".join([head, *(_source_of(lines, member) for member in members), text])
         wanted += [*outer_class.decorator_list, *outer_class.bases, *members]
-    names = _used(wanted) | _named_fixtures(tree, wanted)
+    names = _used_names(wanted) | _named_fixtures(tree, wanted)
     module: Any = getattr(item, "module", None)
     for statement in tree.body:
         if isinstance(statement, ast.Import | ast.ImportFrom):
             imports.add(statement, names)
         elif module is not None:
-            for defined, imported in _defined(statement).items():
+            for defined, imported in _defined_names(statement).items():
                 if defined in names:
                     imports.add_from(module.__name__, imported)
     return "\n\n\n".join(["\n".join(imports.lines()), text])
@@ -218,7 +218,7 @@ class _Imports:
     def add(self, node: ast.Import | ast.ImportFrom, names: Collection[str]) -> None:
         """Copy an import, with only the names that are needed."""
         for alias in node.names:
-            if _bound(alias) not in names:
+            if _bound_name(alias) not in names:
                 continue
             text = alias.name if alias.asname is None else f"{alias.name} as {alias.asname}"
             if isinstance(node, ast.Import):
@@ -248,12 +248,12 @@ class _Imports:
         return [*future, *sorted(self._plain), *(line for line in named if line not in future)]
 
 
-def _bound(alias: ast.alias) -> str:
+def _bound_name(alias: ast.alias) -> str:
     """Return the name that an import binds."""
     return alias.asname or alias.name.partition(".")[0]
 
 
-def _used(nodes: Iterable[ast.AST]) -> set[str]:
+def _used_names(nodes: Iterable[ast.AST]) -> set[str]:
     """Return all names used in some source, including arguments, which may be fixtures."""
     inner = [child for node in nodes for child in ast.walk(node)]
     return {child.id for child in inner if isinstance(child, ast.Name)} | {
@@ -279,7 +279,7 @@ def _named_fixtures(tree: ast.Module, wanted: Iterable[ast.AST]) -> set[str]:
     return everywhere | {value for value in constants if isinstance(value, str)}
 
 
-def _defined(node: ast.stmt) -> dict[str, str]:
+def _defined_names(node: ast.stmt) -> dict[str, str]:
     """Return the names that a module's statement defines, each with the name to import.
 
     The two differ for fixtures such as ``@pytest.fixture(name="server") def make_server()``.
@@ -299,5 +299,5 @@ def _defined(node: ast.stmt) -> dict[str, str]:
         if isinstance(child, ast.Name) and isinstance(child.ctx, ast.Store):
             definitions[child.id] = child.id
         elif isinstance(child, ast.alias):
-            definitions[_bound(child)] = _bound(child)
+            definitions[_bound_name(child)] = _bound_name(child)
     return definitions

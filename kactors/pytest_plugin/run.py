@@ -101,7 +101,7 @@ class Running:
     aim: Aim = attrs.field(factory=Aim)
 
     def recorded(self) -> Facts:
-        """Return what the run has recorded."""
+        """Return the records of the run."""
         cluster = self.cluster
         if self.facts is not None or cluster is None:
             return self.facts or Facts()
@@ -223,7 +223,7 @@ class _Sibling:
         self._item = item
 
     def listchain(self) -> list[Any]:
-        """Return the nodes above."""
+        """Return the parent nodes, as pytest's nodes do."""
         return self._item.listchain()[:-1]
 
 

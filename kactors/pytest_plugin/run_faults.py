@@ -39,7 +39,7 @@ class _Later:
 
 
 class RunFaults:
-    """Arms the faults of a run, and tells which of them had an effect.
+    """Arms the faults of a run, and reports which of them had an effect.
 
     Args:
         replay: the seed of the run, and which of the random faults to inject.
@@ -145,12 +145,12 @@ class RunFaults:
         return True
 
     def heal_drawn(self) -> None:
-        """End all random faults; those of the test last as long as they say."""
+        """End all random faults; those of the test keep their own durations."""
         for injector in self._drawn:
             injector.heal()
 
     def waits_for(self, settling_since_ns: int) -> str:
-        """Return which of the test's own faults has not begun or ended yet; empty if none."""
+        """Describe a fault of the test that has not begun or ended yet; empty if none."""
         return self._injected.waits_for(settling_since_ns)
 
     def check(self) -> None:
@@ -170,7 +170,7 @@ class RunFaults:
     # -- reports -----------------------------------------------------------------------------
 
     def begun(self) -> dict[Place, Fault]:
-        """Return the random faults that have begun, by place.
+        """Return the random faults that have begun, by their position in the schedule.
 
         Faults that name a role such as ``@leader`` are included.
         """

@@ -83,12 +83,12 @@ class Aim:
         return self.cases[seed] if seed < len(self.cases) else None
 
     def chance(self, seed: int) -> int:
-        """Return the seed of all randomness but the faults: all aimed runs have the same."""
+        """Return the seed for everything but the faults; all aimed runs share it."""
         return 0 if seed < len(self.cases) else seed
 
 
 def aim_at(writers: Sequence[Writer], parts: Sequence[Sequence[ProgramStep]]) -> Aim:
-    """Return how to aim faults at programs that did this in a run without faults."""
+    """Return the targets for aimed faults, from the record of a run without faults."""
     by_host = {writer.host: writer for writer in writers}
     cases = aimed_cases(parts, by_host.get, replicas=len(writers) > 1)
     return Aim(tuple(writers), tuple(map(tuple, parts)), tuple(cases[:_AIMED]))

@@ -64,7 +64,7 @@ class Delay:
 
 
 class Delays:
-    """Tells which delays have to pass before the cluster counts as settled.
+    """Tracks the delays that must pass before the cluster counts as settled.
 
     Args:
         longest_s: longer delays are ignored: they are periodic checks, not retries.
@@ -81,7 +81,7 @@ class Delays:
         self._passed.clear()
 
     def waits_for(self, delays: Iterator[Delay]) -> str:
-        """Return which of the present delays takes the longest; an empty text if there is none."""
+        """Describe the longest present delay; empty if there is none."""
         now = {id(wait.identity): wait for wait in delays}
         for key, before in self._awaited.items():
             if key not in now:
@@ -116,11 +116,11 @@ def delays_of_program(program: Any) -> Iterator[Delay]:
             frames = [] if task is None else list(_frames(task.get_coro()))
             if _only_waits(frames):
                 site = tuple(map(_site_of, frames))
-                text = f"{program.name} waits in {_place(site)}"
+                text = f"{program.name} waits in {_user_code_location(site)}"
                 yield Delay(handle, (program.name, *site), handle.when() - now, text)
     for thread in process.sleeping():
         site = tuple(_outwards(thread.frame))[::-1]
-        text = f"a thread of {program.name} sleeps in {_place(site)}"
+        text = f"a thread of {program.name} sleeps in {_user_code_location(site)}"
         seconds = thread.until - process.monotonic()
         yield Delay(thread.nap, (program.name, *site), seconds, text)
 
@@ -192,7 +192,7 @@ def _outwards(frame: Any) -> Iterator[tuple[str, str, int]]:
         frame = frame.f_back
 
 
-def _place(site: Site) -> str:
+def _user_code_location(site: Site) -> str:
     """Return the place in the user's own code, or else the outermost one."""
     own = [frame for frame in site if not any(part in frame[0] for part in _LIBRARIES)]
     if not site:
@@ -207,10 +207,10 @@ def is_heartbeat(change: Change) -> bool:
         return True
     if change.before is None or change.after is None:
         return False
-    return _timeless(change.before) == _timeless(change.after)
+    return _text_without_times(change.before) == _text_without_times(change.after)
 
 
-def _timeless(obj: Object) -> str:
+def _text_without_times(obj: Object) -> str:
     """Return an object as text without its times, including those inside strings."""
     metadata = {key: value for key, value in obj["metadata"].items() if key not in _DERIVED}
     plain: Any = {**obj, "metadata": metadata}
@@ -218,7 +218,7 @@ def _timeless(obj: Object) -> str:
 
 
 class Settling:
-    """Looks for what is pending: changes, starting programs, connections, delays, handlers.
+    """Detects pending activity: changes, starting programs, connections, delays, handlers.
 
     Args:
         programs: a list of the programs on simulated hosts, which may grow.
@@ -258,7 +258,7 @@ class Settling:
         return next(self._unfinished(), "")
 
     def _pending(self) -> str:
-        """Return what is changing or will change by itself."""
+        """Describe what is changing, or will change by itself."""
         if self._change:
             text, self._change = self._change, ""
             self._delays.changed()
@@ -286,7 +286,7 @@ class Settling:
                 yield from delays_of_controller(host, controller)
 
     def _unfinished(self) -> Iterator[str]:
-        """Yield what has to happen still, although nothing is active."""
+        """Yield descriptions of unfinished work, although nothing is active."""
         truth = self._environment.truth
         yield from (problem.text for problem in unsettled(self._environment.view()))
         for resource in truth.resources():

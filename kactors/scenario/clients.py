@@ -67,7 +67,7 @@ class Calls:
 
     @property
     def target(self) -> Target:
-        """The same as the target of a cluster's traffic."""
+        """The `TrafficTarget` of these calls."""
         return Target(
             name=self.service, port=self.port, period_seconds=self.period_s,
             timeout_seconds=self.timeout_s, page=self.path,

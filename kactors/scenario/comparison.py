@@ -89,7 +89,7 @@ _OF_NODES: Final = ("attachdetach-controller", "node-controller", "taint-evictio
 
 @attrs.frozen
 class Group:
-    """The objects that one name stands for.
+    """The objects that are compared under one name.
 
     Attributes:
         resource: plural name of their kind.
@@ -104,7 +104,7 @@ class Group:
 
 @attrs.frozen
 class End:
-    """The end of a run.
+    """The final state of a run.
 
     Attributes:
         objects: by kind and name; those with made-up names by what controls them.
@@ -119,7 +119,7 @@ class End:
 
 @attrs.frozen
 class Difference:
-    """One difference between two ends.
+    """One difference between two final states.
 
     Attributes:
         what: the objects, or a goal.
@@ -138,7 +138,7 @@ class Difference:
 
 
 class EndObserver(Oracle):
-    """Follows a run, to describe its end; it never objects.
+    """Observes a run to describe its final state; reports no violations.
 
     Args:
         scene: see `Oracle`.
@@ -163,13 +163,13 @@ class EndObserver(Oracle):
 
     def _on_change(self, change: Change) -> None:
         if change.before is None and change.after is not None:
-            label = self._place(change.resource, change.after)
+            label = self._comparison_label(change.resource, change.after)
             self._places[uid_of(change.after)] = label
             namespace, name = namespace_of(change.after), name_of(change.after)
             self._named[thing(change.resource, namespace, name)] = label
 
-    def _place(self, plural: str, obj: Object) -> str:
-        """Return what stands for an object: itself, or what controls it."""
+    def _comparison_label(self, plural: str, obj: Object) -> str:
+        """Return the label under which an object is compared: its own, or its controller's."""
         namespace, name = field(obj, "metadata", "namespace", default=""), name_of(obj)
         owner = owner_of_controller(obj)
         if plural == "persistentvolumes":
@@ -196,7 +196,7 @@ class EndObserver(Oracle):
         return thing(plural, namespace, name)
 
     def finish(self, *, converged: bool) -> None:
-        """Describe the end."""
+        """Record the final state."""
         del converged
         truth = self.scene.truth
         objects: dict[str, Group] = {}
@@ -271,7 +271,7 @@ def _leaf_values(path: str, value: Any) -> Iterator[tuple[str, str]]:
 
 
 def differences(ours: End, theirs: End, kinds: Collection[str] = ()) -> Iterator[Difference]:
-    """Yield the differences between two ends.
+    """Yield the differences between two final states.
 
     Args:
         ours: the end with the built-in components.
@@ -334,7 +334,7 @@ class Comparison:
 
     @property
     def alike(self) -> bool:
-        """True if both ends are known, and alike."""
+        """True if both final states are known, and equal."""
         return self.complete and not self.differences
 
     def as_json(self) -> dict[str, Any]:
@@ -396,7 +396,7 @@ def compare(
     ours, our_end = _run_observed(scenario, seed, each_second)
     if ours.interrupted:
         return Comparison(scenario.name, seed, replaced, theirs, ours)
-    all_differences = list(_judgements(ours, theirs))
+    all_differences = list(_verdict_differences(ours, theirs))
     if our_end is not None and their_end is not None:  # both have come up
         all_differences += differences(our_end, their_end, kinds)
     return Comparison(scenario.name, seed, replaced, theirs, ours, tuple(all_differences))
@@ -416,8 +416,8 @@ def _run_observed(
     return outcome, observers[0].end
 
 
-def _judgements(ours: Outcome, theirs: Outcome) -> Iterator[Difference]:
-    """Yield the goals that one run has met alone, and what only one has violated besides."""
+def _verdict_differences(ours: Outcome, theirs: Outcome) -> Iterator[Difference]:
+    """Yield the goals that only one run has met, and violations that only one run has."""
     standings = zip(ours.goals, theirs.goals, strict=True)
     for mine, other in standings:
         if mine.standing != other.standing:

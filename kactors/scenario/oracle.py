@@ -76,7 +76,7 @@ class Oracle:
         """Check the cluster; called once in each virtual second."""
 
     def waits(self) -> bool:
-        """Return whether a condition for `finish` is not satisfied yet.
+        """Return whether the run must continue before `finish` can be called.
 
         This is called when the cluster has settled. While any oracle waits, the run continues, up
         to its time limit.

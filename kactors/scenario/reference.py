@@ -99,7 +99,7 @@ def _public_by_name(*wanted: str) -> Iterator[tuple[str, Any]]:
     return ((name, getattr(names, name)) for name in wanted)
 
 
-def _written(definitions: Iterator[tuple[str, Any]]) -> tuple[Entry, ...]:
+def _entries_for(definitions: Iterator[tuple[str, Any]]) -> tuple[Entry, ...]:
     """Return the entries for classes and functions."""
     return tuple(
         Entry(name, _summary(value), tuple(_parameters(value)), EXAMPLES.get(name, ""))
@@ -132,10 +132,10 @@ def _parameters(written: Any) -> Iterator[Parameter]:
             shown = repr(default.value if isinstance(default, Enum) else default)
             shown = shown if len(shown) < _DEFAULT_LONGEST else ""
         text = EVERYWHERE.get(name) or texts.get(name.lstrip("*")) or OTHERWISE.get(name, "")
-        yield Parameter(name, _whole(name, text), _unit_of(name), shown)
+        yield Parameter(name, _parameter_phrase(name, text), _unit_of(name), shown)
 
 
-def _whole(name: str, text: str) -> str:
+def _parameter_phrase(name: str, text: str) -> str:
     """Return a parameter's text as a phrase that stands alone."""
     return f"{name.lstrip('*').replace('_', ' ')} {text}" if text.startswith("of ") else text
 
@@ -185,7 +185,7 @@ def _behaviour_entries() -> Iterator[Entry]:
 
 def _knob_entry(knob: Knob) -> Entry:
     component, *path = knob.name.split(".")
-    text = _whole(path[-1], _texts(knob.config).get(path[-1], ""))
+    text = _parameter_phrase(path[-1], _texts(knob.config).get(path[-1], ""))
     extremes = " or ".join(map(repr, knob.extremes))
     value = Parameter("value", f"storms take {extremes}", _unit_of(path[-1]), repr(knob.default))
     example = f"Topology(knobs={{'{knob.name}': {knob.extremes[0]!r}}})"
@@ -196,23 +196,23 @@ def _knob_entry(knob: Knob) -> Entry:
 TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[Entry, ...]]]]] = {
     "goals": (
         "Goals: what must hold",
-        lambda: _written(_public_by_name("Always",
-            "Eventually")) + _written(_public_subclasses(Predicate)),
+        lambda: _entries_for(_public_by_name("Always",
+            "Eventually")) + _entries_for(_public_subclasses(Predicate)),
     ),
-    "steps": ("Steps of an administrator", lambda: _written(_public_subclasses(ScriptStep))),
+    "steps": ("Steps of an administrator", lambda: _entries_for(_public_subclasses(ScriptStep))),
     "faults": (
         "Faults",
-        lambda: _written((fault.__name__, fault) for fault in FAULTS)
-        + _written(_public_by_name("cut_zone", "expired_certificate")),
+        lambda: _entries_for((fault.__name__, fault) for fault in FAULTS)
+        + _entries_for(_public_by_name("cut_zone", "expired_certificate")),
     ),
     "times": (
         "When faults begin and end, and how long messages take",
-        lambda: _written(_public_by_name("At", "For", "Until", "When"))
-        + _written((kind.__name__, kind) for kind in (*TRIGGERS, *LATENCIES)),
+        lambda: _entries_for(_public_by_name("At", "For", "Until", "When"))
+        + _entries_for((kind.__name__, kind) for kind in (*TRIGGERS, *LATENCIES)),
     ),
     "workloads": (
         "Workloads",
-        lambda: _written(
+        lambda: _entries_for(
             _public_by_name(
                 "deployment", "stateful_set", "daemon_set", "job", "service", "autoscaler",
                 "disruption_budget", "pod_template",
@@ -222,7 +222,7 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[Entry, ...]]]]] = {
     "behaviours": ("Behaviours of simulated containers", lambda: tuple(_behaviour_entries())),
     "clients": (
         "Clients and programs",
-        lambda: _written(
+        lambda: _entries_for(
             _public_by_name(
                 "Calls", "Clients", "ApiClients", "Listers", "Watchers", "Writers", "noisy_client",
                 "CustomProgram", "CustomController", "CustomPlugin",
@@ -231,7 +231,7 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[Entry, ...]]]]] = {
     ),
     "clusters": (
         "Clusters and storms",
-        lambda: _written(_public_by_name("Topology", "NodePool", "Machine", "CloudOptions",
+        lambda: _entries_for(_public_by_name("Topology", "NodePool", "Machine", "CloudOptions",
             "Storm")),
     ),
     "knobs": ("Knobs: settings of components", lambda: tuple(map(_knob_entry, KNOBS.values()))),

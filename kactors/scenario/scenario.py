@@ -97,7 +97,7 @@ def _seed_pairs(pairs: Iterable[Iterable[int]]) -> tuple[tuple[int, int], ...]:
 
 
 def _moment(step: AnyStep, nodes: Collection[str]) -> Moment:
-    """Return a step as outages are aimed at it: with the node that it is about, if any."""
+    """Convert a step to a target for outages, with its node if it has one."""
     named = (getattr(step, "node", ""), getattr(step, "name", ""))
     return Moment(step.at_s, next((name for name in named if name in nodes), ""))
 

@@ -37,7 +37,7 @@ _KEY_MODE: Final = 0o600
 
 
 def write_file(path: Path, data: bytes, *, mode: int) -> None:
-    """Put a file in place at once, with ``mode`` from its first byte on."""
+    """Write a file atomically, with permissions ``mode`` from the start."""
     new = path.with_name(f"{path.name}.new")
     new.unlink(missing_ok=True)
     descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
@@ -51,7 +51,7 @@ def write_file(path: Path, data: bytes, *, mode: int) -> None:
 
 @attrs.frozen
 class Credentials:
-    """The credentials of a host: its certificate, and the key that proves it.
+    """The certificate and the private key of a host.
 
     Attributes:
         host: the host that the certificate names.
@@ -124,7 +124,7 @@ class Authority:
 
     @classmethod
     def ensure(cls, directory: Path, name: str, *, now: datetime) -> "Authority":
-        """Return the authority of a directory; make it, or its missing certificate, if need be.
+        """Load the authority of a directory; create it, or its certificate, if missing.
 
         If a program is killed in `save`, there may be a key without its certificate. A new
         certificate for the same key is valid for everything that the key has signed.
@@ -156,7 +156,7 @@ class Authority:
         return cls(certificate, _load_signing_key(directory, certificate))
 
     def save(self, directory: Path) -> None:
-        """Write ``ca.crt`` and ``ca.key``; with the latter, a program can pose as any host.
+        """Write ``ca.crt`` and ``ca.key``; the key allows impersonating any host.
 
         Raises:
             FileExistsError: there is an authority already; its hosts would be cut off.
@@ -185,7 +185,7 @@ class Authority:
         names: Sequence[str] = (),
         organizations: Sequence[str] = (),
     ) -> Credentials:
-        """Certify ``host`` as server and as client.
+        """Issue a key and a certificate for ``host``, as server and as client.
 
         Args:
             host: becomes a subject alternative name ``DNS:<host>``.
@@ -211,7 +211,7 @@ class Authority:
         )
 
     def certify(self, host: str, request_pem: bytes, *, now: datetime) -> bytes:
-        """Certify a host that has made its key itself; return the certificate in PEM.
+        """Issue a certificate for a host's own key; return it in PEM.
 
         Only the key is taken from the request, which also proves that the host has the private key.
 

@@ -32,14 +32,14 @@ READ_BYTES = 64 * 1024
 
 
 def ended_by(error: OSError) -> ConnectionEnded:
-    """Return the end that the operating system's ``error`` means."""
+    """Convert an error of the operating system to a `ConnectionEnded`."""
     if error.errno == errno.ETIMEDOUT:
         return PeerSilent(f"the peer's kernel has stopped answering: {error}")
     return PeerReset(f"the connection is broken: {error}")
 
 
 class Channel:
-    """A connected socket without blocking, and the TLS session on it if there is one.
+    """A connected non-blocking socket, with an optional TLS session.
 
     Attributes:
         written_bytes: the number of bytes that the kernel has accepted so far.
@@ -55,7 +55,7 @@ class Channel:
         self.written_bytes = 0
 
     async def secure(self) -> tuple[str, ...] | None:
-        """Shake hands over TLS; return the hosts certified by the peer, or None without TLS.
+        """Run the TLS handshake; return the peer's certified hosts, or None without TLS.
 
         Raises:
             CertificateRefused, TlsFailed, EndOfStream, PeerReset: the end of the connection.
@@ -112,7 +112,7 @@ class Channel:
             data = await self._receive_some()
 
     def push(self, data: bytes) -> None:
-        """Add ``data`` to what is sent to the peer; only after `flush` has returned True."""
+        """Queue data for the peer; allowed only after `flush` has returned True."""
         assert not self._unsent, "push before all that came earlier was flushed"
         if self._session is not None:
             self._session.encrypt(data)
@@ -139,11 +139,11 @@ class Channel:
 
     @property
     def blocked(self) -> bool:
-        """True if something was pushed that the kernel has not taken."""
+        """True if pushed data has not been accepted by the kernel yet."""
         return bool(self._unsent)
 
     async def wait_writable(self) -> None:
-        """Wait until the kernel takes more."""
+        """Wait until the socket is writable."""
         await trio.lowlevel.wait_writable(self._socket)
 
     async def send(self, data: bytes) -> None:
@@ -174,7 +174,7 @@ _INTEGER_MAX: Final = 2**63 - 1
 
 
 class Hello(NamedTuple):
-    """The sender of a hello, and the host that it means to reach.
+    """The first message on a connection, which names the sender and its target.
 
     The dialler sends its hello first, and the other host replies. The first two fields, magic and
     version, keep their places in every version of the protocol, so that hosts of different versions
@@ -191,7 +191,7 @@ class Hello(NamedTuple):
 
 
 def encode_hello(hello: Hello, *, version: int = VERSION) -> bytes:
-    """Return the frame of ``hello``; another ``version`` than ours only serves tests."""
+    """Encode a hello as a frame; other protocol versions are only for tests."""
     body: bytes = msgpack.packb((MAGIC, version, *hello))
     return frame(body)
 
@@ -249,7 +249,7 @@ class Handshake(NamedTuple):
 async def introduce(
     channel: Channel, me: Hello, *, seconds: float, frame_bytes_max: int
 ) -> Handshake:
-    """Shake hands as the side that dialled ``me.target``.
+    """Run the handshake as the side that has connected to ``me.target``.
 
     Raises:
         ConnectionEnded: the handshake failed; the class gives the reason.
@@ -274,7 +274,7 @@ async def introduce(
 async def welcome(
     channel: Channel, host: str, incarnation: int, *, seconds: float, frame_bytes_max: int
 ) -> Handshake:
-    """Shake hands as ``host``, the side that was dialled.
+    """Run the handshake as ``host``, the side that has accepted the connection.
 
     Raises:
         ConnectionEnded: the handshake failed; the class gives the reason.

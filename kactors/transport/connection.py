@@ -27,7 +27,7 @@ BATCH_BYTES = 256 * 1024
 """The maximum size of one write, unless a single frame is longer."""
 
 
-def _nobody() -> None:
+def _no_sender() -> None:
     """A placeholder for the function that starts the sending."""
 
 
@@ -51,25 +51,25 @@ class SendQueue:
         self._bytes_max = bytes_max
         self._bytes = 0  # of the frames waiting
         self._taken = 0  # frames taken and neither done nor lost yet
-        self.nudge: Callable[[], None] = _nobody
+        self.nudge: Callable[[], None] = _no_sender
 
     def __len__(self) -> int:
-        """Count the frames that wait."""
+        """Return the number of queued frames."""
         return len(self._frames)
 
     @property
     def waiting(self) -> tuple[bytes, ...]:
-        """The frames that wait, the oldest first."""
+        """The queued frames, the oldest first."""
         return tuple(self._frames)
 
     @property
     def waiting_bytes(self) -> int:
-        """The total length of the frames that wait."""
+        """The total length of the queued frames."""
         return self._bytes
 
     @property
     def pending(self) -> int:
-        """The number of frames that wait or are under way to the kernel."""
+        """The number of frames that are queued or being written."""
         return len(self._frames) + self._taken
 
     def put(self, frame: bytes) -> bool:
@@ -149,7 +149,7 @@ class Statistics:
         self.endings: deque[Ending] = deque(maxlen=_ENDINGS_KEPT)
 
     def dropped(self, reason: str, count: int = 1) -> None:
-        """Count envelopes that will not arrive."""
+        """Count dropped envelopes."""
         self.counts[f"dropped: {reason}"] += count
 
     def closed(self, peer: str, why: ConnectionEnded) -> None:
@@ -259,7 +259,7 @@ class Connection:
 
     async def run(self) -> ConnectionEnded:
         """Serve until the connection ends; return why it did."""
-        self.send_queue.nudge = self._nudge
+        self.send_queue.nudge = self._ensure_sending
         try:
             with self._scope:
                 async with trio.open_nursery() as nursery:
@@ -279,7 +279,7 @@ class Connection:
             self._scope.cancel()
 
     def beat(self, seconds: float) -> None:
-        """Note that ``seconds`` have passed: ping a silent peer, and disconnect from a dead one."""
+        """Advance the heartbeat by ``seconds``: ping a silent peer, disconnect a dead one."""
         if self._heard:
             self._heard = False
             self._silent_seconds = 0.0
@@ -298,7 +298,7 @@ class Connection:
             self._stalled_seconds = 0.0
         self._written_bytes = self._channel.written_bytes
         if self._ping_due:
-            self._nudge()
+            self._ensure_sending()
 
     def say_goodbye(self) -> None:
         """Send a goodbye after all queued frames; the peer then closes the connection.
@@ -306,9 +306,9 @@ class Connection:
         Nothing is sent if this was called before.
         """
         self._goodbye_due = not self._goodbye_said
-        self._nudge()
+        self._ensure_sending()
 
-    def _nudge(self) -> None:
+    def _ensure_sending(self) -> None:
         """Make sure that queued frames are sent."""
         if self._writer_awake or self._at_end:
             return
@@ -343,7 +343,7 @@ class Connection:
             await self._writer_lot.park()
 
     def _write_some(self) -> bool:
-        """Write what waits; answer False when the kernel takes no more for now."""
+        """Write queued frames; return False when the socket's buffer is full."""
         channel, send_queue = self._channel, self.send_queue
         try:
             while channel.flush():
@@ -383,13 +383,13 @@ class Connection:
             self.end(why)
 
     def _read_frames(self) -> None:
-        """Deliver the decoder's frames; raise the end of the connection that a frame announces."""
+        """Deliver the decoded frames; raise `ConnectionEnded` if one ends the connection."""
         next_frame, peer, host = self._decoder.next_frame, self.peer, self._host
         while (frame := next_frame()) is not None:
             if isinstance(frame, Control):
                 if frame is Control.PING:
                     self._pong_due = True
-                    self._nudge()
+                    self._ensure_sending()
                 elif frame is Control.GOODBYE:
                     raise Goodbye(f"{peer!r} is closing")
                 continue

@@ -38,7 +38,7 @@ class Kind(IntEnum):
 
 
 class Envelope(NamedTuple):
-    """One message on its way.
+    """A message with its sender, receiver and other header fields.
 
     It is encoded as the msgpack array of its fields, with addresses as arrays.
 
@@ -80,14 +80,14 @@ class Transport(Protocol):
     """Carries the envelopes of one host, at most once each."""
 
     async def start(self, deliver: Deliver, nursery: "Nursery") -> None:
-        """Begin to listen; from now on arrivals are handed to ``deliver``.
+        """Start listening; pass each arriving envelope to ``deliver``.
 
         Background tasks belong to ``nursery``, and `aclose` ends them.
         """
         ...
 
     def send(self, envelope: Envelope) -> None:
-        """Hand over one envelope for delivery; never waits.
+        """Queue an envelope for delivery, without waiting.
 
         If that is impossible (no such host, a full queue, a closed transport), it is dropped and
         counted in `statistics` by reason.
@@ -95,16 +95,16 @@ class Transport(Protocol):
         ...
 
     def watch_lives(self, tell: LifeOver) -> None:
-        """Have ``tell`` called, before later envelopes leave, when a life of another host is over.
+        """Call ``tell`` when another host's incarnation ends, before later envelopes are sent.
 
         Transports that cannot detect this never call the function.
         """
         ...
 
     def statistics(self) -> dict[str, int]:
-        """Count by reason: ``sent``, ``received``, ``dropped: <reason>``, ``closed: <reason>``."""
+        """Return counters: ``sent``, ``received``, ``dropped: <reason>``, ``closed: <reason>``."""
         ...
 
     async def aclose(self, *, drain_seconds: float = 0.0) -> None:
-        """Stop listening, give queued envelopes up to ``drain_seconds`` to leave, then close."""
+        """Stop listening, send queued envelopes for up to ``drain_seconds``, then close."""
         ...

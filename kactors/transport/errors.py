@@ -11,15 +11,15 @@ from kactors.errors import KactorsError
 
 
 class TransportError(KactorsError):
-    """Base of what a transport raises; never raised itself."""
+    """Base of the errors of transports; never raised itself."""
 
 
 class InvalidEnvelopeError(TransportError, ValueError):
-    """*You* handed over an envelope that no peer would accept."""
+    """The caller has passed an envelope that no peer would accept."""
 
 
 class EndpointError(TransportError, ValueError):
-    """An endpoint's text, or the place that it names, cannot be used."""
+    """An endpoint is malformed, or its address cannot be used."""
 
 
 class TlsError(TransportError):
@@ -61,7 +61,7 @@ class MalformedFrame(ConnectionEnded):
 
 
 class NotKactors(ConnectionEnded):
-    """The first bytes are no hello: some other program, or noise."""
+    """The first bytes are not a hello: the peer is another program."""
 
     reason = "not kactors"
 
@@ -119,7 +119,7 @@ class NoListener(Unreachable):
 
 
 class HandshakeTimeout(ConnectionEnded):
-    """The peer was not done with TLS and hello in time."""
+    """The peer did not complete the TLS handshake and the hello in time."""
 
     reason = "handshake timeout"
 
@@ -131,7 +131,7 @@ class EndOfStream(ConnectionEnded):
 
 
 class Goodbye(ConnectionEnded):
-    """The peer said that it is closing in good order."""
+    """The peer has announced an orderly shutdown."""
 
     reason = "goodbye"
 
@@ -149,7 +149,7 @@ class PeerSilent(ConnectionEnded):
 
 
 class PeerStalled(ConnectionEnded):
-    """The peer has taken no byte of what waits for it for too long."""
+    """The peer has not read any pending data for too long."""
 
     reason = "stalled"
 

@@ -41,13 +41,13 @@ def no_latency() -> LatencyOf:
     return same_everywhere(Constant(0.0), loopback=Constant(0.0))
 
 
-def _nowhere(envelope: Envelope) -> None:
+def _ignore_envelope(envelope: Envelope) -> None:
     """Ignore an envelope: a placeholder until `start` is called."""
     raise AssertionError(f"{envelope!r} arrived at a transport that was not started")
 
 
 class FaultyTransport:
-    """Sends envelopes through ``inner``, as delayed, repeated or lost as the rules demand.
+    """A transport that wraps ``inner``, and delays, repeats or drops envelopes by rules.
 
     Args:
         inner: carries the envelopes that are not lost.
@@ -67,7 +67,7 @@ class FaultyTransport:
         waiting_max: int = WAITING_MAX,
     ) -> None:
         self._inner = inner
-        self._deliver: Deliver = _nowhere
+        self._deliver: Deliver = _ignore_envelope
         self._rules = rules
         self._host = host
         self._hooks = hooks or MessageHooks(current_time_ns)
@@ -84,7 +84,7 @@ class FaultyTransport:
         rules.on_change.append(self._hooks.release_clogged)
 
     async def start(self, deliver: Deliver, nursery: Nursery) -> None:
-        """Start the transport inside and what sends delayed messages."""
+        """Start the wrapped transport, and the task that sends delayed messages."""
         self._deliver = deliver
         self._scope = cancel_scope()
         nursery.start_soon(self._send_delayed, self._scope, name=f"delayed by {self._host}")
@@ -96,19 +96,19 @@ class FaultyTransport:
             self._inner.send(envelope)  # it counts what comes too late
             return
         link = self._rules.link(self._host, envelope.target.host)
-        go_on = partial(self._take, link, envelope)
+        go_on = partial(self._apply_rules, link, envelope)
         if not self._intercepted(self._hooks.on_send, "sent", link, envelope, go_on):
             go_on()
 
     def watch_lives(self, tell: LifeOver) -> None:
-        """Have ``tell`` called by the transport inside; messages delayed here have not left yet."""
+        """Register ``tell`` with the wrapped transport, which lacks the delayed messages."""
 
         def tell_what_is_kept(host: str, life: int, waiting: Set[int]) -> None:
-            tell(host, life, waiting | {envelope.id for envelope in self._kept(host)})
+            tell(host, life, waiting | {envelope.id for envelope in self._withheld_envelopes(host)})
 
         self._inner.watch_lives(tell_what_is_kept)
 
-    def _kept(self, host: str) -> Iterator[Envelope]:
+    def _withheld_envelopes(self, host: str) -> Iterator[Envelope]:
         """Yield the requests to a host, and its answers, that are delayed or held here."""
         held = [message.envelope for message in self._hooks.held]
         for waiting in (*(envelope for _, _, envelope in self._delayed), *held):
@@ -118,7 +118,7 @@ class FaultyTransport:
                 yield waiting
 
     def statistics(self) -> dict[str, int]:
-        """Return the counts of the transport inside, and what the rules have dropped."""
+        """Return the wrapped transport's counters, and the messages dropped by rules."""
         dropped = Counter(self._dropped)
         for link in self._rules.links():
             if link.source == self._host:
@@ -128,7 +128,7 @@ class FaultyTransport:
         return dict(counts)
 
     async def aclose(self, *, drain_seconds: float = 0.0) -> None:
-        """Send what is delayed for up to ``drain_seconds``, drop the rest, close the inside."""
+        """Send delayed messages for up to ``drain_seconds``, then close the wrapped transport."""
         self._rules.on_change.remove(self._hooks.release_clogged)
         with move_on_after(drain_seconds):
             while self._delayed and drain_seconds:
@@ -144,13 +144,16 @@ class FaultyTransport:
             await self._ended.wait()
         await self._inner.aclose(drain_seconds=drain_seconds)
 
-    def _take(self, link: Link, envelope: Envelope, *, through_clog: bool = False) -> None:
+    def _apply_rules(self, link: Link, envelope: Envelope, *, through_clog: bool = False) -> None:
         """Apply the rules to a message."""
         now_ns = current_time_ns()
         delays = link.judge(now_ns, envelope.kind, len(envelope.payload), through_clog=through_clog)
         if delays is HELD:
             self._hold_if_room(
-                "clogged", link, envelope, partial(self._take, link, envelope, through_clog=True)
+                "clogged",
+                link,
+                envelope,
+                partial(self._apply_rules, link, envelope, through_clog=True),
             )
             return
         for delay_ns in delays:

@@ -43,7 +43,7 @@ _new_envelope = tuple.__new__  # the class's own __new__ would unpack and repack
 
 
 class Control(IntEnum):
-    """A frame that keeps the connection and carries no envelope; numbers are wire format."""
+    """A control frame, which carries no envelope; the numbers are part of the wire format."""
 
     PING = 1
     PONG = 2
@@ -51,7 +51,7 @@ class Control(IntEnum):
 
 
 def frame(body: bytes) -> bytes:
-    """Return ``body`` with its length before it."""
+    """Return ``body`` prefixed with its length."""
     return HEADER.pack(len(body)) + body
 
 
@@ -118,7 +118,7 @@ def _scalars_fit(fields: Sequence[Any]) -> bool:
 
 
 def _scalar_fault(fields: Sequence[Any]) -> str:
-    """Return which of the fields beside the addresses is out of its range; one is."""
+    """Return the error of the field, other than an address, that is out of range."""
     names = Envelope._fields
     kind, payload = fields[0], fields[8]
     if not (type(kind) in (int, Kind) and 0 <= kind <= _KIND_MAX):
@@ -164,7 +164,7 @@ class FrameEncoder:
 
 
 class FrameDecoder:
-    """Turns bytes, in whatever pieces they come, into frames.
+    """Decodes frames from a stream of bytes.
 
     Pass it data, then request frames until there are no more. The result does not depend on how the
     data was split. Each byte is copied a limited number of times, even if they arrive one by one,
@@ -186,11 +186,11 @@ class FrameDecoder:
 
     @property
     def held_bytes(self) -> int:
-        """The number of bytes that were fed and have not come out as frames."""
+        """The number of buffered bytes that have not been decoded yet."""
         return len(self._data) - self._offset + len(self._tail)
 
     def feed(self, data: bytes) -> None:
-        """Take the next piece of the stream."""
+        """Add the next bytes of the stream."""
         if self._tail:
             self._tail += data
             if len(self._tail) < self._need:

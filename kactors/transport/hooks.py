@@ -66,12 +66,12 @@ class MessageHooks:
 
     @property
     def held(self) -> tuple[HeldMessage, ...]:
-        """The messages that wait, those held first in front."""
+        """The held messages, the oldest first."""
         return tuple(self._held.values())
 
     @property
     def held_count(self) -> int:
-        """The number of messages that wait."""
+        """The number of held messages."""
         return len(self._held)
 
     def hold(
@@ -84,7 +84,7 @@ class MessageHooks:
         return message
 
     def release(self, message: HeldMessage) -> None:
-        """Let a held message go on, even over a link that is still clogged.
+        """Release a held message, even over a link that is still clogged.
 
         Does nothing if the message was already released.
         """
@@ -92,12 +92,12 @@ class MessageHooks:
             message.go_on()
 
     def drop(self, message: HeldMessage) -> None:
-        """Lose a held message; do nothing if it has left already."""
+        """Drop a held message; do nothing if it was released already."""
         if self._held.pop(message.number, None) is not None:
             message.link.lose("dropped")
 
     def release_clogged(self, link: Link) -> None:
-        """Let go what a link has held, in order, if it is clogged no more."""
+        """Release the messages that a link has held, in order, unless it is still clogged."""
         if self._held and not link.clogged:
             for message in self.held:
                 if message.link is link and message.reason == "clogged":

@@ -56,7 +56,7 @@ class Latency(Protocol):
     """A distribution of latencies."""
 
     def sampler(self, chance: Random) -> Sampler:
-        """Return a function that draws nanoseconds, using up one number for each."""
+        """Return a function that draws latencies in nanoseconds, with one random number each."""
         ...
 
 
@@ -67,10 +67,10 @@ class Distribution(ABC):
 
     @abstractmethod
     def at(self, numbers: Sequence[float]) -> list[int]:
-        """Return the nanoseconds that belong to these numbers."""
+        """Map random numbers in [0, 1) to latencies in nanoseconds."""
 
     def sampler(self, chance: Random) -> Sampler:
-        """Return a function that draws nanoseconds, using up one number for each."""
+        """Return a function that draws latencies in nanoseconds, with one random number each."""
         draw, at = chance.random, self.at
         return lambda: at((draw(),))[0]
 
@@ -82,7 +82,7 @@ class Constant(Distribution):
     seconds: float = attrs.field(validator=check_seconds)
 
     def at(self, numbers: Sequence[float]) -> list[int]:
-        """Return ``seconds``, converted, for each number."""
+        """Return the constant latency in nanoseconds for each number."""
         return [round(self.seconds * _NS)] * len(numbers)
 
     def sampler(self, chance: Random) -> Sampler:
@@ -159,7 +159,7 @@ class Bimodal(Distribution):
             raise InvalidRuleError(f"{self!r}: give low <= high <= tail")
 
     def at(self, numbers: Sequence[float]) -> list[int]:
-        """Return nanoseconds; one number decides both questions."""
+        """Return nanoseconds; one number selects both the mode and the value."""
         fast = 1.0 - self.slow
         low = round(self.low * _NS)
         fast_scale = (self.high - self.low) * _NS / fast if fast else 0.0

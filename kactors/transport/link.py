@@ -148,7 +148,7 @@ class _Fate:
 
 
 class AppliedRule:
-    """A setting on one link, with its streams of chance and its queue there."""
+    """A rule on one link, with its random streams and its queue."""
 
     __slots__ = ("_free_ns", "_samplers", "_seed", "_stream_key", "_streams", "setting")
 
@@ -234,7 +234,7 @@ class AppliedRule:
 
 
 class Link:
-    """One direction between two hosts: what becomes of each message on it.
+    """One direction between two hosts, which delays, drops or repeats messages.
 
     Attributes:
         source: the host that sends.
@@ -272,7 +272,7 @@ class Link:
 
     @property
     def clogged(self) -> bool:
-        """True if messages have to wait."""
+        """True if messages are held back."""
         return any(applied.setting.rule.clog for applied in self.rules)
 
     def draw(self, kind: int) -> int:
@@ -308,7 +308,7 @@ class Link:
 
     @property
     def silent(self) -> bool:
-        """True if nothing gets through at present."""
+        """True if the link drops or holds all messages."""
         return any(
             rule.cut or rule.clog or rule.loss >= 1.0
             for rule in (applied.setting.rule for applied in self.rules)
@@ -412,7 +412,7 @@ class LinkRules:
         return link
 
     def reseed(self, seed: int) -> None:
-        """Let chance follow from another seed; rules in force keep what they have drawn from."""
+        """Change the seed; rules in force keep their random streams."""
         self._seed = seed
         for link in self._links.values():
             link.reseed(seed)
@@ -438,14 +438,14 @@ class LinkRules:
         self._refresh_affected_links(new)
 
     def clear(self, owner: str) -> None:
-        """Take back all rules of an owner; messages that they held are let go."""
+        """Remove all rules of an owner, and release the messages that they held."""
         gone = [setting for setting in self._settings if setting.owner == owner]
         self._settings = [setting for setting in self._settings if setting.owner != owner]
         for setting in gone:
             self._refresh_affected_links(setting)
 
     def clear_all(self) -> None:
-        """Take back every rule of every owner."""
+        """Remove all rules of all owners."""
         for owner in self.owners():
             self.clear(owner)
 
@@ -454,7 +454,7 @@ class LinkRules:
         return tuple(dict.fromkeys(setting.owner for setting in self._settings))
 
     def felt(self, owner: str) -> int:
-        """Return how many messages have met the rules of an owner, also of former ones."""
+        """Return the number of messages affected by an owner's present and former rules."""
         counter = self._felt.get(owner)
         return counter.messages if counter is not None else 0
 

@@ -47,7 +47,7 @@ class MemoryTransport:
         self._dropped: Counter[str] = Counter()
 
     async def start(self, deliver: Deliver, nursery: Nursery) -> None:
-        """Begin to listen; a former transport of this host at the hub receives nothing more."""
+        """Start listening, replacing an earlier transport of this host at the hub."""
         self._hub.listening[self._host] = self
         self._scope = cancel_scope()
         nursery.start_soon(self._empty, deliver, self._scope, name=f"inbox of {self._host}")
@@ -64,7 +64,7 @@ class MemoryTransport:
             self._dropped["inbox full"] += 1
 
     def take(self, envelope: Envelope) -> bool:
-        """Let an envelope wait for its delivery here; return whether there was room."""
+        """Add an envelope to the inbox; return whether there was room."""
         if len(self._inbox) >= self._inbox_max:
             return False
         self._inbox.append(envelope)
@@ -77,12 +77,12 @@ class MemoryTransport:
         """Do nothing: a hub has no connections that could be lost."""
 
     def statistics(self) -> dict[str, int]:
-        """Count by reason: ``sent``, ``received``, ``dropped: <reason>``."""
+        """Return counters: ``sent``, ``received``, ``dropped: <reason>``."""
         dropped = {f"dropped: {reason}": count for reason, count in sorted(self._dropped.items())}
         return {"sent": self._sent, "received": self._received, **dropped}
 
     async def aclose(self, *, drain_seconds: float = 0.0) -> None:
-        """Stop listening. What was sent is in its receiver's inbox and needs no time to leave."""
+        """Stop listening; sent envelopes are already in their receivers' inboxes."""
         del drain_seconds
         self._closed = True
         if self._hub.listening.get(self._host) is self:

@@ -26,11 +26,11 @@ class News(Protocol):
     """Receives the results of dialling; see `kactors.transport.routes.Departures`."""
 
     def reached(self, host: str, before: int | None, now: int) -> None:
-        """Record that a host was reached, in which life, and in which before that."""
+        """Record that a host was reached, with its present and its previous incarnation."""
         ...
 
     def refused(self, host: str, life: int) -> None:
-        """Record that the connection to this life was lost, and nothing listens there now."""
+        """Record that the connection to an incarnation was lost, and nothing listens now."""
         ...
 
 
@@ -114,7 +114,7 @@ class Peer:
         while (endpoint := self._endpoint) is not None:
             with trio.CancelScope() as self._scope:
                 await self._wait_for_work()
-                await trio.sleep(self._pause())
+                await trio.sleep(self._redial_delay())
                 self._reached_at = None
                 try:
                     await serve(self, endpoint)
@@ -123,7 +123,7 @@ class Peer:
                         self._missed = not isinstance(self.connection.why, _OUR_DOING)
                     self.connection = None
                     self.send_queue.nudge = self._wake_all
-                self._judge()
+                self._update_backoff()
 
     def _wake_all(self) -> None:
         self._lot.unpark_all()
@@ -132,7 +132,7 @@ class Peer:
         while len(self.send_queue) == 0 and not self._missed:
             await self._lot.park()
 
-    def _pause(self) -> float:
+    def _redial_delay(self) -> float:
         """Return how long to wait before the next dial, in seconds.
 
         The time since the last attempt counts, even if nothing had to be sent.
@@ -145,7 +145,7 @@ class Peer:
         pause = min(longest, options.backoff_seconds_max) * (1.0 - 0.5 * self._chance.random())
         return max(0.0, self._failed_at + pause - trio.current_time())
 
-    def _judge(self) -> None:
+    def _update_backoff(self) -> None:
         """Update the backoff after a connection, or an attempt at one, has ended."""
         now = trio.current_time()
         reached_at = self._reached_at
@@ -197,47 +197,47 @@ class Routes:
         return [connection for connection in (*dialled, *self._guests) if connection is not None]
 
     def hears(self, host: str, life: int) -> bool:
-        """True if a connection is open that ``host`` has made in this life or an earlier one."""
+        """Return whether ``host`` has an open connection from this or an earlier incarnation."""
         return any(guest.peer == host and guest.incarnation <= life for guest in self._guests)
 
     def waiting(self, host: str) -> tuple[bytes, ...]:
-        """Return the frames that wait for ``host``."""
+        """Return the frames that are queued for ``host``."""
         send_queue = self.send_queues.get(host)
         return () if send_queue is None else send_queue.waiting
 
     def pending(self) -> int:
-        """Count the frames that wait or are under way to the kernel."""
+        """Return the number of frames that are queued or being written."""
         return sum(send_queue.pending for send_queue in self._all_send_queues())
 
     def set_peer(self, host: str, endpoint: str | None) -> Peer | None:
-        """Enter ``host`` into the address book, move it, or strike it out; return a new peer."""
+        """Add, change or remove ``host`` in the address book; return the peer if it is new."""
         peer = self._peers.get(host)
         if peer is not None:
             peer.move(endpoint)
             if endpoint is None:
                 del self._peers[host]
                 self._statistics.dropped("no such host", peer.send_queue.discard())
-                self._find(host)
+                self._add_route(host)
             return None
         if endpoint is None or self.closed:
             return None
         peer = self._peers[host] = self._new_peer(host, endpoint)
-        self._find(host)
+        self._add_route(host)
         return peer
 
     def admit(self, guest: Connection) -> None:
-        """Add the connection of a guest; connections to an earlier life of that host end."""
+        """Add an accepted connection; end those to earlier incarnations of its host."""
         peer = self._peers.get(guest.peer)
         dialled = None if peer is None else peer.connection
         if dialled is not None and dialled.incarnation < guest.incarnation:
             dialled.end(PeerReset(f"{guest.peer!r} has begun another life, and has dialled us"))
         self._guests[guest] = None
-        self._find(guest.peer)
+        self._add_route(guest.peer)
 
     def dismiss(self, guest: Connection) -> None:
-        """Remove the connection of a guest; the frames queued for it are lost."""
+        """Remove an accepted connection; the frames queued for it are lost."""
         del self._guests[guest]
-        self._find(guest.peer)
+        self._add_route(guest.peer)
         self._statistics.dropped("connection lost", guest.send_queue.discard())
 
     def close(self) -> None:
@@ -256,7 +256,7 @@ class Routes:
         for guest in self._guests:
             yield guest.send_queue
 
-    def _find(self, host: str) -> None:
+    def _add_route(self, host: str) -> None:
         """Enter the way to ``host`` in the table, if there is one."""
         self.send_queues.pop(host, None)
         if self.closed:
@@ -271,7 +271,7 @@ class Routes:
 
 
 class Departures:
-    """The lives that are over, as far as one transport knows.
+    """Tracks the incarnations of other hosts that have ended.
 
     A life is over for this host once none of its messages can arrive. Two facts prove that, found
     by dialling again after a connection was lost:
@@ -298,18 +298,18 @@ class Departures:
         self._gone: dict[str, int] = {}  # lives without a listener, whose messages may still arrive
 
     def reached(self, host: str, before: int | None, now: int) -> None:
-        """Note that ``host`` has answered in its life ``now``, and ``before``, if ever."""
+        """Record that ``host`` has answered as incarnation ``now``, after ``before``."""
         before = self._gone.pop(host, before)
         if before is not None and before < now:
             self._report_life_ended(host, before)
 
     def refused(self, host: str, life: int) -> None:
-        """Note that this life of ``host`` has ended a connection, and listens no more."""
+        """Record that an incarnation of ``host`` has disconnected and no longer listens."""
         self._gone[host] = life
         self.hung_up(host)
 
     def hung_up(self, host: str) -> None:
-        """Record that a connection accepted from ``host`` has ended, and so perhaps its life."""
+        """Record that a connection from ``host`` has ended, and so perhaps its incarnation."""
         life = self._gone.get(host)
         if life is not None and not self._routes.hears(host, life):
             del self._gone[host]
@@ -321,7 +321,7 @@ class Departures:
 
 
 def requests_in(frames: Iterable[bytes]) -> frozenset[int]:
-    """Return the numbers of the requests among frames of our own making."""
+    """Return the IDs of the requests among frames that this host has encoded."""
     numbers = []
     for frame in frames:
         decoder = FrameDecoder(frame_bytes_max=len(frame) - HEADER.size)

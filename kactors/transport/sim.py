@@ -78,7 +78,7 @@ class Port:
 
     @property
     def absence(self) -> str:
-        """The reason for which no message is taken here; empty if messages are taken."""
+        """The reason why messages are not accepted; empty if they are."""
         if self.deliver is not None:
             return ""
         if self.host is None:
@@ -86,13 +86,13 @@ class Port:
         return "not listening" if self.host.up else "host down"
 
     def keep(self, host: NetworkHost, arrival: Callable[[], None]) -> None:
-        """Call ``arrival`` when the host resumes, after those kept earlier."""
+        """Call ``arrival`` when the host resumes, after earlier ones."""
         if not self._held_arrivals:
             host.when_resumed(self._deliver_held)
         self._held_arrivals.append(arrival)
 
     def forget(self) -> None:
-        """Discard what was kept, and stop listening: the host has crashed."""
+        """Discard the postponed arrivals and stop listening, because the host has crashed."""
         self._held_arrivals.clear()
         self.deliver = None
 
@@ -103,7 +103,7 @@ class Port:
 
 
 class Route:
-    """The way from one host to another.
+    """The route from one host to another.
 
     `SimTransport.send` and `arrive` are the fast path of a message; the other methods are used if
     rules, hooks, a trace or the state of the host matter.
@@ -309,11 +309,11 @@ class SimNetwork(MessageHooks):
         return SimTransport(self, port)
 
     def streams(self, host: NetworkHost) -> SimStreamNetwork:
-        """Return what opens byte streams on a host; its `stack` has to be notified of crashes."""
+        """Return a host's network for byte streams; its `stack` must be notified of crashes."""
         return SimStreamNetwork(self.tcp.add(host))
 
     def port(self, name: str) -> Port:
-        """Return where the messages to a host arrive, even if there is no such host."""
+        """Return the port of a host, even if there is no such host."""
         port = self._ports.get(name)
         if port is None:
             port = self._ports[name] = Port(name)
@@ -344,7 +344,7 @@ class SimTransport:
         self._deliver = self._port.deliver = deliver
 
     def send(self, envelope: Envelope) -> None:
-        """Hand over one envelope for delivery."""
+        """Queue an envelope for delivery."""
         route = self._routes.get(envelope[3][0])
         if route is None:
             if self._closed:
@@ -370,7 +370,7 @@ class SimTransport:
         """Do nothing: simulated hosts go down like those that lose power, without notice."""
 
     def statistics(self) -> dict[str, int]:
-        """Count by reason: ``sent``, ``received``, ``dropped: <reason>``.
+        """Return counters: ``sent``, ``received``, ``dropped: <reason>``.
 
         Losses are counted for each link, over all lives of the host.
         """
@@ -384,7 +384,7 @@ class SimTransport:
         }
 
     async def aclose(self, *, drain_seconds: float = 0.0) -> None:
-        """Stop listening. What was sent is on its way and needs no time to leave."""
+        """Stop listening; sent envelopes are already in transit."""
         del drain_seconds
         self._closed = True
         if self._port.deliver is self._deliver:

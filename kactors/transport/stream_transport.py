@@ -93,11 +93,11 @@ class StreamTransport(ABC):
 
     @abstractmethod
     async def _listen(self, endpoint: str) -> list[socket.socket]:
-        """Return listening sockets; raises EndpointError when the place cannot be had."""
+        """Return listening sockets; raises EndpointError if the address is not available."""
 
     @abstractmethod
     async def _connect(self, endpoint: str) -> socket.socket:
-        """Return a connected socket; raises OSError when there is none to be had."""
+        """Return a connected socket; raises OSError if the connection fails."""
 
     @abstractmethod
     def _tune(self, connected: socket.socket) -> None:
@@ -109,7 +109,7 @@ class StreamTransport(ABC):
 
     @abstractmethod
     def _unlisten(self, listening: socket.socket) -> None:
-        """Close ``listening`` and remove what it left."""
+        """Close ``listening``, and remove its socket file if it has one."""
 
     # The interface.
 
@@ -119,7 +119,7 @@ class StreamTransport(ABC):
         return self._endpoint
 
     async def start(self, deliver: Deliver, nursery: Nursery) -> None:
-        """Listen; from now on arrivals are handed to ``deliver`` by tasks of ``nursery``.
+        """Start listening; tasks of ``nursery`` pass arriving envelopes to ``deliver``.
 
         Raises:
             EndpointError: the place to listen at cannot be had.
@@ -133,7 +133,7 @@ class StreamTransport(ABC):
         nursery.start_soon(self._run, listening, name=f"transport of {self.host}")
 
     def send(self, envelope: Envelope) -> None:
-        """Hand over one envelope for delivery; never waits.
+        """Queue an envelope for delivery, without waiting.
 
         It is dropped and counted if the target's host is unknown, its frame is too large, the queue
         for the host is full, or the transport is closed.
@@ -159,7 +159,7 @@ class StreamTransport(ABC):
             self._statistics.dropped("queue full")
 
     def set_peer(self, host: str, endpoint: str | None) -> None:
-        """Enter ``host`` into the address book, move it, or, with None, strike it out.
+        """Add or change ``host`` in the address book; None removes it.
 
         Raises:
             EndpointError: the endpoint is not of the form that this transport takes.
@@ -171,7 +171,7 @@ class StreamTransport(ABC):
             self._start_peer_task(new)
 
     def watch_lives(self, tell: LifeOver) -> None:
-        """Have ``tell`` called when a life of a host of the address book is over.
+        """Call ``tell`` when an incarnation of a host in the address book ends.
 
         This is detected by reconnecting, which happens as soon as a host has closed a connection:
         see `kactors.transport.routes`.
@@ -200,7 +200,7 @@ class StreamTransport(ABC):
         return list(self._statistics.endings)
 
     async def aclose(self, *, drain_seconds: float = 0.0) -> None:
-        """Stop listening, give queued envelopes up to ``drain_seconds`` to leave, then close.
+        """Stop listening, send queued envelopes for up to ``drain_seconds``, then close.
 
         Before a connection is closed, the peer is told to close it, so that no message on its way
         is lost. Further calls do nothing.
@@ -296,7 +296,7 @@ class StreamTransport(ABC):
         return self._new_channel(connected, server_side=False)
 
     async def _accept(self, accepted: socket.socket) -> None:
-        """Shake hands with the dialling host, and serve the connection to its end."""
+        """Run the handshake of an accepted connection, and serve it to its end."""
         try:
             with closing(self._new_channel(accepted, server_side=True)) as channel:
                 handshake = await welcome(
@@ -417,7 +417,7 @@ class Listener:
             try:
                 accepted, _ = listener.accept()
             except OSError as error:
-                await self._after(error)
+                await self._pause_after_error(error)
                 continue
             if self._open >= self._connections_max:
                 accepted.close()
@@ -426,7 +426,7 @@ class Listener:
             self._open += 1
             connections.start_soon(self._serve, accepted)
 
-    async def _after(self, error: OSError) -> None:
+    async def _pause_after_error(self, error: OSError) -> None:
         """Wait a little after an error that would occur again at once."""
         if error.errno in _OUT_OF_RESOURCES:
             self._statistics.counts[f"failed: accept: {errno.errorcode[error.errno]}"] += 1

@@ -54,7 +54,7 @@ def _check_context(
 
 @attrs.frozen
 class TlsConfig:
-    """The two contexts of one host: it dials with one and accepts with the other.
+    """The TLS contexts of one host, as a client and as a server.
 
     Both contexts must contain the host's certificate, and require TLS 1.3 and the peer's
     certificate.
@@ -72,7 +72,7 @@ class TlsConfig:
 
 
 def empty_contexts() -> TlsConfig:
-    """Return contexts that are set up as they must be, and hold no certificate yet."""
+    """Return TLS contexts with the required settings, but without certificates."""
     client = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     # `certified_hosts` is compared instead, in both directions alike: it takes no
     # wildcards, and knows the names that are URIs.
@@ -106,7 +106,7 @@ def certified_hosts(certificate: Mapping[str, Any]) -> tuple[str, ...]:
 
 
 class TlsSession:
-    """One connection's TLS, from bytes to bytes. Does no I/O.
+    """The TLS state of one connection, without I/O.
 
     After each call, `outgoing` contains the bytes to be sent.
     """
@@ -131,7 +131,7 @@ class TlsSession:
         except ssl.SSLWantReadError:
             return False
         except ssl.SSLError as error:
-            raise _ended(error) from error
+            raise _convert_ssl_error(error) from error
         return True
 
     def decrypt(self, data: bytes) -> bytes:
@@ -156,7 +156,7 @@ class TlsSession:
         except ssl.SSLWantReadError:
             pass
         except ssl.SSLError as error:
-            raise _ended(error) from error
+            raise _convert_ssl_error(error) from error
         return b"".join(parts)
 
     def encrypt(self, data: bytes) -> None:
@@ -175,8 +175,8 @@ class TlsSession:
         return certified_hosts(certificate or {})
 
 
-def _ended(error: ssl.SSLError) -> ConnectionEnded:
-    """Return the end that ``error`` means; alerts about certificates come from the peer."""
+def _convert_ssl_error(error: ssl.SSLError) -> ConnectionEnded:
+    """Convert ``error`` to a `ConnectionEnded`; certificate alerts come from the peer."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return CertificateRefused(f"the peer's certificate is not valid: {error.verify_message}")
     reason = error.reason or str(error)
@@ -186,7 +186,7 @@ def _ended(error: ssl.SSLError) -> ConnectionEnded:
 
 
 def load_tls(directory: Path, host: str, *, now: datetime) -> TlsConfig:
-    """Return the TLS of ``host`` from ``ca.crt``, ``<host>.crt`` and ``<host>.key``.
+    """Load a host's TLS configuration from ``ca.crt``, ``<host>.crt`` and ``<host>.key``.
 
     OpenSSL's own errors about a wrong file come late and are vague. The errors of these checks name
     the file, its content, and the remedy. TLS itself still verifies the certificates.
@@ -213,7 +213,7 @@ def load_tls(directory: Path, host: str, *, now: datetime) -> TlsConfig:
 def tls_from_files(
     *, ca: Path, certificate: Path, key: Path, host: str, now: datetime
 ) -> TlsConfig:
-    """Return the TLS of ``host`` from three PEM files; see `load_tls`.
+    """Load a host's TLS configuration from three PEM files; see `load_tls`.
 
     The certificate's file may contain intermediate certificates after the host's own; then only TLS
     itself checks the chain up to the authority.

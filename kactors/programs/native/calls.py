@@ -51,7 +51,7 @@ def as_lines(traced: bytes, up_ns: int) -> bytes:
 
 
 def as_waits(rows: bytes, up_ns: int) -> list[str]:
-    """Return a sentence for each thread in the rows of ``tell_waits`` in ``waits.c``."""
+    """Describe what each thread waits for, from the rows of ``tell_waits`` in ``waits.c``."""
     lines = []
     for thread, call, since_ns, state in sorted(_WAIT.iter_unpack(rows)):
         since = _uptime_text(since_ns, up_ns)
@@ -65,7 +65,7 @@ def as_waits(rows: bytes, up_ns: int) -> list[str]:
 
 
 def as_trouble(thread: int, trouble: int, about: bytes, up_ns: int) -> str:
-    """Return a sentence about a thread that does not stop; see ``spins.c``."""
+    """Describe a thread that computes without system calls; see ``spins.c``."""
     call, since_ns, seconds = _COMPUTING.unpack(about)
     since = f"since {_last_call_text(call)} at {_uptime_text(since_ns, up_ns)}"
     if trouble == _SPINS:

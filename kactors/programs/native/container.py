@@ -92,7 +92,7 @@ class LimitedMount:
 
 @attrs.frozen(kw_only=True)
 class ContainerOptions:
-    """The surroundings of a program in a container.
+    """The options for running a program in a container.
 
     Attributes:
         on_output: called with what it prints, and whether that is from standard error.
@@ -166,7 +166,7 @@ class ContainerProcess(NativeProcess):
         self._send_order(_Order.SET_MEMORY_LIMIT, size)
 
     def memory_bytes(self) -> int:
-        """Return the anonymous memory of all its processes."""
+        """Return the anonymous memory of all processes of the program, in bytes."""
         if self._ended or not self.started.is_set():
             return 0
         return self._supervisor.query(Tell.CONTAINER, _Order.MEASURE_MEMORY).b
@@ -213,7 +213,7 @@ class ContainerProcess(NativeProcess):
                     on_signaled()
 
     def kill(self) -> None:
-        """Kill all its processes in its next turn, in which `run` returns."""
+        """Kill all processes of the program in its next turn, in which `run` returns."""
         self._send_order(_Order.END_PROCESSES)
 
     def retire(self) -> bool:

@@ -35,7 +35,7 @@ _JAVA_OPTIONS: Final = ("-XX:TieredStopAtLevel=1", "-XX:-UsePerfData")
 
 
 class Installation:
-    """A command line as a host runs it.
+    """A command line, with the files that a host needs to run it.
 
     The folder in which kactors was started is shown as `HOME`, and the folder of an executable
     that stands alone as ``/opt/NAME``, so that runs do not depend on their paths. An installation
@@ -75,18 +75,21 @@ class Installation:
             command, variables, file = list(words), dict(environment), executable_of(words[0])
         if file is None:
             raise ProgramError(f"there is no executable {command[0]!r}: give its path")
-        file = self._place(file, name.replace("/", "-"))
+        file = self._relocate(file, name.replace("/", "-"))
         self._add_executable(file)
         if file.name in _SHELLS:
             for word in command[1:]:
                 self._add_commands(word)
                 self._add_script(Path(word))
         options = _JAVA_OPTIONS if file.name == "java" else ()  # the user's come later, and win
-        self.words = [self._as_seen(word) for word in (str(file), *options, *command[1:])]
-        search = ":".join((*map(self._as_seen, self._search), SEARCH_PATH))
-        self.environment = {"PATH": search, **{k: self._as_seen(v) for k, v in variables.items()}}
+        self.words = [self._with_host_paths(word) for word in (str(file), *options, *command[1:])]
+        search = ":".join((*map(self._with_host_paths, self._search), SEARCH_PATH))
+        self.environment = {
+            "PATH": search,
+            **{k: self._with_host_paths(v) for k, v in variables.items()},
+        }
         named = [v for k, v in variables.items() if k in assigned or k.endswith(("PATH", "_HOME"))]
-        for text in (*self.words[1:], *map(self._as_seen, named)):
+        for text in (*self.words[1:], *map(self._with_host_paths, named)):
             self._add_named_paths(text)
         self.shown = {
             str(path): source
@@ -94,21 +97,21 @@ class Installation:
             if not any(parent in self._shown for parent in path.parents)
         }
 
-    def _place(self, file: Path, name: str) -> Path:
-        """Give the folder of an executable that stands alone a path on the host."""
+    def _relocate(self, file: Path, name: str) -> Path:
+        """Assign a path on the host to the folder of a stand-alone executable."""
         real = file.resolve()
         if _prefix_of(file) or _prefix_of(real) or _is_inside_any(file, (*SYSTEM, self._start)):
             return file
         if _is_inside_any(real, (*SYSTEM, self._start)):
             return real
         if real.parent == Path("/"):
-            self._show(real)
+            self._make_visible(real)
         else:
             self._renamed[real.parent] = f"/opt/{name}"
             self._shown[Path("/opt", name)] = real.parent
         return real
 
-    def _as_seen(self, word: str) -> str:
+    def _with_host_paths(self, word: str) -> str:
         """Replace a renamed folder at the beginning of a word, or of the value of an option."""
         option, equals, value = word.partition("=") if word.startswith("-") else ("", "", word)
         for folder, path in self._renamed.items():
@@ -116,15 +119,15 @@ class Installation:
                 return option + equals + path + value[len(str(folder)) :]
         return word
 
-    def _show(self, path: Path) -> None:
-        """Show a file or folder at its own path, unless every host has that."""
+    def _make_visible(self, path: Path) -> None:
+        """Make a real file or folder visible at its own path, unless all hosts have it."""
         path = _normalized(str(path))
         is_own = str(path)[1:] in ("", *OWN_FOLDERS) or _is_inside_any(path, SYSTEM)
         if not is_own and _exists(path):
             self._shown[path] = path
 
     def _add_executable(self, file: Path) -> None:
-        """Show the installations of an executable, of the links to it, and of its interpreter."""
+        """Make the installations of an executable, its links and its interpreter visible."""
         if file in self._seen or not _exists(file):
             return
         self._seen.add(file)
@@ -136,7 +139,7 @@ class Installation:
         if file.is_symlink():
             target = Path(os.path.normpath(file.parent / file.readlink()))
             if file.readlink().is_absolute() or not _is_inside_any(target, (self._start,)):
-                self._show(target)
+                self._make_visible(target)
             self._add_executable(target)
         elif file.is_file():
             self._add_script(file)
@@ -144,15 +147,15 @@ class Installation:
                 self._add_libraries(path, file.parent)
 
     def _add_libraries(self, path: str, origin: Path) -> None:
-        """Show a folder of a RUNPATH where the loader will look for it."""
+        """Make a folder of a RUNPATH visible where the loader looks for it."""
         start = re.match(r"\$\{?ORIGIN\}?", path)
         if start is None:
             self._add_named_paths(path)
             return
         real = Path(os.path.normpath(f"{origin}{path[start.end() :]}"))
-        seen = Path(os.path.normpath(self._as_seen(str(origin)) + path[start.end() :]))
+        seen = Path(os.path.normpath(self._with_host_paths(str(origin)) + path[start.end() :]))
         if real == seen:
-            self._show(real)
+            self._make_visible(real)
         elif (
             real.is_dir()
             and not _is_inside_any(real, (origin, self._start))
@@ -166,9 +169,9 @@ class Installation:
         self._seen.add(prefix)
         if prefix in {Path.home(), Path("/tmp")}:  # noqa: S108 - more than an installation
             for part in _PARTS:
-                self._show(prefix / part)
+                self._make_visible(prefix / part)
         elif not _is_inside_any(prefix, (self._start,)):
-            self._show(prefix)
+            self._make_visible(prefix)
         with suppress(OSError, ValueError):
             for line in (prefix / "pyvenv.cfg").read_text().splitlines():
                 key, _, value = line.partition("=")
@@ -176,10 +179,10 @@ class Installation:
                     self._add_prefix(Path(value.strip()).parent)
         with suppress(OSError):
             for path in () if _is_inside_any(prefix, SYSTEM) else _editable_packages(prefix):
-                self._show(path)
+                self._make_visible(path)
 
     def _add_script(self, file: Path) -> None:
-        """Show the interpreter of a script, and the commands of a shell script."""
+        """Make a script's interpreter visible, and the commands of a shell script."""
         try:
             with file.open("rb") if file.is_file() else io.BytesIO() as stream:
                 begin = stream.read(2)
@@ -190,7 +193,9 @@ class Installation:
         words = text[2:].partition("\n")[0].split() if begin == b"#!" else []
         if words and words[0].startswith("/"):
             interpreter = Path(words[0])
-            self._show(_prefix_of(interpreter) or interpreter)  # even if it is in the start folder
+            self._make_visible(
+                _prefix_of(interpreter) or interpreter
+            )  # even if it is in the start folder
             self._add_executable(interpreter)
             if interpreter.name == "env":
                 self._add_commands(" ".join(word for word in words[1:] if word[0] != "-"))
@@ -199,22 +204,22 @@ class Installation:
             self._add_commands(text)
 
     def _add_commands(self, script: str) -> None:
-        """Show the installations of the commands that the user's PATH has outside the system's."""
+        """Make the commands visible that the user's PATH has outside the system's folders."""
         for command in dict.fromkeys(_COMMAND.findall(script)):
             file = executable_of(command)
             if file is not None and str(file.parent) not in SEARCH_PATH.split(":"):
                 self._search[str(file.parent)] = None
                 if not _is_inside_any(file, (self._start,)):
-                    self._show(file.parent)
+                    self._make_visible(file.parent)
                 self._add_executable(file)
 
     def _add_named_paths(self, text: str) -> None:
-        """Show the absolute paths in an argument, but not those of the machine's own services."""
+        """Make the absolute paths in an argument visible, except those of system services."""
         for match in (text, text.partition("=")[2], *_ABSOLUTE_PATH.findall(text)):
             path = _normalized(match)
             if not path.is_absolute() or _is_inside_any(path, (*_HOST_STATE, Path(HOME))):
                 continue
-            self._show(path)
+            self._make_visible(path)
             if _exists(path) and path.is_file() and os.access(path, os.X_OK):
                 self._add_executable(path)
 
@@ -239,7 +244,7 @@ def executable_of(word: str, search_path: str | None = None) -> Path | None:
 
 @cache
 def _behind_shim(shim: Path, manager: str | None, folder: Path) -> Path:
-    """Ask pyenv, rustup, asdf or the like which executable a shim stands for in a folder."""
+    """Return the executable behind a shim of pyenv, rustup, asdf or a similar tool."""
     if manager is not None:
         command = (manager, "which", shim.name)
         done = subprocess.run(command, cwd=folder, capture_output=True, check=False)  # noqa: S603

@@ -17,7 +17,7 @@ _journals: weakref.WeakKeyDictionary[object, Journal] = weakref.WeakKeyDictionar
 
 
 class Journal:
-    """All that was done to the executables of a world and to their files, in order.
+    """The ordered record of operations on a world's executables and their files.
 
     Runs often continue in copies of one process (`os.fork`), which do not contain the programs.
     So each copy does it all again, in folders of its own, after which they have the same state.
@@ -51,7 +51,7 @@ class Journal:
 
     @property
     def copied(self) -> bool:
-        """True in a copy of the process that has not caught up yet."""
+        """True in a forked copy of the process that has not repeated the steps yet."""
         return self._owner != os.getpid()
 
     @property
@@ -67,13 +67,13 @@ class Journal:
                 step()
 
     def do(self, step: Callable[[], object]) -> None:
-        """Take a step, and record it unless it fails."""
+        """Execute a step, and record it unless it fails."""
         self.catch_up()
         step()
         self._steps.append(step)
 
     def note(self, step: Callable[[], object]) -> None:
-        """Record a step that the caller takes itself, or that can wait until a copy catches up."""
+        """Record a step without executing it."""
         self._steps.append(step)
 
     def new_folder(self) -> str:
@@ -102,5 +102,5 @@ class Journal:
 
 
 def _abandon(folders: dict[str, None], abandoned: list[str]) -> None:
-    """Give up the folders of a world that was not closed; a finalizer must not make requests."""
+    """Release the folders of a world that was not closed; finalizers must not make requests."""
     abandoned.extend(folders)

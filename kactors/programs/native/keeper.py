@@ -41,7 +41,7 @@ _keepers: dict[int, Keeper] = {}
 
 
 class Keeper:
-    """A keeper with its folder, which is deleted when this process ends, even by SIGKILL.
+    """The helper process that owns the hosts' folders, and deletes them even after SIGKILL.
 
     Args:
         forbidden: the reason for which hosts have no namespaces; empty if they have.
@@ -103,7 +103,7 @@ class Keeper:
         return self._process.pid
 
     def request(self, *words: str) -> None:
-        """Let the keeper do one of the requests of ``keeper.c``.
+        """Send one of the requests of ``keeper.c``, and wait for its completion.
 
         Raises:
             OSError: the kernel has refused it.
@@ -162,7 +162,7 @@ def keeper() -> Keeper:
 
 
 def _first_keeper() -> Keeper:
-    """Start a keeper with namespaces, or else with Landlock, and say so."""
+    """Start a keeper with namespaces; fall back to Landlock with a warning."""
     tracer()
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.syscall(_PIDFD_GETFD, -1, 0, 0) and ctypes.get_errno() != errno.EBADF:
@@ -205,12 +205,12 @@ def check_available(*, images: bool = False) -> None:
 
 
 def new_number() -> str:
-    """Return a name for a folder of the keeper that no other has."""
+    """Return a unique name for a folder of the keeper."""
     return str(next(_numbers))
 
 
 def as_root(function: Callable[[], object]) -> None:
-    """Call a function that reads, changes or gives away files of any user of the hosts.
+    """Call a function with access to the files of all users of the hosts.
 
     For an ordinary user with a range in ``/etc/subuid``, it runs in a child process within the
     hosts' user namespace, so only its effect on files remains. Without a range, hosts have no
@@ -242,7 +242,7 @@ def as_root(function: Callable[[], object]) -> None:
 
 
 class _Rating(NamedTuple):
-    """The qualities of a place for the files of hosts, the most important first."""
+    """The qualities of a folder for the hosts' files, the most important first."""
 
     is_writable: bool = False
     executes: bool = False

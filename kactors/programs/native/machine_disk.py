@@ -86,11 +86,11 @@ class MachineDisk:
         return self.folders[-1]
 
     def note_start(self, process: NativeProcess) -> None:
-        """Let a program end with its host."""
+        """Register a program, so that it is killed when its host crashes."""
         self._tracers[process] = None
 
     def note_end(self, process: NativeProcess) -> None:
-        """Kill a program, and keep its tracer while a power failure could take writes back."""
+        """Kill a program; keep its tracer while a power failure could still undo its writes."""
         now_ns = process.host.kernel.now_ns
         if process in self._tracers and self._tracers[process] is None:
             self._tracers[process] = now_ns
@@ -116,7 +116,7 @@ class MachineDisk:
 
 def machine_folder(host: SimHost, sandbox: Sandbox, address: str, start: Path) -> HostFolder:
     """Return a new root with the machine's programs, and with the folder ``start`` as `HOME`."""
-    folder = HostFolder(host, sandbox, partial(_fill, sandbox.hostname, address))
+    folder = HostFolder(host, sandbox, partial(_create_initial_files, sandbox.hostname, address))
     for path in _system_folders():
         folder.mount(Mount(str(path), path), in_place=True)
     folder.mount(Mount(HOME, start), in_place=True)
@@ -132,8 +132,8 @@ def disk_of(host: SimHost) -> Path | None:
     return disk.folders[-1].path if disk and disk.folders else None
 
 
-def _fill(hostname: str, address: str, disk: Path) -> None:
-    """Make the files that a host begins with; without pathlib, which would double the time."""
+def _create_initial_files(hostname: str, address: str, disk: Path) -> None:
+    """Create a new host's files; without pathlib, which would double the time."""
     top = os.open(disk, os.O_PATH)
     try:
         folders, links = _skeleton()
@@ -225,7 +225,7 @@ def _accounts() -> dict[str, str]:
 
 
 def _system_accounts(database: str, *required: str) -> dict[str, str]:
-    """Return lines by name. Numbers from 1000 to 59999 are people's, and are left out."""
+    """Return the lines by name, without regular users (IDs from 1000 to 59999)."""
     lines: list[str] = []
     with suppress(OSError):
         lines = os.fsdecode(Path("/etc", database).read_bytes()).splitlines()

@@ -61,7 +61,7 @@ class Volume:
         self._journal.do(step)
 
     def clear(self) -> None:
-        """Delete all that is in the folder."""
+        """Delete the contents of the folder."""
         self._journal.do(lambda: keeper().request("clear", self.name))
 
     def remove(self) -> None:
@@ -96,7 +96,7 @@ def make_folder(path: Path, mode: int = 0o755) -> None:
 
 
 def layers_of(folder: Path) -> Iterator[tuple[str, Path]]:
-    """Yield the sources that together show a folder of the machine, each with its path in it.
+    """Yield the mount sources that together show a real folder, each with its path in it.
 
     That is the folder itself, unless there are mounts in it, such as ``/etc/hosts`` in containers:
     in a user namespace, the kernel refuses it as a layer of an overlay. Nor may a layer contain

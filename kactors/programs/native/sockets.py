@@ -93,7 +93,7 @@ class Sockets:
             Told.CONNECT: self._on_connect,
             Told.CLOSED: self._on_close,
             Told.SEND_TO: self._send_datagram,
-            Told.GROUPS: self._join,
+            Told.GROUPS: self._set_multicast_groups,
         }
         self._groups: dict[int, frozenset[str]] = {}  # of sockets that are not bound yet
 
@@ -121,7 +121,7 @@ class Sockets:
     # -- ports ---------------------------------------------------------------------------
 
     def answer(self, message: Message) -> None:
-        """Handle a message about a port. These cannot wait for the end of the program's turn."""
+        """Answer a request about a port at once, without waiting for the end of the turn."""
         kind, number, question, data = message
         if kind == Told.UNBIND:
             self._unbind(number)
@@ -236,7 +236,7 @@ class Sockets:
         return self._numbers.get(receiver, 0)
 
     def _describe_other(self, index: int, *, datagrams: bool) -> int:
-        """Return the port and the kind of address of another program's listener; 0 after the last.
+        """Return the port and address type of another program's listener; 0 after the last.
 
         ``take_description`` in ``socket_tables.c`` has the meaning of the bits.
         """
@@ -252,7 +252,7 @@ class Sockets:
 
     def _associate(self, number: int, details: _Details) -> int:
         """Connect a UDP socket, or disconnect it; return its port."""
-        if details.peer[0] != ANY_V6 and not self._reaches(details.peer[0]):
+        if details.peer[0] != ANY_V6 and not self._may_have_route(details.peer[0]):
             return -errno.ENETUNREACH
         binding = self._binding_of(number, details)
         if isinstance(binding, int):
@@ -260,8 +260,8 @@ class Sockets:
         binding.peer = None if details.peer[0] == ANY_V6 else details.peer
         return binding.port
 
-    def _reaches(self, address: str) -> bool:
-        """Return whether there may be a route: a host with only IPv4 has none to unknown IPv6."""
+    def _may_have_route(self, address: str) -> bool:
+        """Return False if an IPv4-only host addresses an unknown IPv6 address."""
         stack, network = self._stack, self._stack.network
         if ":" not in address or is_loopback(address) or is_multicast(address):
             return True
@@ -277,7 +277,7 @@ class Sockets:
 
     def _on_connect(self, number: int, _: int, data: bytes) -> None:
         own, (address, port) = unpack_address(data), unpack_address(data, 1)
-        if not self._reaches(address):
+        if not self._may_have_route(address):
             self._fail_to_connect(number, errno.ENETUNREACH, data)
             return
         try:
@@ -361,7 +361,7 @@ class Sockets:
         self._supervisor.tell(Tell.RESET, number, errno.ECONNREFUSED)
         self._wake()
 
-    def _join(self, number: int, _: int, data: bytes) -> None:
+    def _set_multicast_groups(self, number: int, _: int, data: bytes) -> None:
         """Set the multicast groups of a socket."""
         count = len(data) // ADDRESS_SIZE
         groups = frozenset(unpack_address(data, index)[0] for index in range(count))

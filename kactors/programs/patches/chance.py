@@ -108,13 +108,13 @@ _as_completed, _all_tasks = asyncio.as_completed, asyncio.all_tasks
 
 
 class _Ordered(set[Any]):
-    """A set with an order that follows from reproducible hashes."""
+    """A set that iterates in the order of reproducible hashes."""
 
     def __iter__(self) -> Iterator[Any]:
         return iter(sorted(set.__iter__(self), key=hash))
 
 
-def _in_order(_: "ProgramThread", fs: Iterable[Any], **options: Any) -> Any:
+def _sorted_coroutines(_: "ProgramThread", fs: Iterable[Any], **options: Any) -> Any:
     """Sort a set of coroutines by their names and arguments."""
     if isinstance(fs, set | frozenset):
         fs = sorted(fs, key=_sort_key)
@@ -143,7 +143,9 @@ def replacements() -> Iterator[Replacement]:
     yield from replacements_in(os, {"urandom": _simulated_urandom})
     yield from replacements_in(random.Random, {"seed": _simulated_seed})
     yield from replacements_in(uuid, {"uuid1": _simulated_uuid1})
-    yield from replacements_in(asyncio, {"as_completed": _in_order, "all_tasks": _tasks_in_order})
     yield from replacements_in(
-        asyncio.tasks, {"as_completed": _in_order, "all_tasks": _tasks_in_order}
+        asyncio, {"as_completed": _sorted_coroutines, "all_tasks": _tasks_in_order}
+    )
+    yield from replacements_in(
+        asyncio.tasks, {"as_completed": _sorted_coroutines, "all_tasks": _tasks_in_order}
     )

@@ -23,7 +23,7 @@ def _getppid(_: "ProgramThread") -> int:
     return 1
 
 
-def _nothing(_strand: "ProgramThread", *_arguments: Any) -> None:
+def _ignore_environment_change(_strand: "ProgramThread", *_arguments: Any) -> None:
     """Do nothing to the real environment, because `os.environ` belongs to the program."""
 
 
@@ -95,7 +95,13 @@ def replacements() -> Iterator[Replacement]:
     """Yield replacements for names, addresses, process numbers and trusted authorities."""
     yield from _statistics()
     yield from replacements_in(
-        os, {"getpid": _getpid, "getppid": _getppid, "putenv": _nothing, "unsetenv": _nothing}
+        os,
+        {
+            "getpid": _getpid,
+            "getppid": _getppid,
+            "putenv": _ignore_environment_change,
+            "unsetenv": _ignore_environment_change,
+        },
     )
     yield from replacements_in(
         socket,

@@ -83,12 +83,12 @@ def _change_when_loaded(loader: Any) -> None:
 
     def load_and_change(module: ModuleType) -> None:
         load(module)
-        _change(module)
+        _refuse_connections(module)
 
     loader.exec_module = load_and_change
 
 
-def _change(module: ModuleType) -> None:
+def _refuse_connections(module: ModuleType) -> None:
     """Replace the connecting functions of a module by ones that raise an error for programs."""
     names, instead = _INSTEAD[module.__name__]
     for name in names:
@@ -117,5 +117,5 @@ def refuse_clients_in_c() -> None:
     """Change imported clients that are written in C, and others on import."""
     for name in _INSTEAD:
         if name in sys.modules:
-            _change(sys.modules[name])
+            _refuse_connections(sys.modules[name])
     sys.meta_path.insert(0, _Finder())

@@ -25,7 +25,7 @@ class Gone(Predicate):
     namespace: str = ""
 
     def missing(self, view: View) -> str:
-        """Return an existing object."""
+        """Describe an object that still exists."""
         for (namespace, name), obj in view.truth.objects(self.kind).items():
             if namespace == self.namespace and self.name in ("", name):
                 going = ", though it is being deleted" if is_being_deleted(obj) else ""
@@ -41,7 +41,7 @@ class NoTwoLead(Predicate):
     """
 
     def missing(self, view: View) -> str:
-        """Return the hosts on which leaders act at the same time."""
+        """Describe the hosts on which leaders act at the same time."""
         hosts = view.cluster.world.hosts
         observer = view.cluster.observer
         led = {

@@ -37,7 +37,7 @@ class Served(Predicate):
     least: int = attrs.field(default=1, kw_only=True)
 
     def missing(self, view: View) -> str:
-        """Return how many calls were not served, and the reason for the latest failure."""
+        """Describe the calls that were not served, with the reason for the latest failure."""
         traffic = view.traffic.get(self.service)
         if traffic is None:
             return f"no client calls {self.service}: add Calls({self.service!r}) to the scenario"
@@ -115,7 +115,7 @@ class ApiAnswers(Predicate):
     writes: bool = attrs.field(default=False, kw_only=True)
 
     def missing(self, view: View) -> str:
-        """Return how many requests were answered, and why not more."""
+        """Describe how many requests were answered, and why not more."""
         if none := _missing_clients_message(view):
             return none
         since_s = max(view.since_s, view.now_s - self.over_s)
@@ -149,7 +149,7 @@ class NoWriteAcknowledged(Predicate):
     over_s: float = attrs.field(default=1.0, validator=above(0))
 
     def missing(self, view: View) -> str:
-        """Return the latest write that was acknowledged."""
+        """Describe the latest write that was acknowledged."""
         if none := _missing_clients_message(view):
             return none
         for operation in _answered(view, view.now_s - self.over_s):

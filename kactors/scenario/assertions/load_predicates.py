@@ -25,7 +25,7 @@ class ApiFasterThan(Predicate):
     over_s: float = attrs.field(default=5.0, kw_only=True, validator=above(0))
 
     def missing(self, view: View) -> str:
-        """Return how many requests were slow or failed."""
+        """Describe the requests that were slow or failed."""
         if not view.api_clients:
             return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
         since_s = view.now_s - self.over_s
@@ -60,7 +60,7 @@ class NoOutOfMemory(Predicate):
     """No process of a master was killed for lack of memory since the goal is judged."""
 
     def missing(self, view: View) -> str:
-        """Return the first kill."""
+        """Describe the first process that was killed."""
         overloads = () if view.records is None else view.records.overloads()
         kills = (kill for kill in overloads if kill.kind == "memory")
         return next((kill.text for kill in kills if kill.begin_s >= view.since_s), "")
@@ -81,7 +81,7 @@ class LoadServed(Predicate):
     share: float = attrs.field(default=1.0, validator=is_share)
 
     def missing(self, view: View) -> str:
-        """Return how many clients are not served, and the latest error."""
+        """Describe the clients that are not served, with the latest error."""
         log = view.load.get(self.name)
         if log is None:
             return f"there is no load {self.name}: add Listers({self.name!r}) or the like to load"

@@ -35,7 +35,7 @@ class Predicate(ABC):
 
     @abstractmethod
     def missing(self, view: View) -> str:
-        """Return what is missing for the predicate to hold; empty if it holds.
+        """Return why the predicate does not hold; an empty string if it holds.
 
         `Undecided` if it is too early to decide: then the goal is neither met nor violated.
         """
@@ -65,7 +65,7 @@ class AllOf(Predicate):
     predicates: tuple[Predicate, ...] = attrs.field(converter=_predicate_tuple)
 
     def missing(self, view: View) -> str:
-        """Return what is missing for each that does not hold."""
+        """Return the reasons of all predicates that do not hold."""
         texts = [text for predicate in self.predicates if (text := predicate.missing(view))]
         definite = [text for text in texts if not isinstance(text, Undecided)]
         return _joined("; ", definite or texts)
@@ -78,7 +78,7 @@ class AnyOf(Predicate):
     predicates: tuple[Predicate, ...] = attrs.field(converter=_predicate_tuple)
 
     def missing(self, view: View) -> str:
-        """Return what is missing for each, if none holds."""
+        """Return the reasons of all predicates, if none holds."""
         texts = [predicate.missing(view) for predicate in self.predicates]
         return _joined(" and ", texts) if all(texts) else ""
 
@@ -90,7 +90,7 @@ class Not(Predicate):
     predicate: Predicate
 
     def missing(self, view: View) -> str:
-        """Return the other predicate if it holds."""
+        """Describe the other predicate if it holds."""
         missing = self.predicate.missing(view)
         if isinstance(missing, Undecided):
             return missing
@@ -115,7 +115,7 @@ class Ready(Predicate):
     image: str = ""
 
     def missing(self, view: View) -> str:
-        """Return how many pods are ready, and the problem of the first other one."""
+        """Describe how many pods are ready, and the problem of the first unready one."""
         kind, workload = self._workload(view)
         if workload is None:
             if self.kind == _WORKLOADS[0]:
@@ -196,7 +196,7 @@ class Pending(Predicate):
         ]
 
     def missing(self, view: View) -> str:
-        """Return how many pods are pending for this reason, and another reason."""
+        """Describe how many pods are pending for this reason, and another reason."""
         messages = [_why_unscheduled(pod) for pod in self.pending_pods(view)]
         count = sum(self.because in message for message in messages)
         if count >= self.pods:
@@ -231,7 +231,7 @@ class Waiting(Predicate):
     namespace: str = "default"
 
     def missing(self, view: View) -> str:
-        """Return how many containers wait for this reason, and other reasons."""
+        """Describe how many containers wait for this reason, and other reasons."""
         reasons: list[str] = []
         for pod in view.truth.in_namespace("pods", self.namespace):
             if name_of(pod).startswith(self.prefix):
@@ -290,7 +290,7 @@ class Running(Predicate):
     namespace: str = "default"
 
     def missing(self, view: View) -> str:
-        """Return how many of the pods are running."""
+        """Describe how many of the pods are running, if too few are."""
         uids = dict.fromkeys(
             container.pod_uid
             for container in view.running
@@ -314,7 +314,7 @@ class OnePodEach(Predicate):
     namespace: str = "default"
 
     def missing(self, view: View) -> str:
-        """Return a name that two pods have, and their nodes."""
+        """Describe a name that two running pods share, with their nodes."""
         seen: dict[str, tuple[str, str]] = {}
         for container in view.running:
             if container.namespace == self.namespace and container.pod.startswith(self.prefix):
@@ -337,7 +337,7 @@ class NoPodsDeleted(Predicate):
     namespace: str = "default"
 
     def missing(self, view: View) -> str:
-        """Return some of the pods that were deleted."""
+        """Describe some of the pods that were deleted."""
         now = {uid_of(pod): pod for pod in view.truth.in_namespace("pods", self.namespace)}
         lost = [
             f"pod {name} {'is being' if uid in now else 'was'} deleted"
@@ -361,7 +361,7 @@ class NodesReady(Predicate):
     at_least: int | None = None
 
     def missing(self, view: View) -> str:
-        """Return the nodes that are not ready."""
+        """Describe the nodes that are not ready."""
         nodes = view.truth.objects("nodes").values()
         lost = [name_of(node) for node in nodes if not is_true(node, "Ready")]
         wanted = len(nodes) if self.at_least is None else self.at_least
@@ -387,7 +387,7 @@ class Completed(Predicate):
     namespace: str = "default"
 
     def missing(self, view: View) -> str:
-        """Return how many pods of the Job have succeeded."""
+        """Describe how many pods of the Job have succeeded, unless it is complete."""
         job = view.truth.get("jobs", self.namespace, self.name)
         if job is None:
             return f"there is no Job {self.name} in namespace {self.namespace}"
@@ -411,7 +411,7 @@ class Leads(Predicate):
     part: str = attrs.field(validator=attrs.validators.in_(("etcd", "scheduler", "controllers")))
 
     def missing(self, view: View) -> str:
-        """Return that there is no leader."""
+        """Return a message if there is no leader."""
         return "" if view.leader(self.part) else _LEADERLESS[self.part]
 
 
@@ -426,7 +426,7 @@ class NothingWritten(Predicate):
     seconds: float = 1.0
 
     def missing(self, view: View) -> str:
-        """Return the time of the latest write."""
+        """Describe the latest write, if it is too recent."""
         ago = view.now_s - view.last_write_s
         if ago >= self.seconds:
             return ""

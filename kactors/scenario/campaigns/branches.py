@@ -36,13 +36,13 @@ class Moments(Protocol):
     """Decides at which seconds a run leaves a copy; can be pickled."""
 
     def wants(self, environment: RunEnvironment, second: int) -> Any:
-        """Return what to say of a copy at this second of the chaos phase; falsy to leave none."""
+        """Return a note for a copy at this second of the chaos phase; falsy for no copy."""
         ...
 
 
 @attrs.frozen(eq=False)
 class Place:
-    """A second of a run at which a copy waits, and what was said about it."""
+    """A waiting copy of a run, with its second and its note."""
 
     scenario: Scenario
     seed: int
@@ -52,7 +52,7 @@ class Place:
 
 
 class Branches:
-    """Makes runs, each the same as `kactors.scenario.runner.run.run` makes it; a context manager.
+    """Runs scenarios from forked copies of earlier runs, with equal results; a context manager.
 
     Args:
         options: how the runs are watched.
@@ -88,7 +88,7 @@ class Branches:
         keep: Callable[[Outcome], T],
         moments: Moments | None = None,
     ) -> T | Death:
-        """Make a run, and return what is kept of its outcome.
+        """Run a scenario, and return the summary of its outcome.
 
         If several runs share a start, its virtual and real time are counted for the first.
 
@@ -106,7 +106,7 @@ class Branches:
         environment, shared = self._environment, True
         if environment is None or not environment.suits(scenario, seed):
             environment, shared = self._boot_cluster(scenario, seed), False
-        latest = self._latest(scenario, seed)
+        latest = self._latest_usable_copy(scenario, seed)
         if latest is not None:
             changes = _Changes(
                 scenario.plan,
@@ -125,13 +125,13 @@ class Branches:
         return outcome
 
     def end(self, branch: Place) -> None:
-        """End the copy that waits at a place."""
+        """End one waiting copy."""
         assert self._server is not None, "there are copies"
         self.places.remove(branch)
         self._server.end(branch.copy)
 
     def end_all(self) -> None:
-        """End the copies at all places; the cluster that has come up stays."""
+        """End all waiting copies, except that of the started cluster."""
         for branch in tuple(self.places):
             self.end(branch)
 
@@ -146,8 +146,8 @@ class Branches:
         environment.come_up()
         return environment
 
-    def _latest(self, scenario: Scenario, seed: int) -> Place | None:
-        """Return the latest place from which a run can go on."""
+    def _latest_usable_copy(self, scenario: Scenario, seed: int) -> Place | None:
+        """Return the latest copy from which a run can continue."""
         fitting = [
             branch
             for branch in self.places
@@ -175,7 +175,7 @@ class Branches:
         *,
         shared: bool,
     ) -> T:
-        """Make a run in a fork of the process that has brought the cluster up."""
+        """Run a scenario in a fork of the process that has started the cluster."""
         leaver = None
         if self._server is not None:
             self._server.forget()
@@ -216,7 +216,7 @@ class _Changes:
 
 
 class _Leaver:
-    """Leaves copies of a run at the seconds that are wanted."""
+    """Forks copies of a run at the requested seconds."""
 
     def __init__(
         self, address: str, keep: Callable[[Outcome], Any], moments: Moments | None
@@ -227,7 +227,7 @@ class _Leaver:
         self._since_s = -1
 
     def __call__(self, course: Course, second: int) -> None:
-        """Leave a copy if it is wanted; none where this run itself goes on from one."""
+        """Fork a copy if one is requested, unless this run has just continued from one."""
         moments = self._moments
         if moments is None or second <= self._since_s:
             return
@@ -235,7 +235,7 @@ class _Leaver:
             leave_copy(self._address, (second, about), partial(self._go_on, course, second))
 
     def _go_on(self, course: Course, second: int, changes: _Changes) -> Any:
-        """Make another run from here, in a fork of the copy."""
+        """Continue with another run from here, in a fork of the copy."""
         self._moments, self._since_s = changes.moments, second
         virtual_s = course.environment.world.time
         course.replace(changes.made_to(course.scenario))

@@ -68,7 +68,7 @@ class _NewStates:
     latest_s: int = 0
 
     def wants(self, environment: RunEnvironment, second: int) -> _New | None:
-        """Return what is new in this state, if a copy is to be left."""
+        """Return the new features of this state, if a copy is to be forked."""
         if not self.known:
             self.known = features_of(environment)
         if not self.left or second < self.latest_s + _APART_S:
@@ -100,7 +100,7 @@ class _State:
 
     @property
     def rank(self) -> float:
-        """The priority of its next future: states that brought much and were tried rarely first."""
+        """The priority of the state: productive and rarely tried ones come first."""
         return (self.found + self.brought) / (1 + self.tried) ** 2
 
 

@@ -207,7 +207,7 @@ class _Bench:
         return runs, None
 
     def perturb(self, scenario: Scenario, seeds: Iterable[int]) -> tuple[int, Outcome | None]:
-        """Do the same as `try_seeds`, with runs that perturb the component."""
+        """Return the same as `try_seeds`, from runs that perturb the component."""
         runs = 0
 
         def count(*_: object) -> None:

@@ -72,14 +72,14 @@ def run_file(
         for seed in seeds:
             keep = partial(_run_with_page, loaded, drawn)
             with closing(run_with_futures(branches, loaded.scenario, seed, keep, futures)) as runs:
-                run = _together(runs)
+                run = _combine_results(runs)
             if isinstance(run, Run):
                 drawn.add(run.signature)
             yield run
 
 
-def _together(runs: Iterator[Run | Death]) -> Run | Death:
-    """Return the first run that failed, or else the first, with the sums of all until then."""
+def _combine_results(runs: Iterator[Run | Death]) -> Run | Death:
+    """Return the first failed run, or else the first run, with the totals so far."""
     first = next(runs)
     if isinstance(first, Death):
         return first

@@ -118,10 +118,10 @@ _PARTS: Final = (
 def _run_shrink_passes(
     search: Search[Scenario, Outcome], minimise: Minimise, signature_of: Callable[[Scenario], str]
 ) -> None:
-    _drop(search, minimise, lambda best: best.plan.faults, _with("faults", FaultPlan))
+    _drop(search, minimise, lambda best: best.plan.faults, _field_replacer("faults", FaultPlan))
     if search.best.later_seeds:
-        _drop(search, minimise, lambda best: best.later_seeds, _with("later_seeds"))
-    _drop(search, minimise, lambda best: best.script, _with("script"))
+        _drop(search, minimise, lambda best: best.later_seeds, _field_replacer("later_seeds"))
+    _drop(search, minimise, lambda best: best.script, _field_replacer("script"))
     _drop_goals(search, minimise)
     # Any object may be needed by the clients of an application, whose code is not searched.
     for fields in _PARTS[:1] if search.best.clients else _PARTS:
@@ -129,7 +129,7 @@ def _run_shrink_passes(
             for name in fields:
                 _drop_unnamed(search, minimise, name)
     _drop(search, minimise, lambda best: best.topology.knobs, _with_knobs)
-    for smaller in (_milder, _shorter):
+    for smaller in (_with_shorter_fault, _with_shorter_chaos):
         search.descend(smaller)
     with _unless_missed(search, signature_of):
         search.descend(_fewer_hosts)
@@ -159,7 +159,7 @@ def _drop_goals(search: Search[Scenario, Outcome], minimise: Minimise) -> None:
     violated = search.found.signature.removeprefix("goal: ")
     goals = tuple(goal for goal in search.best.goals if goal.name == violated)
     if not search.tries(attrs.evolve(search.best, goals=goals)):
-        _drop(search, minimise, lambda best: best.goals, _with("goals"))
+        _drop(search, minimise, lambda best: best.goals, _field_replacer("goals"))
 
 
 def _drop_unnamed(search: Search[Scenario, Outcome], minimise: Minimise, name: str) -> None:
@@ -234,7 +234,7 @@ def _violation_without_numbers(outcome: Outcome) -> str:
     return re.sub(r"\d+", "0", outcome.violations[0].text)
 
 
-def _with(
+def _field_replacer(
     name: str, build: Callable[[tuple[Any, ...]], Any] = tuple
 ) -> Callable[[Scenario, tuple[Any, ...]], Scenario]:
     """Return a function that replaces one field of a scenario."""
@@ -249,13 +249,13 @@ def _plain_run(scenario: Scenario, seed: int) -> Outcome:
     return run(scenario, seed)[0]
 
 
-def _milder(scenario: Scenario) -> Iterator[Scenario]:
+def _with_shorter_fault(scenario: Scenario) -> Iterator[Scenario]:
     """Yield scenarios in which one fault lasts half as long."""
     for plan in scenario.plan.milder():
         yield attrs.evolve(scenario, faults=plan)
 
 
-def _shorter(scenario: Scenario) -> Iterator[Scenario]:
+def _with_shorter_chaos(scenario: Scenario) -> Iterator[Scenario]:
     """Yield the scenario with a chaos phase that ends with the last fault or step."""
     ends = [step.at_s + 1 for step in scenario.script]
     for fault in scenario.plan:

@@ -27,11 +27,11 @@ def _state_features(environment: RunEnvironment) -> Iterator[Feature]:
     yield "nodes ready", sample.nodes_ready
     for phase, count in sample.pods.items():
         yield "pods", phase, _size(count)
-    yield from _members(environment)
-    yield from _caches(environment)
+    yield from _member_features(environment)
+    yield from _cache_features(environment)
 
 
-def _members(environment: RunEnvironment) -> Iterator[Feature]:
+def _member_features(environment: RunEnvironment) -> Iterator[Feature]:
     """Yield how members of etcd lag, and whether a write is under way."""
     members = environment.cluster.observer.of_kind(EtcdMember)
     statuses = [status for _, member in members if (status := member.raft_status) is not None]
@@ -43,7 +43,7 @@ def _members(environment: RunEnvironment) -> Iterator[Feature]:
             yield "write under way", status.member
 
 
-def _caches(environment: RunEnvironment) -> Iterator[Feature]:
+def _cache_features(environment: RunEnvironment) -> Iterator[Feature]:
     """Yield which caches do not have as many objects as there are."""
     observer, truth = environment.cluster.observer, environment.truth
     stored = {

@@ -219,19 +219,23 @@ def verify(
             try:
                 left, right = fingerprints(path, seed, (ways[0], way), window, program, images)
             except KeyboardInterrupt:
-                return Verification(first.digest, first.events, _between(window), complete=False)
+                return Verification(
+                    first.digest, first.events, _unlocated_difference(window), complete=False
+                )
             difference = first_difference(left.kept, right.kept, first=window[0])
-            return Verification(first.digest, first.events, difference or _unlike(window))
+            return Verification(
+                first.digest, first.events, difference or _unrepeated_difference(window)
+            )
     return Verification(first.digest, first.events, None)
 
 
-def _between(window: tuple[int, int]) -> Difference:
+def _unlocated_difference(window: tuple[int, int]) -> Difference:
     """Return the difference if the first different event was not located."""
     text = f"events {window[0]} to {window[1]} are not all the same"
     return Difference(window[0], text, "run it again to find the first that differs", (), ())
 
 
-def _unlike(window: tuple[int, int]) -> Difference:
+def _unrepeated_difference(window: tuple[int, int]) -> Difference:
     """Return the difference if repeated runs were equal."""
     text = f"events {window[0]} to {window[1]} differed, and were the same when run again"
     remedy = "a run does not repeat even itself: look for real time, chance or threads"

@@ -96,7 +96,7 @@ class LiveEnvironment(RunEnvironment):
 
     @property
     def progress(self) -> str:
-        """The progress of the run, for people."""
+        """The progress of the run as text."""
         return super().progress.replace("virtual s", "s")
 
     @property

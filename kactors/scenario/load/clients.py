@@ -99,7 +99,7 @@ class LoadRunner:
         self.cluster.world.hosts[ADMIN_HOST].machine.spawn(self._run, name=self.load.name)
 
     def wrong(self, problem: Exception | str) -> None:
-        """End the run, because the load cannot work."""
+        """End the run with an error, because the load cannot work."""
         text = f"the load {self.load.name} is refused: {problem}: make it fit the cluster"
         self.refuse(InvalidScenario(text, literal=self.load.name))
 
@@ -258,7 +258,7 @@ class _Client:
         return self.cluster.observer.apiservers() or list(self.cluster.topology.master_names)
 
     def _connection(self) -> Ref:
-        """Return the API server of this client, which keeps it as long as it serves."""
+        """Return this client's API server; the client keeps it as long as it serves."""
         replicas = self._replicas()
         if self.replica not in replicas:
             self.replica = replicas[self.number % len(replicas)]

@@ -19,7 +19,7 @@ _SHOWN_MAX: Final = 3
 
 @attrs.define
 class References:
-    """The ends of runs without faults, each of which is made when it is first needed.
+    """The final states of runs without faults, each computed when it is first needed.
 
     Attributes:
         make: runs the variant with a number below `VARIANTS`; returns None if it has no end.

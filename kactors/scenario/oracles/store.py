@@ -21,6 +21,6 @@ class StoreAgreement(Oracle):
             self.object_to("members disagree", contradictions[0].text)
 
     def finish(self, *, converged: bool) -> None:
-        """Look once more."""
+        """Report the first contradiction, if there is one by the end."""
         del converged
         self.look()

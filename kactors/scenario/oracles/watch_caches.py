@@ -82,22 +82,24 @@ class WatchCaches(Oracle):
 
     def waits(self) -> bool:
         """Return whether a replica is outdated, as after a disconnection of its etcd member."""
-        return bool(self._behind())
+        return bool(self._stale_replica_text())
 
     def finish(self, *, converged: bool) -> None:
         """Compare the caches of core replicas with the stored objects."""
         self.look()
-        behind = self._behind() if converged else ""
+        behind = self._stale_replica_text() if converged else ""
         if behind:
             self.object_to("a watch cache is behind for good", behind)
 
-    def _behind(self) -> str:
+    def _stale_replica_text(self) -> str:
         """Return the first difference between a core replica and the store; empty without one."""
         for host, replica in self.scene.cluster.observer.of_kind(ApiServer):
             if not replica.ready or host not in self.scene.core:
                 continue
             for resource in REGISTRY:
-                late = self._late(replica.backend.cache_of(resource), resource.plural)
+                late = self._missing_change_text(
+                    replica.backend.cache_of(resource), resource.plural
+                )
                 if late:
                     return (
                         f"The apiserver on {host} answers with outdated data: {late} more than "
@@ -105,7 +107,7 @@ class WatchCaches(Oracle):
                     )
         return ""
 
-    def _late(self, cache: WatchCache, plural: str) -> str:
+    def _missing_change_text(self, cache: WatchCache, plural: str) -> str:
         """Return a change that a cache lacks, ignoring very recent ones; empty if there is none."""
         since_ns = self.scene.now_ns - _ON_ITS_WAY_NS
         fresh = {
@@ -140,15 +142,18 @@ def _revision_of(event: _Told) -> int:
 def _first_difference(plural: str, reported: list[_Told], happened: list[_Told]) -> str:
     for mine, true in zip(reported, happened, strict=False):
         if mine[0] > true[0]:
-            return f"missed that {_shown(plural, true)}"
+            return f"missed that {_describe_change(plural, true)}"
         if mine != true:
-            return f"reports that {_shown(plural, mine)}, when {_shown(plural, true)} came next"
+            return (
+                f"reports that {_describe_change(plural, mine)}, when "
+                f"{_describe_change(plural, true)} came next"
+            )
     if len(reported) < len(happened):
-        return f"missed that {_shown(plural, happened[len(reported)])}"
-    return f"reports that {_shown(plural, reported[len(happened)])}, which never happened"
+        return f"missed that {_describe_change(plural, happened[len(reported)])}"
+    return f"reports that {_describe_change(plural, reported[len(happened)])}, which never happened"
 
 
-def _shown(plural: str, event: _Told) -> str:
+def _describe_change(plural: str, event: _Told) -> str:
     """Return a change for messages."""
     revision, key, exists = event
     parts = key.decode(errors="replace").rsplit("/", 2)[-2:]

@@ -146,7 +146,7 @@ class _Campaign:
         return known + len(self.waiting) * known // max(1, len(self.prepared))
 
     def runs(self) -> Generator[tuple[Perturbed, Outcome | Death]]:
-        """Make the runs with faults, and yield their results in the order of completion."""
+        """Execute the runs with faults, and yield their results in the order of completion."""
         begun: list[tuple[_Prepared, Perturbed]] = []
 
         def functions() -> Iterator[Callable[[], Trial]]:
@@ -271,7 +271,7 @@ class _Campaign:
         self.findings[finding.kind] = (simpler, its_workload)
 
     def _simplicity(self, failure: tuple[Found, _Prepared]) -> tuple[int, str, int]:
-        """Return a key that does not depend on which of several processes ends first."""
+        """Return a sort key for findings that does not depend on the order of completion."""
         finding, prepared = failure
         position = [_WITHOUT_FAULTS, *prepared.plans].index(finding.perturbed)
         return len(finding.perturbed.plan), prepared.workload.scenario.name, position

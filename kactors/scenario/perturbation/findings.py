@@ -28,7 +28,7 @@ _LOG_FIELDS: Final = ("level", "log.level", "msg", "message", "error")
 
 @attrs.frozen
 class Evidence:
-    """The way to a violation.
+    """The events that led to a violation.
 
     Attributes:
         subject: the object that the violation is about, such as ``Secret tls``; empty if unknown.
@@ -64,7 +64,7 @@ class Found:
 
     @property
     def kind(self) -> tuple[str, str, str]:
-        """The scenario, signature and object; findings that have them in common are one."""
+        """The scenario, signature and object, by which equal findings are merged."""
         subject = re.sub(r"\d+", "0", self.evidence.subject)
         return self.outcome.scenario.name, self.outcome.signature, subject
 

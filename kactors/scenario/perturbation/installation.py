@@ -95,11 +95,11 @@ class Installation:
             f"{name_of(obj)}.{namespace_of(obj)}.svc" for obj in installed if self._selects_pod(obj)
         )
         installed = [
-            self._led_to_program(obj) if self._selects_pod(obj) else obj for obj in installed
+            self._without_selector(obj) if self._selects_pod(obj) else obj for obj in installed
         ]
         namespaces = {namespace_of(obj) for obj in (*installed, *self.samples)} - {""}
         storage = {**default_storage_class(DEFAULT_STORAGE_CLASS), "allowVolumeExpansion": True}
-        self.objects = _each_once(
+        self.objects = _first_of_each_name(
             *installed,
             *(_new_object("v1", "Namespace", name) for name in sorted(namespaces)),
             storage,
@@ -141,7 +141,7 @@ class Installation:
             )
             names = set(map(name_of, chosen))
             others = (other for other in self.samples if name_of(other) not in names)
-            chosen += _each_once(
+            chosen += _first_of_each_name(
                 *(other for other in others if name_of(other) in named or self._defines(other, obj))
             )
         return tuple(reversed(chosen))
@@ -294,7 +294,7 @@ class Installation:
             return False
         return bool(selector.items() <= self._pod["metadata"]["labels"].items())
 
-    def _led_to_program(self, service: Object) -> Object:
+    def _without_selector(self, service: Object) -> Object:
         """Return a Service without its selector, so that the program's host stands in for it."""
         assert self._pod is not None, "the Service selects it"
         declared = self._pod["spec"]["containers"][0].get("ports") or ()
@@ -341,7 +341,7 @@ def _new_object(version: str, kind: str, name: str, **metadata: str) -> Object:
     return {"apiVersion": version, "kind": kind, "metadata": {"name": name, **metadata}}
 
 
-def _each_once(*objects: Object) -> tuple[Object, ...]:
+def _first_of_each_name(*objects: Object) -> tuple[Object, ...]:
     """Return the first object of each name: bundles repeat the other files."""
     firsts: dict[tuple[str, str, str], Object] = {}
     for obj in objects:

@@ -119,7 +119,7 @@ class Planner:
             moment.write.resource for moment in moments if moment.write.verb == "update"
         )
         plans = [
-            *self._pasts(moments),
+            *self._reverted_state_plans(moments),
             *self._unseen_steps(),
             *map(self._crash_plan, moments),
             *self._unseen_objects(),
@@ -209,7 +209,7 @@ class Planner:
         plan = self._plan("stale", f"stale caches after {write}", rank, span, stale, restart)
         return attrs.evolve(plan, between=(moment.event,))
 
-    def _pasts(self, moments: list[_Moment]) -> Iterator[Perturbed]:
+    def _reverted_state_plans(self, moments: list[_Moment]) -> Iterator[Perturbed]:
         """Yield plans in which a state comes back that later steps have reversed."""
         if self.component.sort == "built-in" or not self.seen.reads_caches:
             return
@@ -227,18 +227,20 @@ class Planner:
                 # The state before the first deletion of an attempt justifies the others, too.
                 rank = Rank.LIKELIEST if write.at_s - last_s >= _ATTEMPT_S else Rank.POSSIBLE
                 last_s = write.at_s
-                for plan in self._past(
+                for plan in self._old_cache_plans(
                     f"before {write}", rank, self._write_trigger(write), again[-1]
                 ):
                     yield attrs.evolve(plan, between=(event,))
         for step_s in self._step_times[1:]:
             if step_s >= self.since_s:
                 start = At(round(max(0.0, step_s - 0.01), 3))
-                yield from self._past(
+                yield from self._old_cache_plans(
                     f"before the step at {step_s:g} s", Rank.POSSIBLE, start, step_s
                 )
 
-    def _past(self, when: str, rank: Rank, start: Start, reversed_s: float) -> Iterator[Perturbed]:
+    def _old_cache_plans(
+        self, when: str, rank: Rank, start: Start, reversed_s: float
+    ) -> Iterator[Perturbed]:
         """Yield plans in which all caches are old, or only that of a kind which the steps change.
 
         Among old objects, an operator's first update is refused, and it may get no further.

@@ -56,7 +56,7 @@ class Stage:
     seed: int
 
     def run(self, scenario: Scenario, references: References | None = None) -> Trial:
-        """Make a run; it uses up the cluster, so call this in a copy of the process.
+        """Run a scenario; this uses up the cluster, so call it in a copy of the process.
 
         Args:
             references: the ends without faults; None if this run is the first of them.

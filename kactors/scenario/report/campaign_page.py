@@ -164,7 +164,9 @@ def _fault_rows(faults: Mapping[str, Counts]) -> Iterator[str]:
     known = {fault.__name__ for fault in FAULTS}
     others = sorted(known - set(planned))
     if others and planned.keys() <= known:  # some subjects have faults of their own
-        yield _folded(f"{len(others)} other kinds of faults were not planned", ", ".join(others))
+        yield _details_section(
+            f"{len(others)} other kinds of faults were not planned", ", ".join(others)
+        )
 
 
 def _probe_rows(probes: Mapping[str, int]) -> Iterator[str]:
@@ -175,10 +177,10 @@ def _probe_rows(probes: Mapping[str, int]) -> Iterator[str]:
         yield _draw_count_row(name, [_bar(hits, most, "served")], f"{hits:,}", missing=False)
     never = [f"{name} (rare)" if is_rare(name) else name for name in sorted(probes.keys() - hit)]
     if never:
-        yield _folded(f"{len(never)} probes were never hit", ", ".join(never))
+        yield _details_section(f"{len(never)} probes were never hit", ", ".join(never))
 
 
-def _folded(summary: str, text: str) -> str:
+def _details_section(summary: str, text: str) -> str:
     """Return an expandable section."""
     return (
         tag("details", tag("summary", escape(summary)) + escape(text), class_="fold quiet") + "\n"

@@ -128,7 +128,7 @@ def _goal_row(axis: Axis, goal: Goal, outcome: GoalOutcome, *, objected: bool) -
     always = isinstance(goal, Always)
     begin, end = axis.x(goal.after), axis.x(_deadline_s(goal))
     asked = f"{'always' if always else 'eventually'}: {goal.predicate!r}"
-    text, look, at_s = _standing(axis, goal, outcome, objected=objected)
+    text, look, at_s = _goal_result(axis, goal, outcome, objected=objected)
     shapes = [rect(begin, end, 8, 12, "asked", asked)]
     x = begin if at_s is None else axis.x(at_s)
     if always and (outcome.judged or at_s is not None):
@@ -147,7 +147,7 @@ def _deadline_s(goal: Goal) -> float | None:
     return None if goal.within is None else goal.after + goal.within
 
 
-def _standing(
+def _goal_result(
     axis: Axis, goal: Goal, outcome: GoalOutcome, *, objected: bool
 ) -> tuple[str, str, float | None]:
     """Return the result of a goal, its CSS class and its time; None for the whole span.

@@ -46,7 +46,7 @@ def draw(outcome: Outcome) -> str:
         rows="".join(_chart_rows(outcome, axis, stretches)),
         legend=_draw_legend(),
         pods=_pod_section((*outcome.explanations, *outcome.pods)),
-        plan=escape(_drawn(outcome)),
+        plan=escape(_draw_storm(outcome)),
         readout=readout(axis, stretches),
     )
 
@@ -121,14 +121,14 @@ def _draw_violations(outcome: Outcome) -> str:
             "li",
             tag("b", escape(violation.text))
             + tag("small", escape(f"{violation.by}, {violation.at_s:.6g} s"))
-            + _chains(violation.why),
+            + _draw_explanations(violation.why),
         )
         for violation in outcome.violations
     ]
     return tag("ol", "".join(items), class_="violations")
 
 
-def _drawn(outcome: Outcome) -> str:
+def _draw_storm(outcome: Outcome) -> str:
     """Return the drawn faults and settings of the run as Python code."""
     knobs = outcome.scenario.topology.knobs
     settings = "".join(f"\n    {name!r}: {value!r}," for name, value in knobs)
@@ -170,7 +170,7 @@ def _event_item(axis: Axis, event: RunEvent) -> str:
     return tag("li", time + text, class_=f"e-{event.kind}", data_x=position)
 
 
-def _chains(explanations: Iterable[Explanation]) -> str:
+def _draw_explanations(explanations: Iterable[Explanation]) -> str:
     """Return explanations with their causes in order."""
     return "".join(map(_draw_explanation, explanations))
 
@@ -199,7 +199,9 @@ def _pod_section(explanations: Sequence[Explanation]) -> str:
         return ""
     count = len({explanation.pod for explanation in explanations})
     summary = f"Why {count} {'pod' if count == 1 else 'pods'} ended, restarted or did not run"
-    return tag("details", tag("summary", summary) + _chains(explanations), class_="plan pods")
+    return tag(
+        "details", tag("summary", summary) + _draw_explanations(explanations), class_="plan pods"
+    )
 
 
 def readout(axis: Axis, stretches: Sequence[Stretch]) -> str:

@@ -62,8 +62,8 @@ def unsettled(view: View, goals: Iterable[Goal] = ()) -> Iterator[Awaited]:
     for awaited in (*_awaited_workloads(view, core), *_awaited_pods(view, core)):
         if awaited.obj is None or uid_of(awaited.obj) not in excused:
             yield awaited
-    yield from _containers(view, core)
-    yield from _endpoints(view)
+    yield from _awaited_containers(view, core)
+    yield from _awaited_endpoints(view)
 
 
 def _expected_pending(view: View, goal: Goal) -> Iterator[str]:
@@ -123,7 +123,7 @@ def _awaited_workloads(view: View, core: Collection[str]) -> Iterator[Awaited]:
                 obj, view.truth.objects("pods").values(), core
             ):
                 continue
-            problem = _behind(resource, obj, lost)
+            problem = _status_lag(resource, obj, lost)
             if problem:
                 yield Awaited(resource, f"{resource}/{name_of(obj)}: {problem}", obj)
 
@@ -141,7 +141,7 @@ def held_up(stateful_set: Object, pods: Iterable[Object], core: Collection[str])
     )
 
 
-def _behind(resource: str, obj: Object, lost_nodes: int) -> str:
+def _status_lag(resource: str, obj: Object, lost_nodes: int) -> str:
     """Return the difference between an object's status and its spec; empty if there is none."""
     if is_being_deleted(obj):
         return "it is being deleted"
@@ -179,7 +179,7 @@ def _awaited_pods(view: View, core: Collection[str]) -> Iterator[Awaited]:
                 yield Awaited("pods", f"pod {name_of(pod)} is {state}", pod)
 
 
-def _containers(view: View, core: Collection[str]) -> Iterator[Awaited]:
+def _awaited_containers(view: View, core: Collection[str]) -> Iterator[Awaited]:
     """Yield containers without a stored pod, and pods without a running container."""
     pods = view.truth.objects("pods")
     wanted = {
@@ -200,7 +200,7 @@ def _containers(view: View, core: Collection[str]) -> Iterator[Awaited]:
             yield Awaited("containers", f"nothing runs of pod {name}")
 
 
-def _endpoints(view: View) -> Iterator[Awaited]:
+def _awaited_endpoints(view: View) -> Iterator[Awaited]:
     """Yield the Services whose endpoints are not exactly their ready pods."""
     listed: dict[tuple[str, str], dict[str, None]] = {}
     for (namespace, _), piece in view.truth.objects("endpointslices").items():

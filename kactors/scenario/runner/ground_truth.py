@@ -156,10 +156,10 @@ class GroundTruth:
             return
         known_revision = self.revision
         for kv, _ in mvcc.log[mvcc.position(revision + 1) :]:
-            self._take(host, kv, known_revision)
+            self._apply_first_change(host, kv, known_revision)
         self._places[host] = (mvcc, mvcc.revision)
 
-    def _take(self, host: str, kv: KeyValue, known_revision: int) -> None:
+    def _apply_first_change(self, host: str, kv: KeyValue, known_revision: int) -> None:
         """Process one change; a revision is taken from the first member that has applied it."""
         value = kv.value if kv.version else None
         identity = (kv.mod_revision, kv.key)

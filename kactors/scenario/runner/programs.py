@@ -89,7 +89,7 @@ class Programs:
         ]
 
     def look(self, scenario_s: float | None) -> None:
-        """Start, upgrade and supply the programs; called once in each virtual second.
+        """Start and upgrade programs, and update their files; called once in each second.
 
         Args:
             scenario_s: scenario time; None before it begins.

@@ -281,7 +281,7 @@ class Course:
         return self._run_phases(self._begin_chaos)
 
     def replace(self, scenario: Scenario) -> None:
-        """Go on with another scenario that has been the same so far: see `is_alike_until`."""
+        """Continue with another scenario that was the same so far; see `is_alike_until`."""
         self.scenario = self.environment.scenario = scenario
         self.injector.replace_unarmed(scenario.plan)
         self.goal_checker.keep(scenario.goals)

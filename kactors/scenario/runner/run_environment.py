@@ -316,7 +316,7 @@ class RunEnvironment:
         ]
 
     def part(self, scenario: Scenario, seed: int) -> None:
-        """Start one run, whose seed determines everything from now on."""
+        """Switch to a run's own seed, after the shared start of the cluster."""
         self.scenario, self.seed = scenario, seed
         self.scene.core = core_of(scenario, seed)
         self.world.reseed(seed)
@@ -379,7 +379,7 @@ class RunEnvironment:
 
     @property
     def progress(self) -> str:
-        """The progress of the run, for people."""
+        """The progress of the run as text."""
         if not self.is_up:
             return "the cluster starts"
         phase, end_s = "chaos" if self.scenario.plan else "running", self.scenario.chaos_s

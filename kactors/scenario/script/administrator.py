@@ -159,7 +159,7 @@ class Administrator:
         return partial(step.perform, self._cluster.client())
 
     async def _try(self, attempt: Callable[[], Awaitable[None]]) -> tuple[bool, str]:
-        """Return whether a step was done, or else why not; raise what no patience mends."""
+        """Try a step once; return whether it succeeded, or why not. Permanent errors are raised."""
         try:
             await attempt()
         except _WRONG:

@@ -43,7 +43,7 @@ class _OfMember(EtcdStep):
 
     host: str
 
-    async def _found(self, etcd: EtcdClient) -> Member | None:
+    async def _find_member(self, etcd: EtcdClient) -> Member | None:
         """Return the present member on the master; None if there is none."""
         for member in await etcd.members():
             hosts = [MemberUrl.parse(url).address.host for url in member.peer_urls]
@@ -58,7 +58,7 @@ class RemoveMember(_OfMember):
 
     async def perform(self, etcd: EtcdClient) -> None:
         """Remove the member; do nothing if it does not exist."""
-        member = await self._found(etcd)
+        member = await self._find_member(etcd)
         if member is None:
             return
         try:
@@ -90,7 +90,7 @@ class PromoteMember(_OfMember):
             LearnerNotReady: the learner has not caught up.
             MemberNotFound: the member does not exist.
         """
-        member = await self._found(etcd)
+        member = await self._find_member(etcd)
         if member is None:
             raise MemberNotFound
         try:

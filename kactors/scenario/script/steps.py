@@ -75,7 +75,7 @@ class Step(ScriptStep, ABC):
 
     @abstractmethod
     async def perform(self, client: Client) -> None:
-        """Carry out the step. Raises: what the client raises."""
+        """Execute the step. Raises the client's errors."""
 
 
 def _object_tuple(objects: Object | Iterable[Object]) -> tuple[Object, ...]:
@@ -123,7 +123,7 @@ class _OfObject(Step):
     kind: str = attrs.field(default="deployments", kw_only=True)
     namespace: str = attrs.field(default="default", kw_only=True)
 
-    async def _located(self, client: Client) -> tuple[ResourceClient, str]:
+    async def _client_and_namespace(self, client: Client) -> tuple[ResourceClient, str]:
         """Return the client of the object's kind, and the object's namespace, if it has one."""
         try:
             return client.resource(self.kind), self.namespace
@@ -147,7 +147,7 @@ class Delete(_OfObject):
     async def perform(self, client: Client) -> None:
         """Delete the object; no error if it does not exist."""
         options = {"propagationPolicy": self.propagation or "Background"}
-        objects, namespace = await self._located(client)
+        objects, namespace = await self._client_and_namespace(client)
         try:
             await objects.delete(self.name, namespace, options=options)
         except NotFound:
@@ -170,7 +170,7 @@ class Patch(_OfObject):
 
     async def perform(self, client: Client) -> None:
         """Patch the object."""
-        objects, namespace = await self._located(client)
+        objects, namespace = await self._client_and_namespace(client)
         await objects.patch(
             self.name,
             self.patch,
@@ -198,7 +198,7 @@ class Scale(_OfObject):
 
     async def perform(self, client: Client) -> None:
         """Patch the subresource ``scale``."""
-        objects, namespace = await self._located(client)
+        objects, namespace = await self._client_and_namespace(client)
         await objects.patch(
             self.name,
             {"spec": {"replicas": self.replicas}},

@@ -47,10 +47,10 @@ class Target(Protocol):
         """The pattern for the addresses from which it writes."""
 
     def restarted(self, start: Start) -> Fault:
-        """Return the fault after which it begins anew."""
+        """Return the fault that restarts the target."""
 
     def away(self, start: Start, seconds: float) -> Fault:
-        """Return the fault by which it notices nothing for a while."""
+        """Return the fault that pauses or disconnects the target for a while."""
 
 
 @attrs.frozen

@@ -75,7 +75,7 @@ class FaultBudget:
         return True
 
     def forget_after(self, at_s: float) -> None:
-        """Take back the permissions for what would begin after a time."""
+        """Cancel the reservations that begin after a time."""
         self._claims = [claim for claim in self._claims if claim.begin_s <= at_s]
 
     def _bearable(self, claim: _Claim, overlapping: Sequence[_Claim]) -> bool:

@@ -27,7 +27,7 @@ _JUMPS_S: Final = (0.5, 5.0, 60.0, 3600.0)
 # -- links ---------------------------------------------------------------------------------
 
 
-def _link(draw: Draw) -> tuple[str, str]:
+def _draw_link(draw: Draw) -> tuple[str, str]:
     """Return the random ends of a link: masters, a master and a node, or one host and all."""
     master = draw.named_master()
     others = [name for name in draw.topology.master_names if name != master]
@@ -43,7 +43,7 @@ def _link(draw: Draw) -> tuple[str, str]:
 def _draw_cut(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     one_way = bool(draw.chance.below(2))
-    return (network.Cut(*_link(draw), start=begin, end=end, one_way=one_way),)
+    return (network.Cut(*_draw_link(draw), start=begin, end=end, one_way=one_way),)
 
 
 def _draw_isolate(draw: Draw) -> tuple[Fault, ...]:
@@ -53,7 +53,7 @@ def _draw_isolate(draw: Draw) -> tuple[Fault, ...]:
     return (network.Isolate(host, direction, start=begin, end=end),)
 
 
-def _partition(draw: Draw) -> tuple[Fault, ...]:
+def _draw_partition(draw: Draw) -> tuple[Fault, ...]:
     """Return a partition between masters and nodes, between zones, or between masters."""
     begin, end = draw.span()
     masters, nodes = draw.topology.master_names, draw.topology.node_names
@@ -99,38 +99,38 @@ def _draw_delay(draw: Draw) -> tuple[Fault, ...]:
     mean = draw.pick((0.005, 0.05, 0.2, 0.5))
     choices: tuple[Latency, ...] = (Exponential(mean), LogNormal(mean, 1.0))
     latency = draw.pick(choices)
-    return (network.Delay(*_link(draw), latency, start=begin, end=end),)
+    return (network.Delay(*_draw_link(draw), latency, start=begin, end=end),)
 
 
 def _draw_loss(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
-    return (network.Loss(*_link(draw), draw.probability(), start=begin, end=end),)
+    return (network.Loss(*_draw_link(draw), draw.probability(), start=begin, end=end),)
 
 
 def _draw_duplicate(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     spread = draw.pick((0.01, 0.1, 1.0))
-    link, share = _link(draw), draw.probability()
+    link, share = _draw_link(draw), draw.probability()
     return (network.Duplicate(*link, share, spread=spread, start=begin, end=end),)
 
 
 def _draw_reorder(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     spread = draw.pick((0.01, 0.1, 1.0))
-    link, share = _link(draw), draw.probability()
+    link, share = _draw_link(draw), draw.probability()
     return (network.Reorder(*link, share, spread=spread, start=begin, end=end),)
 
 
 def _draw_throttle(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     rate = draw.pick((5e3, 2e4, 2e5))
-    return (network.Throttle(*_link(draw), rate, start=begin, end=end),)
+    return (network.Throttle(*_draw_link(draw), rate, start=begin, end=end),)
 
 
 def _draw_clog(draw: Draw) -> tuple[Fault, ...]:
     begin, end = draw.span()
     one_way = bool(draw.chance.below(2))
-    return (network.Clog(*_link(draw), start=begin, end=end, one_way=one_way),)
+    return (network.Clog(*_draw_link(draw), start=begin, end=end, one_way=one_way),)
 
 
 def _draw_swizzle(draw: Draw) -> tuple[Fault, ...]:
@@ -141,13 +141,13 @@ def _draw_swizzle(draw: Draw) -> tuple[Fault, ...]:
 def _draw_flapping(draw: Draw) -> tuple[Fault, ...]:
     times = 2 + draw.chance.below(6)
     down, up = draw.pick((0.2, 1.0, 3.0)), draw.pick((0.2, 1.0, 5.0))
-    return flapping_link(*_link(draw), at=draw.start(), times=times, down=down, up=up)
+    return flapping_link(*_draw_link(draw), at=draw.start(), times=times, down=down, up=up)
 
 
 # -- hosts and clocks ----------------------------------------------------------------------
 
 
-def _down(draw: Draw, kind: Callable[..., Fault]) -> tuple[Fault, ...]:
+def _draw_downtime(draw: Draw, kind: Callable[..., Fault]) -> tuple[Fault, ...]:
     """Return a fault that takes a host down for a while, if that is permitted."""
     host, (begin, end) = draw.host(), draw.span()
     forgets = kind is disks.LoseDisk
@@ -157,18 +157,18 @@ def _down(draw: Draw, kind: Callable[..., Fault]) -> tuple[Fault, ...]:
 
 
 def _draw_bounce(draw: Draw) -> tuple[Fault, ...]:
-    return _down(draw, hosts.Bounce)
+    return _draw_downtime(draw, hosts.Bounce)
 
 
 def _draw_reboot(draw: Draw) -> tuple[Fault, ...]:
-    return _down(draw, hosts.Reboot)
+    return _draw_downtime(draw, hosts.Reboot)
 
 
 def _draw_lost_disk(draw: Draw) -> tuple[Fault, ...]:
-    return _down(draw, disks.LoseDisk)
+    return _draw_downtime(draw, disks.LoseDisk)
 
 
-def _crash(draw: Draw) -> tuple[Fault, ...]:
+def _draw_crash(draw: Draw) -> tuple[Fault, ...]:
     """Return a crash of a host, which is restarted later or at the end."""
     host, (begin, end) = draw.host(), draw.span()
     for_good = not draw.chance.below(3)
@@ -179,7 +179,7 @@ def _crash(draw: Draw) -> tuple[Fault, ...]:
     return (crash,) if for_good else (crash, hosts.Restart(host, start=At(end.seconds)))
 
 
-def _rolling(draw: Draw) -> tuple[Fault, ...]:
+def _draw_rolling_restart(draw: Draw) -> tuple[Fault, ...]:
     """Return a rolling restart of all nodes, or of all masters."""
     begin = draw.start()
     if draw.chance.below(2) and draw.topology.nodes:
@@ -223,7 +223,7 @@ def _draw_clock_drift(draw: Draw) -> tuple[Fault, ...]:
 # -- pods ----------------------------------------------------------------------------------
 
 
-def _pods(draw: Draw) -> str:
+def _draw_pod_query(draw: Draw) -> str:
     """Return a query for some of the pods on a random node."""
     return f"*/?nodes={draw.pick(draw.topology.node_names)}&percent={draw.pick((1, 50, 100))}"
 
@@ -231,13 +231,13 @@ def _pods(draw: Draw) -> str:
 def _draw_killed_process(draw: Draw) -> tuple[Fault, ...]:
     if not draw.topology.node_names:
         return ()
-    return (services.KillProcess(_pods(draw), start=At(draw.start())),)
+    return (services.KillProcess(_draw_pod_query(draw), start=At(draw.start())),)
 
 
 def _out_of_memory(draw: Draw) -> tuple[Fault, ...]:
     if not draw.topology.node_names:
         return ()
-    return (services.OutOfMemory(_pods(draw), start=At(draw.start())),)
+    return (services.OutOfMemory(_draw_pod_query(draw), start=At(draw.start())),)
 
 
 def _draw_full_volume(draw: Draw) -> tuple[Fault, ...]:
@@ -256,7 +256,7 @@ POD_PATTERNS: Final[Mapping[str, FaultPattern]] = {
 FAULT_PATTERNS: Final[Mapping[str, FaultPattern]] = {
     "cut": _draw_cut,
     "isolate": _draw_isolate,
-    "partition": _partition,
+    "partition": _draw_partition,
     "bridge": _draw_bridge,
     "ring": _draw_ring,
     "delay": _draw_delay,
@@ -273,10 +273,10 @@ FAULT_PATTERNS: Final[Mapping[str, FaultPattern]] = {
     "late-writes": message_fault_patterns.late_writes,
     "late-cache": message_fault_patterns.late_cache,
     "late-informer": message_fault_patterns.late_informer,
-    "crash": _crash,
+    "crash": _draw_crash,
     "bounce": _draw_bounce,
     "reboot": _draw_reboot,
-    "rolling-bounce": _rolling,
+    "rolling-bounce": _draw_rolling_restart,
     "pause": _draw_pause,
     "kill-actor": _kill_actor,
     "clock-jump": _draw_clock_jump,

@@ -15,7 +15,7 @@ _WRITERS: Final = (SCHEDULER, CONTROLLER_MANAGER)
 _RESOURCES: Final = ("pods", "nodes", "replicasets", "statefulsets", "jobs", "services")
 
 
-def _messages(draw: Draw) -> Messages:
+def _draw_message_pattern(draw: Draw) -> Messages:
     """Return a pattern for random messages between a master and another host."""
     master, other = draw.named_master(), draw.host()
     source, target = draw.pick(((master, other), (other, master)))
@@ -25,13 +25,17 @@ def _messages(draw: Draw) -> Messages:
 def drop(draw: Draw) -> tuple[Fault, ...]:
     """Return a fault that drops a few messages."""
     begin, end = draw.span()
-    return (message.Drop(_messages(draw), count=1 + draw.chance.below(5), start=begin, end=end),)
+    return (
+        message.Drop(
+            _draw_message_pattern(draw), count=1 + draw.chance.below(5), start=begin, end=end
+        ),
+    )
 
 
 def hold(draw: Draw) -> tuple[Fault, ...]:
     """Return a fault that delays messages."""
     begin, end = draw.span()
-    return (message.Hold(_messages(draw), start=begin, end=end),)
+    return (message.Hold(_draw_message_pattern(draw), start=begin, end=end),)
 
 
 def lost_answers(draw: Draw) -> tuple[Fault, ...]:

@@ -29,7 +29,7 @@ _BEFORE_S: Final = 3.0
 
 @attrs.frozen
 class Moment:
-    """A step of a script, as outages are aimed at it.
+    """A step of a script as the target of outages.
 
     Attributes:
         at_s: when the step begins.
@@ -41,7 +41,7 @@ class Moment:
 
 
 def outage(draw: Draw, moments: Sequence[Moment]) -> tuple[Fault, ...]:
-    """Return one random outage; none if the cluster has no place for it.
+    """Return one random outage; none if it does not fit the cluster.
 
     Args:
         moments: the steps of the scenario's script.
@@ -77,14 +77,14 @@ def _node_cut_off(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, 
 
 
 def _nodes_cut_off(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
-    """All nodes are silent at once, so that it is not they that are broken."""
+    """Return faults that disconnect all nodes at once, which looks like a control plane failure."""
     del node
     groups = (draw.topology.master_names, draw.topology.node_names)
     return (Partition(groups, start=start, end=end),)
 
 
 def _apiserver_unaware(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
-    """An apiserver gets nothing from etcd, which meanwhile compacts what it has not seen."""
+    """Return faults that cut an apiserver off from etcd, which compacts meanwhile."""
     del node
     messages = Messages("*", f"*/{ETCD}", f"{draw.named_master()}/{APISERVER}")
     return (Hold(messages, start=start, end=end),)

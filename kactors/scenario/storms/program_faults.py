@@ -60,11 +60,11 @@ class Writer:
         return self.readers
 
     def restarted(self, start: Start) -> Fault:
-        """Return the fault after which it begins anew."""
+        """Return the fault that restarts the target."""
         return Bounce(self.host, start=start, end=For(_RESTART_S))
 
     def away(self, start: Start, seconds: float) -> Fault:
-        """Return the fault by which it notices nothing for a while."""
+        """Return the fault that pauses or disconnects the target for a while."""
         return Bounce(self.host, start=start, end=For(seconds))
 
     def created(self) -> Delivered:
@@ -118,12 +118,12 @@ def _draw_seconds(chance: Random, most: float) -> float:
     return round(most * (0.05 + 0.95 * chance.random()), 2)
 
 
-def _time(chance: Random, chaos_s: float) -> At:
+def _draw_time(chance: Random, chaos_s: float) -> At:
     """Return a random time, mostly an early one, when programs are most active."""
     return At(round(chaos_s * 0.8 * chance.random() ** 2, 3))
 
 
-def _write(chance: Random, writer: Writer) -> When:
+def _draw_write_trigger(chance: Random, writer: Writer) -> When:
     """Return a random write of the program as a trigger, with a short delay."""
     delay = _DELAYS_S[chance.below(len(_DELAYS_S))]
     occurrence = 1 + int(_WRITES * chance.random() ** 3)
@@ -137,32 +137,42 @@ def _draw_verb(chance: Random, writer: Writer) -> str:
 
 
 def _crash_after_write(chance: Random, writer: Writer, _: Topology, __: float) -> Faults:
-    return (Bounce(writer.host, start=_write(chance, writer), end=For(_draw_seconds(chance, 3.0))),)
+    return (
+        Bounce(
+            writer.host,
+            start=_draw_write_trigger(chance, writer),
+            end=For(_draw_seconds(chance, 3.0)),
+        ),
+    )
 
 
 def _draw_crash(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
     end = For(_draw_seconds(chance, 3.0))
-    return (Bounce(writer.host, start=_time(chance, chaos_s), end=end),)
+    return (Bounce(writer.host, start=_draw_time(chance, chaos_s), end=end),)
 
 
 def _lost_answer(chance: Random, writer: Writer, topology: Topology, chaos_s: float) -> Faults:
     """Return a fault after a write that loses the response: a failure or a disconnection."""
     if not writer.over_http:
         return (
-            Isolate(writer.host, start=_write(chance, writer), end=For(_draw_seconds(chance, 5.0))),
+            Isolate(
+                writer.host,
+                start=_draw_write_trigger(chance, writer),
+                end=For(_draw_seconds(chance, 5.0)),
+            ),
         )
     del chaos_s
     master = topology.master_names[chance.below(topology.masters)]
-    return (KillActor(f"{master}/{HTTP_FRONT}", start=_write(chance, writer)),)
+    return (KillActor(f"{master}/{HTTP_FRONT}", start=_draw_write_trigger(chance, writer)),)
 
 
 def _draw_isolation(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
     end = For(_draw_seconds(chance, 8.0))
-    return (Isolate(writer.host, start=_time(chance, chaos_s), end=end),)
+    return (Isolate(writer.host, start=_draw_time(chance, chaos_s), end=end),)
 
 
 def _draw_pause(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> Faults:
-    start = _write(chance, writer) if chance.below(2) else _time(chance, chaos_s)
+    start = _draw_write_trigger(chance, writer) if chance.below(2) else _draw_time(chance, chaos_s)
     return (Pause(writer.host, start=start, end=For(_draw_seconds(chance, 5.0))),)
 
 
@@ -170,7 +180,7 @@ def _late_cache(chance: Random, _: Writer, topology: Topology, chaos_s: float) -
     """Return a fault that delays the cache of one apiserver."""
     master = topology.master_names[chance.below(topology.masters)]
     events = Messages("etcd.watch_response", f"*/{ETCD}", f"{master}/{APISERVER}")
-    return (Hold(events, start=_time(chance, chaos_s), end=For(_draw_seconds(chance, 5.0))),)
+    return (Hold(events, start=_draw_time(chance, chaos_s), end=For(_draw_seconds(chance, 5.0))),)
 
 
 def _stale_restart(chance: Random, writer: Writer, _: Topology, __: float) -> Faults:
@@ -191,7 +201,7 @@ def _stale_restart(chance: Random, writer: Writer, _: Topology, __: float) -> Fa
 
 def _draw_apiserver_kill(chance: Random, _: Writer, topology: Topology, chaos_s: float) -> Faults:
     master = topology.master_names[chance.below(topology.masters)]
-    return (KillActor(f"{master}/{APISERVER}", start=_time(chance, chaos_s)),)
+    return (KillActor(f"{master}/{APISERVER}", start=_draw_time(chance, chaos_s)),)
 
 
 def _late_watch(chance: Random, writer: Writer, _: Topology, __: float) -> Faults:
@@ -205,7 +215,9 @@ def _late_write(chance: Random, writer: Writer, _: Topology, chaos_s: float) -> 
     """Return a fault that delays a program's write by seconds, even past its restart."""
     fields = {"verb": _draw_verb(chance, writer)}
     late = Messages("api.request", writer.writers, f"*/{APISERVER}*", fields)
-    return (Hold(late, start=_time(chance, chaos_s), end=For(1.0 + _draw_seconds(chance, 7.0))),)
+    return (
+        Hold(late, start=_draw_time(chance, chaos_s), end=For(1.0 + _draw_seconds(chance, 7.0))),
+    )
 
 
 def _after_event(chance: Random, writer: Writer, _: Topology, __: float) -> Faults:

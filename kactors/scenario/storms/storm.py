@@ -125,19 +125,19 @@ class Storm:
         """
         budget = FaultBudget(topology.master_names, unlimited=unlimited)
         draw = Draw(stream(seed, "outage", name), topology, budget, chaos_s)
-        faults = self._faults(draw, stream(seed, "storm", name), moments)
+        faults = self._draw_faults(draw, stream(seed, "storm", name), moments)
         for at_s, later_seed in later_seeds:
             budget.forget_after(at_s)
             draw = Draw(stream(later_seed, "outage", name), topology, budget, chaos_s, at_s)
-            later = self._faults(draw, stream(later_seed, "storm", name), moments)
+            later = self._draw_faults(draw, stream(later_seed, "storm", name), moments)
             faults = [fault for fault in faults if not _begins_after(fault, at_s)]
             faults += [fault for fault in later if _begins_after(fault, at_s)]
         knobs = topology.knobs
         if self.knobs:
-            knobs = self._turned(stream(seed, "knobs", name), topology)
+            knobs = self._draw_knobs(stream(seed, "knobs", name), topology)
         return Drawn(FaultPlan(tuple(faults)), knobs)
 
-    def _faults(self, draw: Draw, others: Random, moments: Sequence[Moment]) -> list[Fault]:
+    def _draw_faults(self, draw: Draw, others: Random, moments: Sequence[Moment]) -> list[Fault]:
         """Return random faults; in some runs an outage, alone or among others.
 
         Args:
@@ -170,7 +170,7 @@ class Storm:
         chosen = chance.sample(usual, count)
         return {name: 1 + chance.below(_WEIGHT_MAX) for name in chosen}
 
-    def _turned(self, chance: Random, topology: Topology) -> tuple[tuple[str, Any], ...]:
+    def _draw_knobs(self, chance: Random, topology: Topology) -> tuple[tuple[str, Any], ...]:
         """Return random extreme values for some knobs that are valid together."""
         turned = dict(topology.knobs)
         if not chance.chance(_TURNED):
@@ -179,7 +179,7 @@ class Storm:
             if not chance.chance(_EACH) or name in turned:
                 continue
             value = knob.extremes[chance.below(len(knob.extremes))]
-            if _fits(topology, {**turned, name: value}):
+            if _knobs_are_valid(topology, {**turned, name: value}):
                 turned[name] = value
         return tuple(sorted(turned.items()))
 
@@ -188,7 +188,7 @@ def _begins_after(fault: Fault, at_s: float) -> bool:
     return isinstance(fault.start, At) and fault.start.seconds > at_s
 
 
-def _fits(topology: Topology, knobs: dict[str, Any]) -> bool:
+def _knobs_are_valid(topology: Topology, knobs: dict[str, Any]) -> bool:
     """Return whether components accept these knobs together."""
     try:
         blueprint = Blueprint(attrs.evolve(topology, knobs=knobs), TokenAuthority.from_seed(0))

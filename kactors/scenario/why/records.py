@@ -39,10 +39,10 @@ Key = tuple[str, str, str]
 
 
 class Clock(Protocol):
-    """Turns instants into seconds that people count in."""
+    """Converts true times to scenario time."""
 
     def seconds(self, at_ns: int, /) -> float:
-        """Return an instant in seconds."""
+        """Convert a true time to seconds of scenario time."""
         ...
 
 

@@ -93,7 +93,7 @@ def _pod_delete_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
         yield from pod_chaos({"action": "pod-kill"}, experiment.selection, None, span)
         return
     grace = 0.0 if experiment.values["FORCE"].lower() == "true" else None
-    for start_s in _strikes(experiment, span):
+    for start_s in _repetition_times(experiment, span):
         for pods in map(str, experiment.selection.pods):
             yield DeletePods(pods, grace=grace, start=At(start_s))
 
@@ -103,12 +103,12 @@ def _container_kill_faults(experiment: Experiment, span: Span) -> Iterator[Resul
         yield from pod_chaos({"action": "pod-kill"}, experiment.selection, None, span)
         return
     container = experiment.values.get("TARGET_CONTAINER", "")
-    for start_s in _strikes(experiment, span):
+    for start_s in _repetition_times(experiment, span):
         for pods in map(str, experiment.selection.pods):
             yield KillContainers(pods, container, start=At(start_s), end=For(AT_ONCE_S))
 
 
-def _strikes(experiment: Experiment, span: Span) -> Iterator[float]:
+def _repetition_times(experiment: Experiment, span: Span) -> Iterator[float]:
     """Yield the times of a repeated action."""
     interval = whole(experiment.values["CHAOS_INTERVAL"], "CHAOS_INTERVAL", 1)
     for number in range(int(-(-span.length_s // interval))):
@@ -220,7 +220,7 @@ def _nodes(engine: Mapping[str, Any], values: Values, hosts: Hosts, namespace: s
         names = (label.partition("=")[2],)
     if names:
         return Selection(tuple(map(hosts.known, names)))
-    share = _share(values.get("NODES_AFFECTED_PERC"))
+    share = _percentage_condition(values.get("NODES_AFFECTED_PERC"))
     if label:
         query = PodQuery(namespaces=("*",), node_labels=label)
         return attrs.evolve(hosts.with_pods(attrs.evolve(query, **share)), pods=())
@@ -247,7 +247,9 @@ def _pods(
     selectors = engine.get("selectors") or {}
     own = str(info.get("appns") or namespace or "default")
     names = _split_at_commas(values.get("TARGET_PODS", ""))
-    share: dict[str, Any] = {} if everywhere else _share(values.get("PODS_AFFECTED_PERC"))
+    share: dict[str, Any] = (
+        {} if everywhere else _percentage_condition(values.get("PODS_AFFECTED_PERC"))
+    )
     label = values.get("NODE_LABEL", "")
     if names:
         return _selected(hosts, PodQuery(namespaces=(own,), names=names))
@@ -258,7 +260,7 @@ def _pods(
         for pod in selectors.get("pods") or ()
     ]
     if queries:
-        return _joined([_selected(hosts, query) for query in queries])
+        return _union_of([_selected(hosts, query) for query in queries])
     for workload in selectors.get("workloads") or ():
         kind = str(workload.get("kind") or "").lower()
         owners = tuple(f"{kind}/{name}" for name in _split_at_commas(workload.get("names"))) or (
@@ -280,7 +282,7 @@ def _pods(
     selections = [
         hosts.with_pods(attrs.evolve(query, node_labels=label, **share)) for query in queries
     ]
-    return selections[0] if share.get("count") else _joined(selections)
+    return selections[0] if share.get("count") else _union_of(selections)
 
 
 def _selected(hosts: Hosts, query: PodQuery) -> Selection:
@@ -291,7 +293,7 @@ def _selected(hosts: Hosts, query: PodQuery) -> Selection:
     return hosts.with_pods(query)
 
 
-def _joined(selections: Sequence[Selection]) -> Selection:
+def _union_of(selections: Sequence[Selection]) -> Selection:
     """Return the union of several selections."""
     hosts = dict.fromkeys(host for selection in selections for host in selection.hosts)
     return Selection(
@@ -299,7 +301,7 @@ def _joined(selections: Sequence[Selection]) -> Selection:
     )
 
 
-def _share(percent: str | None) -> dict[str, Any]:
+def _percentage_condition(percent: str | None) -> dict[str, Any]:
     """Return the query condition for a percentage of pods; for a range, its upper limit."""
     _, _, last = (percent or "").rpartition("-")
     if not last.isdecimal() or not int(last):  # what Go cannot read is 0, and 0 means one
@@ -330,7 +332,7 @@ def _destinations(
     unknown = [name for name, match in services.items() if match is None]
     if not queries:
         raise NoCounterpart(f"DESTINATION_HOSTS {', '.join(unknown)}: no Service of the cluster")
-    return _joined(list(map(hosts.with_pods, queries))), unknown
+    return _union_of(list(map(hosts.with_pods, queries))), unknown
 
 
 def _split_at_commas(text: Any) -> tuple[str, ...]:

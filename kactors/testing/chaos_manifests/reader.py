@@ -136,16 +136,16 @@ class _Reader:
         try:
             match kind:
                 case "Schedule":
-                    self._schedule(spec, 0.0, self._until_s)
+                    self._add_schedule(spec, 0.0, self._until_s)
                 case "Workflow":
-                    self._workflow(spec, 0.0, self._until_s)
+                    self._add_workflow(spec, 0.0, self._until_s)
                 case "ChaosExperiment":
                     definition = spec.get("definition") or {}
                     self._defaults[str(metadata.get("name"))] = self._variables(definition)
                 case "ChaosEngine":
-                    self._engine(spec)
+                    self._add_engine(spec)
                 case _:
-                    self._chaos(kind, spec, 0.0, self._until_s)
+                    self._add_experiment(kind, spec, 0.0, self._until_s)
         except (InvalidFaultError, InvalidManifest, MalformedSchedule) as problem:
             raise InvalidManifest(f"{self._name}: {problem}") from problem
         except (AttributeError, KeyError, TypeError, ValueError) as problem:
@@ -167,7 +167,7 @@ class _Reader:
 
     # -- Chaos Mesh ----------------------------------------------------------------------
 
-    def _chaos(self, kind: str, spec: Spec, start_s: float, end_s: float) -> float:
+    def _add_experiment(self, kind: str, spec: Spec, start_s: float, end_s: float) -> float:
         """Add the faults of one experiment; return its end time."""
         if kind not in KINDS:
             self._record_ignored(f"kind {kind}: no fault does that")
@@ -193,7 +193,7 @@ class _Reader:
             self._record_ignored(str(missing))
         return start_s if once else start_s + length
 
-    def _schedule(self, spec: Spec, start_s: float, end_s: float) -> None:
+    def _add_schedule(self, spec: Spec, start_s: float, end_s: float) -> None:
         """Add the repetitions of an experiment; time 0 is midnight.
 
         With ``Forbid``, a run that is due during the previous one begins when that has ended,
@@ -222,20 +222,20 @@ class _Reader:
                 begin_s = free_s
             if begin_s < end_s:
                 free_s = (
-                    self._workflow(inner, begin_s, end_s)
+                    self._add_workflow(inner, begin_s, end_s)
                     if kind == "Workflow"
-                    else self._chaos(kind, inner, begin_s, end_s)
+                    else self._add_experiment(kind, inner, begin_s, end_s)
                 )
 
-    def _workflow(self, spec: Spec, start_s: float, end_s: float) -> float:
+    def _add_workflow(self, spec: Spec, start_s: float, end_s: float) -> float:
         """Add the experiments of a workflow; return its end time."""
         self._record_ignored(*notes(CHAOS_MESH["Workflow"], spec, "Workflow"))
         templates = {
             str(template.get("name")): template for template in spec.get("templates") or ()
         }
-        return self._template(templates, str(spec.get("entry")), start_s, end_s, ())
+        return self._add_template(templates, str(spec.get("entry")), start_s, end_s, ())
 
-    def _template(
+    def _add_template(
         self,
         templates: Mapping[str, Spec],
         name: str,
@@ -261,17 +261,18 @@ class _Reader:
         match kind:
             case "Serial":
                 for child in children:
-                    start_s = self._template(templates, child, start_s, end_s, above)
+                    start_s = self._add_template(templates, child, start_s, end_s, above)
                 return start_s
             case "Parallel":
                 ends = [
-                    self._template(templates, child, start_s, end_s, above) for child in children
+                    self._add_template(templates, child, start_s, end_s, above)
+                    for child in children
                 ]
                 return max(ends, default=start_s)
             case "Suspend":
                 return end_s
             case "Schedule":
-                self._schedule(template.get("schedule") or {}, start_s, end_s)
+                self._add_schedule(template.get("schedule") or {}, start_s, end_s)
                 return end_s
             case "Task" | "StatusCheck":
                 self._record_ignored(f"template {name} of type {kind}: it takes no time")
@@ -281,12 +282,12 @@ class _Reader:
             raise InvalidManifest(
                 f"template {name!r} gives a duration to its {kind}: give the template a deadline"
             )
-        self._chaos(kind, spec, start_s, end_s)
+        self._add_experiment(kind, spec, start_s, end_s)
         return end_s
 
     # -- Litmus --------------------------------------------------------------------------
 
-    def _engine(self, spec: Spec) -> None:
+    def _add_engine(self, spec: Spec) -> None:
         """Add the experiments of a Litmus engine in sequence."""
         left_out = [*notes(LITMUS, spec, "ChaosEngine")]
         if spec.get("engineState", "active") != "active":

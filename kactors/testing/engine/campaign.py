@@ -22,7 +22,7 @@ _UNFIT: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010fff
 
 @attrs.frozen(kw_only=True)
 class Run:
-    """The part of a run that a campaign keeps.
+    """The summary of a run that a campaign stores.
 
     Attributes:
         scenario: name of the scenario, or of what else was tested.
@@ -85,7 +85,7 @@ def run_schedules(
 
 
 def run_of(subject: Subject[Any, Any], number: int, outcome: Any) -> Run:
-    """Return what a campaign keeps of the run of a subject's schedule."""
+    """Return the summary of a schedule's run for a campaign."""
     failed = outcome.violation is not None
     return Run(
         scenario=subject.name,

@@ -25,7 +25,7 @@ _REMEDY: Final = "give --resume a file that it has written, or the name of a new
 
 
 class JournalError(KactorsError):
-    """A file is no journal; it is left as it is."""
+    """A file is not a journal; it is left unchanged."""
 
 
 class Journal(Generic[T]):
@@ -123,7 +123,7 @@ class Journal(Generic[T]):
 
 
 def _content_of(argument: object) -> bytes:
-    """Return what a run depends on: the text of a file, and other arguments as they print."""
+    """Return the inputs of a run: the contents of files, and the repr of other arguments."""
     if isinstance(argument, tuple):
         return b"".join(map(_content_of, argument))
     if isinstance(argument, str) and argument.endswith(".py"):

@@ -73,11 +73,11 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         return None if outcome.violation is None else str(outcome.violation)
 
     def faults(self, schedule: ScheduleT) -> int:
-        """Return how many faults a schedule has."""
+        """Return the number of faults in a schedule."""
         return len(self.parts[0](schedule)[0]) if self.parts else 0
 
     def can_shrink(self, outcome: OutcomeT) -> bool:
-        """Return whether it is worth the time to look for a smaller schedule."""
+        """Return whether shrinking a schedule is worth the time."""
         del outcome
         return True
 
@@ -88,7 +88,7 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
 
 
 def items_of(name: str) -> Parts[Any]:
-    """Return the parts for `Subject.parts` that are the items of a field, such as a fault plan."""
+    """Return an entry for `Subject.parts` that removes the items of a field."""
 
     def parts(schedule: Any) -> tuple[Sequence[Any], Callable[[tuple[Any, ...]], Any]]:
         items = getattr(schedule, name)
@@ -100,7 +100,7 @@ def items_of(name: str) -> Parts[Any]:
 
 
 def plainer(name: str) -> Simpler[Any]:
-    """Return a function for `Subject.simpler` that gives settings in a field their defaults."""
+    """Return a function for `Subject.simpler` that resets a field's settings to defaults."""
 
     def simpler(schedule: Any) -> Iterator[Any]:
         settings = getattr(schedule, name)
@@ -153,7 +153,7 @@ class Hunt(Generic[OutcomeT]):
 
 
 def plus(first: Any, other: Any) -> Any:
-    """Add numbers, values of numbers, and mappings to any of these."""
+    """Add two numbers, two attrs instances of numbers, or two mappings of these."""
     if isinstance(first, Mapping):
         return {
             **first,

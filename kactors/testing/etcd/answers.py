@@ -203,7 +203,7 @@ def _check_single_keys(operations: Sequence[Operation], model: Model) -> Iterato
     log = [_entry(happened) for happened in model.history]
     for breach in check_ground_truth(log, operations, complete=False):
         yield Violation(Promise.ACKNOWLEDGED, _as_sentence(str(breach)), breach.breach.name)
-    strangers = _strange_keys(model)
+    strangers = _keys_of_complex_operations(model)
     alone = [
         operation
         for operation in operations
@@ -218,7 +218,7 @@ def _as_sentence(text: str) -> str:
     return f"{text[0].upper()}{text[1:]}."
 
 
-def _strange_keys(model: Model) -> frozenset[bytes]:
+def _keys_of_complex_operations(model: Model) -> frozenset[bytes]:
     """Return the keys that other operations than simple ones have changed."""
     return frozenset(
         kv.key

@@ -41,7 +41,7 @@ class Refused(Exception):
 
 @attrs.frozen
 class Happened:
-    """One revision.
+    """One revision of the model, with its command and its changes.
 
     Attributes:
         command: the command that caused it.
@@ -219,7 +219,7 @@ class Model:
         return state
 
     def look(self, request: Range, now: int) -> Facts:
-        """Return the expected answer to a range request at the revision ``now``."""
+        """Return the expected response to a range request, when the revision is ``now``."""
         state = self.state(request.revision if request.revision > 0 else now)
         kvs = tuple(kv for key, kv in state.items() if within(key, request.key, request.range_end))
         cut = kvs[: request.limit] if request.limit else kvs

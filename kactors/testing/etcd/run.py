@@ -137,7 +137,7 @@ class _Run:
 
     def _run_and_check(self, seconds: float) -> None:
         self._world.run_for(seconds)
-        self._look()
+        self._restart_and_check()
 
     def _run_until(
         self,
@@ -148,7 +148,7 @@ class _Run:
     ) -> None:
         end = self._world.time + timeout
         while not self._world.run_until(condition, timeout=_SLICE_MS / 1000):
-            self._look()
+            self._restart_and_check()
             if self._world.time >= end:
                 self._truth.note(
                     promise,
@@ -156,9 +156,9 @@ class _Run:
                     otherwise,
                 )
                 raise _Over
-        self._look()
+        self._restart_and_check()
 
-    def _look(self) -> None:
+    def _restart_and_check(self) -> None:
         """Restart failed members, and end the run if a property was violated."""
         deadly = any(isinstance(fault, _DEADLY) for fault in self._schedule.plan)
         for host, reason in self._world.given_up[self._deaths :]:

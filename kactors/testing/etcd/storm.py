@@ -80,7 +80,7 @@ class _Draw:
         return For(float(self.pick(_SECONDS)))
 
     def when(self) -> dict[str, Any]:
-        """Return the beginning and the end of a fault."""
+        """Draw the start and the end of a fault."""
         return {"start": self.at(), "end": self.lasting()}
 
     def host(self) -> str:
@@ -122,7 +122,7 @@ def _leader_alone(draw: _Draw) -> tuple[Fault, ...]:
     return (Partition((("@leader",), draw.rest()), **draw.when()),)
 
 
-def _leader_to_and_fro(draw: _Draw) -> tuple[Fault, ...]:
+def _old_leader_returns(draw: _Draw) -> tuple[Fault, ...]:
     """Disconnect the leader until there is a new one, then that one, so that the first returns."""
     if len(draw.members) < 2:
         return ()
@@ -133,7 +133,7 @@ def _leader_to_and_fro(draw: _Draw) -> tuple[Fault, ...]:
     )
 
 
-def _merry_go_round(draw: _Draw) -> tuple[Fault, ...]:
+def _rotate_leaders(draw: _Draw) -> tuple[Fault, ...]:
     """Disconnect the present leader several times, so that an earlier one is elected again."""
     if len(draw.members) < 2:
         return ()
@@ -225,8 +225,8 @@ FAULTS: Final[tuple[Maker, ...]] = (
     lambda draw: (Pause(draw.host(), **draw.when()),),
     lambda draw: (Isolate(draw.host(), direction=draw.pick(tuple(Direction)), **draw.when()),),
     _leader_alone,
-    _leader_to_and_fro,
-    _merry_go_round,
+    _old_leader_returns,
+    _rotate_leaders,
     _cut_at_handover,
     _conflict_and_bounce,
     _draw_total_bounce,
@@ -265,7 +265,7 @@ FAULTS: Final[tuple[Maker, ...]] = (
 
 
 #: What happens to leaders, and to clocks: what leases and reads depend on.
-_OF_LEADERS: Final = (_leader_alone, _merry_go_round, _cut_at_handover, _leader_to_and_fro)
+_OF_LEADERS: Final = (_leader_alone, _rotate_leaders, _cut_at_handover, _old_leader_returns)
 
 
 def storm(rng: Rng) -> Schedule:

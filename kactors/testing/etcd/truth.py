@@ -82,7 +82,7 @@ class Truth:
                 "index",
             )
             return
-        self._check_news(member, before, store)
+        self._check_changes(member, before, store)
 
     def _check_applied_entry(self, member: str, entry: Entry) -> None:
         index = entry.index
@@ -116,12 +116,12 @@ class Truth:
 
     # What they come to ------------------------------------------------------------------------
 
-    def _check_news(self, member: str, before: int, store: Store) -> None:
+    def _check_changes(self, member: str, before: int, store: Store) -> None:
         """Check the changes of the last entries."""
-        self._compare_figures(member, store)
+        self._compare_revisions_and_leases(member, store)
         self._compare_history(member, store, self._after.get(before, (1, 0, ()))[0])
 
-    def _compare_figures(self, member: str, store: Store) -> None:
+    def _compare_revisions_and_leases(self, member: str, store: Store) -> None:
         """Check revisions and leases."""
         index = store.applied_index
         revision, compacted, leases = self._after[index]
@@ -149,7 +149,7 @@ class Truth:
         index = store.applied_index
         if index not in self._after or self.broken is not None:
             return
-        self._compare_figures(member, store)
+        self._compare_revisions_and_leases(member, store)
         mvcc = store.mvcc
         if self.broken is None:
             state = self.model.state(self._after[index][0])

@@ -76,7 +76,7 @@ class ClientRecords:
 
 
 class ClientState:
-    """One client at work.
+    """The state of one running client.
 
     Attributes:
         name: the name in histories.
@@ -235,7 +235,7 @@ async def _random_compaction(state: ClientState) -> None:
             watch = Watching(state.client.session, f"{state.name}-{state.step}", request)
             state.records.watches.append(watch)
             try:
-                await _follow(state, watch, most=1)
+                await _consume_responses(state, watch, most=1)
             finally:
                 watch.left = True
             await _send_and_record(state, Range(RANGE_START, RANGE_END, revision=edge))
@@ -276,7 +276,7 @@ async def _watch(state: ClientState) -> None:
         watch = Watching(state.client.session, state.name, request)
         state.records.watches.append(watch)
         try:
-            await _follow(state, watch)
+            await _consume_responses(state, watch)
         except Compacted as gone:
             start = gone.compact_revision
             _check_compacted(state, watch, start)
@@ -286,7 +286,7 @@ async def _watch(state: ClientState) -> None:
         watch.left = True
 
 
-async def _follow(state: ClientState, watch: Watching, most: int = 1 << 60) -> None:
+async def _consume_responses(state: ClientState, watch: Watching, most: int = 1 << 60) -> None:
     """Process a number of responses at the worker's speed."""
     slow = state.worker.work is Work.SLOW_WATCH
     async with watch:

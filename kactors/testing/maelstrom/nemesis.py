@@ -44,11 +44,11 @@ def _partition(chance: Random, nodes: Sequence[str], start: At, end: For) -> lis
 
 
 def _kill(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
-    return [Bounce(node, start=start, end=end) for node in _some(chance, nodes)]
+    return [Bounce(node, start=start, end=end) for node in _draw_nodes(chance, nodes)]
 
 
 def _pause(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
-    return [Pause(node, start=start, end=end) for node in _some(chance, nodes)]
+    return [Pause(node, start=start, end=end) for node in _draw_nodes(chance, nodes)]
 
 
 def _clock(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
@@ -70,7 +70,7 @@ def _packet(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[F
     return [kind(node, other) for index, node in enumerate(nodes) for other in nodes[index + 1 :]]
 
 
-def _some(chance: Random, nodes: Sequence[str]) -> list[str]:
+def _draw_nodes(chance: Random, nodes: Sequence[str]) -> list[str]:
     """Return a random selection: one node, a minority or, rarely, all."""
     mixed = list(nodes)
     chance.shuffle(mixed)

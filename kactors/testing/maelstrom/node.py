@@ -16,7 +16,7 @@ _INIT_TIMEOUT_S: Final = 10.0
 
 
 class Node(Actor):
-    """Runs a process in each life of its host."""
+    """A node of the cluster, whose process starts whenever its host does."""
 
     def __init__(self, cluster: Cluster, process: NodeProcess) -> None:
         self._cluster = cluster

@@ -41,7 +41,7 @@ def why_no_tracer() -> str:
 
 
 class NodeProcess(ABC):
-    """The program of a node, through the lives of its host.
+    """The program of a node, across the restarts of its host.
 
     Args:
         command: the command line.
@@ -138,7 +138,7 @@ class TracedProcess(NodeProcess):
         self._process = process
 
     def _make_root(self) -> tuple[HostFolder, Launch]:
-        """Return a host on which the program finds the user's files and variables as usual."""
+        """Return a root folder in which the program finds the user's files as usual."""
         host: Any = self._host
         address = host.network.stack.network.names.address(self.name)
         root = machine_folder(host, Sandbox(host, self.name, init=True), address, self._folder)

@@ -191,7 +191,7 @@ _WITH_CRASHES: Final = (
 
 
 def check_adapter(implementation: Implementation) -> str | None:
-    """Return a sentence about what does not work without faults; None if everything does."""
+    """Test an implementation without faults; return the first problem, or None."""
     problem = next(_adapter_problems(implementation), None)
     if problem is None:
         return None

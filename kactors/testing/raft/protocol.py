@@ -156,7 +156,7 @@ class Member(LogView, Protocol):
         """Return the next output, ``None`` if there is none."""
 
     def persisted(self, number: int) -> None:
-        """All outputs up to ``number`` are durable."""
+        """Record that all outputs up to ``number`` are durable."""
 
     def applied(self, index: int) -> None:
         """Record that the state machine has applied all entries up to ``index``."""
@@ -205,14 +205,14 @@ class Implementation(Protocol):
         """Start a member with its disk."""
 
     def promises(self, sender: int, to: int, message: Any) -> tuple[Promise, ...]:
-        """Return what ``message`` promises about its sender's disk; empty if unknown."""
+        """Return what ``message`` implies about its sender's disk; empty if unknown."""
 
     def describe(self, message: Any) -> str:
         """Return ``message`` in one line."""
 
 
 class Adapter(ABC):
-    """An `Implementation` that lacks only `new_disk` and `start`.
+    """Base of implementations; subclasses define `new_disk` and `start`.
 
     Attributes:
         name: the name of the implementation in failures.
@@ -228,15 +228,15 @@ class Adapter(ABC):
 
     @abstractmethod
     def start(self, seat: Seat) -> Member:
-        """Start a member over its storage."""
+        """Start a member with its storage."""
 
     def bootstrap(self, member: int, voters: tuple[int, ...]) -> Storage:
-        """Return a new disk; the members are those of `Knobs.members`, from 1."""
+        """Return the disk of an initial member, from `new_disk`."""
         del voters
         return self.new_disk(member)
 
     def empty(self, member: int) -> Storage:
-        """Return a new disk."""
+        """Return the disk of a new or wiped member, from `new_disk`."""
         return self.new_disk(member)
 
     def promises(self, sender: int, to: int, message: Any) -> tuple[Promise, ...]:

@@ -157,8 +157,8 @@ class RecoveryPhase:
         self.world.observer.note(goal, text, 0)
         self.world.check()
 
-    def _leader(self) -> str:
-        """Return the leader for messages."""
+    def _leader_text(self) -> str:
+        """Return the name of the leader, for use in messages."""
         leader = self.world.leader()
         return f"member {leader.member}, the leader," if leader is not None else "the leader"
 
@@ -181,8 +181,8 @@ class RecoveryPhase:
         return False
 
     def not_served(self) -> str:
-        """Return what `serves` is waiting for."""
-        return f"{self._leader()} has not committed a new write"
+        """Describe what `serves` is waiting for."""
+        return f"{self._leader_text()} has not committed a new write"
 
     def settled(self) -> bool:
         """Return whether no membership change is pending; complete pending ones."""
@@ -229,7 +229,7 @@ class RecoveryPhase:
         return len({machine.digest for machine in machines}) == 1
 
     def not_converged(self) -> str:
-        """Return the members that are behind, or have a different state."""
+        """Describe the members that are behind, or have a different state."""
         leader = self.world.leader()
         machine = leader.machine if leader is not None else StateMachine()
         others = [
@@ -238,10 +238,11 @@ class RecoveryPhase:
             if (process.machine.index, process.machine.digest) != (machine.index, machine.digest)
         ]
         if not others:
-            return f"{self._leader()} has not applied all entries of its log"
+            return f"{self._leader_text()} has not applied all entries of its log"
         verb = "has" if len(others) == 1 else "have"
         return (
-            f"{members_text(others)} {verb} not reached the state of {self._leader().rstrip(',')}"
+            f"{members_text(others)} {verb} not reached the state of "
+            f"{self._leader_text().rstrip(',')}"
         )
 
     def read(self) -> bool:
@@ -280,7 +281,7 @@ class RecoveryPhase:
         self.wait(
             Goal.TRANSFERS,
             leads,
-            lambda: f"{self._leader()} has not handed leadership over to member {heir.member}",
+            lambda: f"{self._leader_text()} has not handed leadership over to member {heir.member}",
         )
 
     def outlive_heir(self) -> None:

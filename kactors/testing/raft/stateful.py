@@ -151,7 +151,7 @@ class RaftMachine(RuleBasedStateMachine):
 
     @rule()
     def heal(self) -> None:
-        """End all cuts and start all members."""
+        """Reconnect all links, and start all members."""
         self._inject_fault(Kind.HEAL, Target.ANY, 0, 0)
 
     def teardown(self) -> None:

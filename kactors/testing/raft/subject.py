@@ -89,7 +89,7 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
         self.name = self.implementation.name
         self.scope = scope
         self.parts = (_removable_faults,)
-        self.simpler = (_milder, _gentler, _earlier)
+        self.simpler = (_with_milder_settings, _with_simpler_faults, _with_shorter_times)
 
     def draw(self, seed: int, number: int) -> Schedule:
         """Return schedule ``number`` of the series ``seed``."""
@@ -182,7 +182,7 @@ def _with_only(schedule: Schedule, places: tuple[int, ...]) -> Schedule:
     return attrs.evolve(schedule, faults=tuple(faults), wind_down_ms=schedule.wind_down_ms + waited)
 
 
-def _milder(schedule: Schedule) -> Iterator[Schedule]:
+def _with_milder_settings(schedule: Schedule) -> Iterator[Schedule]:
     """Yield schedules whose settings are closer to the defaults."""
     knobs = schedule.knobs
     yield attrs.evolve(schedule, knobs=attrs.evolve(_MILD, members=knobs.members))
@@ -191,7 +191,7 @@ def _milder(schedule: Schedule) -> Iterator[Schedule]:
         yield attrs.evolve(schedule, knobs=attrs.evolve(knobs, members=members))
 
 
-def _gentler(schedule: Schedule) -> Iterator[Schedule]:
+def _with_simpler_faults(schedule: Schedule) -> Iterator[Schedule]:
     """Yield schedules with simpler faults."""
     if schedule.calm not in {Calm.ALL, Calm.NONE}:
         yield attrs.evolve(schedule, calm=Calm.ALL)
@@ -206,20 +206,20 @@ def _gentler(schedule: Schedule) -> Iterator[Schedule]:
                 yield _with_fault(schedule, index, candidate)
 
 
-def _earlier(schedule: Schedule) -> Iterator[Schedule]:
+def _with_shorter_times(schedule: Schedule) -> Iterator[Schedule]:
     """Yield schedules with shorter times."""
     if schedule.wind_down_ms:
         yield attrs.evolve(schedule, wind_down_ms=0)
     if schedule.warm_up_ms > 1000:
         yield attrs.evolve(schedule, warm_up_ms=schedule.warm_up_ms // 2)
     for index, fault in enumerate(schedule.faults):
-        for sooner in _shorter(fault.after_ms):
+        for sooner in _shorter_durations(fault.after_ms):
             yield _with_fault(schedule, index, attrs.evolve(fault, after_ms=sooner))
-        for briefer in _shorter(fault.span_ms):
+        for briefer in _shorter_durations(fault.span_ms):
             yield _with_fault(schedule, index, attrs.evolve(fault, span_ms=briefer))
 
 
-def _shorter(value_ms: int) -> Iterator[int]:
+def _shorter_durations(value_ms: int) -> Iterator[int]:
     """Yield shorter values to try for a duration."""
     for shorter in (0, value_ms // 2, value_ms // 100 * 100):
         if shorter < value_ms:

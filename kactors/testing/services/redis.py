@@ -204,12 +204,12 @@ class _Session:
     # -- waiting for elements ------------------------------------------------------------------
 
     async def _wait_left(self, *arguments: bytes) -> Any:
-        return await self._wait("lpop", *arguments)
+        return await self._blocking_pop("lpop", *arguments)
 
     async def _wait_right(self, *arguments: bytes) -> Any:
-        return await self._wait("rpop", *arguments)
+        return await self._blocking_pop("rpop", *arguments)
 
-    async def _wait(self, name: str, *arguments: bytes) -> Any:
+    async def _blocking_pop(self, name: str, *arguments: bytes) -> Any:
         """Remove an element from the first non-empty list, waiting up to a timeout."""
         *keys, seconds = arguments or (b"",)
         if not keys:

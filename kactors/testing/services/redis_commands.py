@@ -255,7 +255,7 @@ def _list_range(db: Database, key: bytes, first: bytes, last: bytes) -> list[byt
     return items[begin : end + 1] if integer(last) >= -len(items) else []
 
 
-def _remove(db: Database, key: bytes, count: bytes, value: bytes) -> int:
+def _list_remove(db: Database, key: bytes, count: bytes, value: bytes) -> int:
     """Remove equal elements: ``count`` from the left, from the right if negative, all if 0."""
     items = db.change(key, list)
     wanted = integer(count)
@@ -319,7 +319,7 @@ COMMANDS: Final[dict[str, Command]] = {
     "lpop": _pop_command(left=True),
     "lpush": _push_command(left=True),
     "lrange": _list_range,
-    "lrem": _remove,
+    "lrem": _list_remove,
     "mget": _get_many,
     "mset": _set_many,
     "persist": _remove_expiry,

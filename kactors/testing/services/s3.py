@@ -107,7 +107,7 @@ class S3:
             case "GET" if "location" in request.query:
                 return _xml_response("LocationConstraint", "")
             case "GET":
-                return _list(name, objects, request.query)
+                return _list_objects(name, objects, request.query)
             case "POST" if "delete" in request.query:
                 keys = re.findall(r"<Key>(.*?)</Key>", request.body.decode())
                 for key in keys:
@@ -120,7 +120,7 @@ class S3:
 
     def _handle_object(self, request: Request, objects: dict[str, Stored], key: str) -> Answer:
         if "uploads" in request.query or "uploadId" in request.query:
-            return self._part(request, objects, key)
+            return self._handle_multipart(request, objects, key)
         match request.method:
             case "PUT" if "x-amz-copy-source" in request.headers:
                 source = unquote(request.headers["x-amz-copy-source"]).lstrip("/")
@@ -129,7 +129,7 @@ class S3:
                 stored = _store_object(objects, key, copied.body, copied.headers)
                 return _xml_response("CopyObjectResult", _xml_elements({"ETag": stored.tag}))
             case "PUT":
-                _check(request.headers, objects.get(key))
+                _check_preconditions(request.headers, objects.get(key))
                 headers = {
                     name: value
                     for name, value in request.headers.items()
@@ -138,13 +138,13 @@ class S3:
                 stored = _store_object(objects, key, _body(request), headers)
                 return Answer(headers={"ETag": stored.tag})
             case "GET" | "HEAD":
-                return _read(_require_object(objects, key), request.headers.get("range", ""))
+                return _get_object(_require_object(objects, key), request.headers.get("range", ""))
             case "DELETE":
                 objects.pop(key, None)
                 return Answer(204)
         raise Refused(501, "NotImplemented")
 
-    def _part(self, request: Request, objects: dict[str, Stored], key: str) -> Answer:
+    def _handle_multipart(self, request: Request, objects: dict[str, Stored], key: str) -> Answer:
         """Handle a request of a multipart upload: start, part, completion or abortion."""
         if request.method == "POST" and "uploads" in request.query:
             self._begun += 1
@@ -189,7 +189,7 @@ def _require_object(objects: dict[str, Stored], key: str) -> Stored:
     return objects[key]
 
 
-def _check(headers: Mapping[str, str], present: Stored | None) -> None:
+def _check_preconditions(headers: Mapping[str, str], present: Stored | None) -> None:
     """Raise an error unless the conditions of a write are met."""
     wanted = headers.get("if-match")
     if wanted is not None and (present is None or wanted != present.tag):
@@ -213,7 +213,7 @@ def _body(request: Request) -> bytes:
     raise Refused(400, "IncompleteBody")
 
 
-def _read(stored: Stored, wanted: str) -> Answer:
+def _get_object(stored: Stored, wanted: str) -> Answer:
     """Return an object, or the requested range of it."""
     headers = {
         **stored.headers,
@@ -265,7 +265,7 @@ def _buckets_xml(names: Mapping[str, Any]) -> str:
     return f"<Buckets>{''.join(buckets)}</Buckets>"
 
 
-def _list(bucket: str, objects: Mapping[str, Stored], query: Mapping[str, str]) -> Answer:
+def _list_objects(bucket: str, objects: Mapping[str, Stored], query: Mapping[str, str]) -> Answer:
     """Return the sorted keys of a bucket, grouped by a delimiter."""
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
     after = query.get("continuation-token") or query.get("start-after") or query.get("marker", "")

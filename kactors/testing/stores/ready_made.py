@@ -62,22 +62,22 @@ class RedisClient:
     """A client that connects to the master named by a Sentinel."""
 
     def __init__(self, member: str) -> None:
-        address = _ask(member, 26379, "SENTINEL", "get-master-addr-by-name", "store")
+        address = _send_command(member, 26379, "SENTINEL", "get-master-addr-by-name", "store")
         if not isinstance(address, list):
             raise ConnectionError("the Sentinel knows no master")
         self._master = str(address[0])
 
     def read(self, key: str) -> str | None:
         """Return the value of a key."""
-        value = _ask(self._master, 6379, "GET", key)
+        value = _send_command(self._master, 6379, "GET", key)
         return None if value is None else str(value)
 
     def write(self, key: str, value: str) -> None:
         """Set a key."""
-        _ask(self._master, 6379, "SET", key, value)
+        _send_command(self._master, 6379, "SET", key, value)
 
 
-def _ask(host: str, port: int, *words: str) -> str | list[Any] | None:
+def _send_command(host: str, port: int, *words: str) -> str | list[Any] | None:
     """Send a Redis command, and return the reply.
 
     Raises:
@@ -115,7 +115,7 @@ def _etcd_command(name: str) -> str:
     )
 
 
-def _redis(name: str) -> list[str]:
+def _redis_commands(name: str) -> list[str]:
     """Return the commands of a member: a persistent server, and a Sentinel."""
     follow = "" if name == "m1" else " --replicaof m1 6379"
     settings = (
@@ -143,7 +143,7 @@ READY_MADE: Final = {
     "etcd": Store(members=_ETCD, client=EtcdClient),
     "etcd-serializable": Store(members=_ETCD, client=StaleEtcdClient),
     "redis-sentinel": Store(
-        members={name: _redis(name) for name in _MEMBERS},
+        members={name: _redis_commands(name) for name in _MEMBERS},
         client=RedisClient,
         promise="durable",
         faults=("pause", "cut", "slow"),

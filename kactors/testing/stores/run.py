@@ -160,7 +160,9 @@ class _Clients:
                 action = Cas(key, seen[key], value)
             first = members.index(member)
             for index in range(len(members)):  # those that only follow may refuse
-                done = self._do(name, clients, members[(first + index) % len(members)], action)
+                done = self._execute_action(
+                    name, clients, members[(first + index) % len(members)], action
+                )
                 if done.error is None:
                     break
             if done.return_ns is not None and isinstance(action, Get):
@@ -171,13 +173,16 @@ class _Clients:
         for key in _KEYS:
             turn = 0
             while not self.ended:
-                if self._do(name, {}, members[turn % len(members)], Get(key)).return_ns is not None:
+                if (
+                    self._execute_action(name, {}, members[turn % len(members)], Get(key)).return_ns
+                    is not None
+                ):
                     break
                 turn += 1
                 time.sleep(0.5)
         self.finished += 1
 
-    def _do(
+    def _execute_action(
         self, name: str, clients: dict[str, Any], member: str, action: Get | Put | Cas
     ) -> Operation:
         """Execute an action; return it for the history."""

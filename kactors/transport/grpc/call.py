@@ -22,7 +22,7 @@ _ANSWER: Final = AnswerTemplate(_HEAD, OK_TRAILERS)
 
 
 class Call:
-    """A call from its headers to its status.
+    """The server's side of one gRPC call.
 
     A method with one response calls `answer` or `refuse`, possibly later. A streaming method uses
     `receive` and `send`, and its call ends when it returns. If the client has disconnected, or the
@@ -127,7 +127,7 @@ class Call:
         return message
 
     async def send(self, message: bytes) -> None:
-        """Send a message; wait while a slow client has too many on their way."""
+        """Send a message; wait while too much data is unsent."""
         await self._send_data(framed(message))
 
     def push(self, message: bytes) -> bool:
@@ -160,13 +160,13 @@ class Call:
         await self._window.wait(self._stream)
 
     def begin(self) -> None:
-        """Send the headers, so that the client knows that its call was taken."""
+        """Send the response headers, so that the client knows that its call was accepted."""
         if not self._began and self._stream.is_open:
             self._began = True
             self._stream.send_headers(_HEAD)
 
     def finish(self) -> None:
-        """End a stream in order."""
+        """End a streaming call successfully."""
         if self._stream.is_open:
             self.begin()
             self._close()
@@ -175,13 +175,13 @@ class Call:
     # -- events of the client -----------------------------------------------------------
 
     def on_headers(self, headers: Headers, *, ended: bool) -> None:
-        """Take trailers, which a client of gRPC does not send."""
+        """Handle trailers, which a gRPC client does not send."""
         del headers
         if ended:
             self.on_data(b"", ended=True)
 
     def on_data(self, data: bytes, *, ended: bool) -> None:
-        """Take a piece of the client's messages."""
+        """Handle a piece of the client's messages."""
         reader = self._reader
         if reader is None:
             reader = self._reader = MessageReader(self.session.limits.message_bytes)
@@ -192,13 +192,13 @@ class Call:
         except GrpcError as error:
             self.refuse(error.code, error.text)
             return
-        self._hand_over(messages, ended=ended)
+        self._dispatch_messages(messages, ended=ended)
         more = reader.held - before
         if more:
             self._hold(more)
 
-    def _hand_over(self, messages: list[bytes], *, ended: bool) -> None:
-        """Give messages to the method; what is wrong with them ends the call alone."""
+    def _dispatch_messages(self, messages: list[bytes], *, ended: bool) -> None:
+        """Pass messages to the method; an invalid one ends only this call."""
         try:
             self._method.take(self, messages, ended=ended)
         except GrpcError as error:
@@ -207,7 +207,7 @@ class Call:
             self.session.report(self, bug)
 
     def keep(self, messages: list[bytes]) -> None:
-        """Keep messages until they are received."""
+        """Buffer messages until they are received."""
         self._messages += messages
         self._hold(sum(map(len, messages)))
         if messages or self._ended:
@@ -216,7 +216,7 @@ class Call:
                 receiving.wake(None)
 
     def take_kept(self) -> list[bytes]:
-        """Return the messages that were kept."""
+        """Remove and return the buffered messages."""
         messages = list(self._messages)
         self._messages.clear()
         return messages
@@ -229,11 +229,11 @@ class Call:
             self.scope.cancel("the client has left")
 
     def on_room(self) -> None:
-        """Let waiting senders go on."""
+        """Wake the senders that wait for buffer space."""
         self._window.wake()
 
     def expire(self) -> None:
-        """End the call: its time is over."""
+        """End the call because its deadline has passed."""
         self.refuse(StatusCode.DEADLINE_EXCEEDED, "context deadline exceeded")
         if self.scope is not None:
             self.scope.cancel("the deadline is over")
@@ -264,7 +264,7 @@ HEAD: Final = Struct(">BI")
 
 
 def framed(message: bytes) -> bytes:
-    """Return a message with its length before it."""
+    """Return a message prefixed with its length."""
     return HEAD.pack(0, len(message)) + message
 
 
@@ -296,11 +296,11 @@ class MessageReader:
 
     @property
     def held(self) -> int:
-        """The number of bytes that wait for the rest of their message."""
+        """The number of buffered bytes of an incomplete message."""
         return len(self._buffer)
 
     def feed(self, data: bytes) -> list[bytes]:
-        """Return the messages that are complete with this.
+        """Add data; return the messages that are now complete.
 
         Raises:
             GrpcError: a message is compressed, or too long.
@@ -338,7 +338,7 @@ _DIGITS_MAX: Final = 8
 
 
 def parse_timeout(text: str | None) -> float:
-    """Return seconds; infinity if there is no bound.
+    """Parse a ``grpc-timeout`` header; return seconds, or infinity without a limit.
 
     Raises:
         ValueError: the text is not a timeout.
@@ -367,7 +367,7 @@ _UNSENT_BYTES: Final = 64 * 1024
 
 
 class SendWindow:
-    """The senders of one call that wait."""
+    """The senders of one call that wait for buffer space."""
 
     __slots__ = ("_waiting",)
 

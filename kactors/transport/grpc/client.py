@@ -27,7 +27,7 @@ _MESSAGE_BYTES_MAX: Final = 2**31 - 1
 
 
 class ClientCall:
-    """One call, from the client's side; left with ``async with``, which cancels what goes on."""
+    """The client's side of one call; leaving its ``async with`` block cancels it."""
 
     def __init__(self) -> None:
         self._stream: Stream | None = None
@@ -39,7 +39,7 @@ class ClientCall:
         self._error: GrpcError | None = None
 
     def begin(self, stream: Stream) -> None:
-        """Take the stream that was opened for this call."""
+        """Attach the stream that was opened for this call."""
         self._stream = stream
 
     @property
@@ -64,7 +64,7 @@ class ClientCall:
         return message
 
     async def send(self, message: bytes) -> None:
-        """Send a message; wait while too much is on its way.
+        """Send a message; wait while too much data is unsent.
 
         Raises:
             GrpcError: the call is over.
@@ -134,7 +134,7 @@ class ClientCall:
         self._end_call(GrpcError(status, "the connection or the call was broken off"))
 
     def on_room(self) -> None:
-        """Let waiting senders go on."""
+        """Wake the senders that wait for buffer space."""
         self._window.wake()
 
     def _end_call(self, error: GrpcError | None) -> None:
@@ -167,7 +167,7 @@ class GrpcClient:
     async def connected(
         cls, stream: ByteStream, *, authority: str = "localhost", metadata: Metadata = ()
     ) -> AsyncIterator[Self]:
-        """Speak gRPC over a stream for as long as the context lasts."""
+        """Return a context with a gRPC client on a stream."""
         connection = Http2Connection(limits=Http2Limits(stream_window=16 * 2**20))
         failure: Exception | None = None
         async with open_nursery() as nursery:

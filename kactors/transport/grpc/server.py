@@ -53,11 +53,11 @@ class Method(Protocol):
     """Serves the calls of one path."""
 
     def begin(self, call: Call) -> None:
-        """Take note of a new call."""
+        """Handle the start of a call."""
         ...
 
     def take(self, call: Call, messages: list[bytes], *, ended: bool) -> None:
-        """Take messages of a call as they come."""
+        """Handle the messages of a call as they arrive."""
         ...
 
 
@@ -71,7 +71,7 @@ class Unary:
         """Read the single request message of the call."""
 
     def take(self, call: Call, messages: list[bytes], *, ended: bool) -> None:
-        """Serve the call when its message is there."""
+        """Serve the call when its message has arrived."""
         if not ended:
             call.keep(messages)
             return
@@ -94,7 +94,7 @@ class Streaming:
         call.session.start(self._run, call)
 
     def take(self, call: Call, messages: list[bytes], *, ended: bool) -> None:
-        """Keep the messages for the task."""
+        """Buffer the messages for the task."""
         del ended
         call.keep(messages)
 
@@ -196,7 +196,7 @@ class Session:
                     self.report(call, error)
 
     def report(self, call: Call, bug: Exception) -> None:
-        """End a call that has met a bug."""
+        """End a call whose handler has raised an unexpected exception."""
         call.refuse(StatusCode.INTERNAL, f"{type(bug).__name__}: {bug}")
         self._server.on_bug(bug)
 
@@ -297,8 +297,8 @@ class _Refused:
         pass
 
 
-def _unused(_call: Call, _message: bytes) -> None:
+def _no_handler(_call: Call, _message: bytes) -> None:
     """Handle no call: a placeholder."""
 
 
-_NOTHING: Final = Unary(_unused)
+_NOTHING: Final = Unary(_no_handler)

@@ -36,7 +36,7 @@ class StatusCode(IntEnum):
 
 
 class GrpcError(TransportError):
-    """A call was refused or came to nothing.
+    """A gRPC call was refused or has failed.
 
     Attributes:
         code: see `StatusCode`.

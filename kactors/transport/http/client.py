@@ -71,7 +71,7 @@ class _Parser:
 
 @attrs.define
 class Answer:
-    """A response whose body is read bit by bit.
+    """A response whose body is streamed.
 
     Attributes:
         headers: their names in lower case.
@@ -172,7 +172,7 @@ class HttpClient:
             MalformedMessage: the answer is no HTTP.
         """
         message = self._encode_request(method, target, headers, body)
-        stream, parser = await self._begin(message, head=method == "HEAD")
+        stream, parser = await self._send_and_await_head(message, head=method == "HEAD")
         reusable = False
         try:
             yield Answer(parser.status, parser.headers, stream, parser)
@@ -200,7 +200,9 @@ class HttpClient:
             lines.append(b"content-length: %d" % len(body))
         return b"\r\n".join(lines) + b"\r\n\r\n" + body
 
-    async def _begin(self, message: bytes, *, head: bool) -> tuple[ByteStream, _Parser]:
+    async def _send_and_await_head(
+        self, message: bytes, *, head: bool
+    ) -> tuple[ByteStream, _Parser]:
         """Send a request, over an idle connection if one still works; return the answer's head."""
         while self._idle:
             stream = self._idle.pop()
@@ -229,7 +231,7 @@ class HttpClient:
         return parser
 
     async def aclose(self) -> None:
-        """Close the connections that are kept."""
+        """Close the idle connections."""
         while self._idle:
             await self._idle.pop().aclose()
 
@@ -246,7 +248,7 @@ def client_context(
     certificate: tuple[str, str] | None = None,
     by_host_clock: bool = False,
 ) -> ssl.SSLContext:
-    """Return a context for connections to servers; the same one for the same arguments.
+    """Return a TLS context for connections to servers, cached by its arguments.
 
     It is cached, because its creation takes longer than a request, especially with the machine's
     certificate authorities.

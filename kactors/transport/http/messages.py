@@ -76,7 +76,7 @@ def reason_of(status: int) -> str:
 
 
 def head_of(status: int, headers: Iterable[Header]) -> bytes:
-    """Return the first part of a response, up to the empty line.
+    """Return a response's status line and headers, with the empty line.
 
     Line breaks in values become spaces, so that no value can add another header.
     """
@@ -90,11 +90,11 @@ def head_of(status: int, headers: Iterable[Header]) -> bytes:
 
 
 class HttpError(KactorsError):
-    """Base of what HTTP raises; never raised itself."""
+    """Base of the errors of HTTP; never raised itself."""
 
 
 class MalformedMessage(HttpError):
-    """Bytes that are no HTTP/1.1, or more of them than there may be.
+    """A message is not valid HTTP/1.1, or exceeds a size limit.
 
     Attributes:
         status: the status of the answer, if it was a request.

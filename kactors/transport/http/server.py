@@ -53,7 +53,7 @@ class HttpLimits:
 
 
 class RequestParser:
-    """Takes bytes as they come; whole requests are then in `requests`, the oldest first.
+    """An incremental parser of requests; complete ones are appended to `requests`.
 
     Attributes:
         requests: the requests that are complete.
@@ -115,7 +115,7 @@ class RequestParser:
         self._body = []
 
     def on_url(self, url: bytes) -> None:
-        """Take a part of the target."""
+        """Add a part of the target (called by httptools)."""
         self._url += url
 
     def on_header(self, name: bytes, value: bytes) -> None:
@@ -130,7 +130,7 @@ class RequestParser:
         self.in_head, self.in_body, self._size = False, True, 0
 
     def on_body(self, body: bytes) -> None:
-        """Take a part of the body."""
+        """Add a part of the body (called by httptools)."""
         self._size += len(body)
         if self._size > self._limits.body_bytes:
             self._add_request(b"", too_large=True)
@@ -214,7 +214,7 @@ class Exchange:
         await self._connection.produce(self.request, status, headers, produce)
 
     async def upgrade(self, protocol: str, headers: Sequence[Header] = ()) -> ByteStream:
-        """Agree to go on in another protocol; return the connection, from its first byte on.
+        """Switch to another protocol; return the connection, with any bytes already read.
 
         The connection is closed when the request has been handled.
         """
@@ -252,7 +252,9 @@ class HttpConnection:
         """Answer the connection's requests, one after the other, until it ends."""
         try:
             with cancel_scope() as patience:
-                while not self._taken and (request := await self._next(patience)) is not None:
+                while (
+                    not self._taken and (request := await self._next_request(patience)) is not None
+                ):
                     response = await self._handler(Exchange(self, request))
                     if response is not None:
                         await self._send_response(request, response)
@@ -261,7 +263,7 @@ class HttpConnection:
         finally:
             await self.stream.aclose()
 
-    async def _next(self, patience: CancelScope) -> Request | None:
+    async def _next_request(self, patience: CancelScope) -> Request | None:
         """Return the next request; ``None`` if there is none."""
         parser, limits = self._parser, self._limits
         if parser.requests:
@@ -281,7 +283,7 @@ class HttpConnection:
             except MalformedMessage as problem:
                 self._problem = problem  # what came before it is answered first
                 patience.deadline = math.inf
-                return await self._next(patience)
+                return await self._next_request(patience)
             if parser.in_head and phase < 1:
                 phase = 1
                 patience.deadline = current_time() + limits.head_seconds
@@ -308,7 +310,7 @@ class HttpConnection:
         await self._linger()
 
     async def _linger(self) -> None:
-        """Read on for a while: closing with unread bytes would lose the answer."""
+        """Keep reading for a while: closing with unread bytes would lose the response."""
         left = _LINGER_BYTES
         with move_on_after(_LINGER_SECONDS):
             while left > 0 and (data := await self.stream.receive_some(_RECEIVE_BYTES)):
@@ -320,7 +322,7 @@ class HttpConnection:
             headers = (*headers, _CLOSE)
             self._taken = True
         small = not headers or (len(headers) == 1 and len(headers[0][1]) < _SMALL_VALUE)
-        begin = _remembered if small else _beginning
+        begin = _remembered if small else _status_line_and_headers
         head = b"%bdate: %b\r\ncontent-length: %d\r\n\r\n" % (
             begin(response.status, response.content_type, headers),
             self._date_header(),
@@ -381,17 +383,17 @@ class HttpConnection:
         return BegunStream(self.stream, self._parser.rest) if self._parser.rest else self.stream
 
 
-def _beginning(status: int, content_type: str, headers: tuple[Header, ...]) -> bytes:
+def _status_line_and_headers(status: int, content_type: str, headers: tuple[Header, ...]) -> bytes:
     """Return the first part of a response's head, up to the headers that each response has."""
     kind = ((b"content-type", content_type.encode("latin-1", "replace")),) if content_type else ()
     return head_of(status, (*kind, *headers))[:-2]
 
 
-_remembered = lru_cache(maxsize=256)(_beginning)
+_remembered = lru_cache(maxsize=256)(_status_line_and_headers)
 
 
 class _Date:
-    """The text of the present second, shared by all connections."""
+    """The cached ``Date`` header of the current second, shared by all connections."""
 
     second = -1
     text = b""

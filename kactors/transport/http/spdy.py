@@ -79,7 +79,7 @@ class SpdyStream:
     _ended: bool = False
 
     async def receive(self) -> bytes:
-        """Return bytes that have come; empty at the end."""
+        """Return the next received bytes; empty at the end."""
         try:
             return await self._got.receive()
         except EndOfChannel:
@@ -102,7 +102,7 @@ class SpdyStream:
 
 
 class SpdySession:
-    """Takes the streams that a client opens, with `accept`; or is the client, and opens them.
+    """A SPDY connection: a server accepts streams on it, a client opens them.
 
     Args:
         receive: returns bytes of the connection; empty at its end.
@@ -119,12 +119,12 @@ class SpdySession:
         self._next = 1  # number of the next stream that this side opens
 
     async def accept(self) -> SpdyStream | None:
-        """Return the next stream; ``None`` at the end. Streams get their bytes only meanwhile.
+        """Return the next stream; None at the end. Data is only received during this call.
 
         Raises:
             MalformedMessage: the client does not speak SPDY.
         """
-        while (frame := await self._frame()) is not None:
+        while (frame := await self._read_frame()) is not None:
             first, flags, body = frame
             if not first >> 31:
                 await self._on_data(first, flags, body)
@@ -145,7 +145,7 @@ class SpdySession:
         return None
 
     async def open(self, headers: Mapping[str, str]) -> SpdyStream:
-        """Open a stream, as a client; a task that calls `accept` brings its bytes."""
+        """Open a stream, as a client; its data arrives while a task calls `accept`."""
         number, self._next = self._next, self._next + 2
         put, got = open_channel[bytes](_WAITING_MAX)
         stream = self._open[number] = SpdyStream(number, headers, self, put, got)
@@ -159,7 +159,7 @@ class SpdySession:
         block += b"".join(struct.pack(">I", len(text)) + text for text in texts)
         return self._deflate.compress(block) + self._deflate.flush(zlib.Z_SYNC_FLUSH)
 
-    async def _frame(self) -> tuple[int, int, bytes] | None:
+    async def _read_frame(self) -> tuple[int, int, bytes] | None:
         """Return the first word, the flags and the body of the next frame."""
         if not await self._fill_buffer(8):
             return None

@@ -21,19 +21,19 @@ _MESSAGE_MAX: Final = 4 << 20
 
 
 def is_websocket(request: Request) -> bool:
-    """Return whether a client wants to go on in a WebSocket."""
+    """Return whether a request asks for an upgrade to WebSocket."""
     wants = "upgrade" in request.header(b"connection").lower()
     return wants and request.header(b"upgrade").lower() == "websocket"
 
 
 def protocols_of(request: Request) -> list[str]:
-    """Return the protocols that a client offers within a WebSocket, the most wanted first."""
+    """Return the WebSocket subprotocols that a client offers, the preferred one first."""
     offered = ",".join(request.values(PROTOCOL_HEADER))
     return [name for name in (part.strip() for part in offered.split(",")) if name]
 
 
 async def accept_websocket(exchange: Exchange, protocol: str) -> "WebSocket":
-    """Agree to a WebSocket, within which ``protocol`` is spoken."""
+    """Accept an upgrade to WebSocket with the subprotocol ``protocol``."""
     key = exchange.request.header(b"sec-websocket-key").encode("latin-1")
     headers = [(b"sec-websocket-accept", generate_accept_token(key))]
     if protocol:
@@ -42,7 +42,7 @@ async def accept_websocket(exchange: Exchange, protocol: str) -> "WebSocket":
 
 
 class WebSocket:
-    """Messages of bytes, both ways. One task may send while another receives.
+    """A WebSocket connection. One task may send while another receives.
 
     Args:
         stream: the connection, from the first frame on.
@@ -84,12 +84,12 @@ class WebSocket:
                 self._over = True
 
     async def send(self, data: bytes) -> None:
-        """Send a message; nothing once either side has closed."""
+        """Send a binary message; do nothing once either side has closed."""
         if self._frames.state is ConnectionState.OPEN:
             await self._stream.send_all(self._frames.send(BytesMessage(data=data)))
 
     async def send_text(self, text: str) -> None:
-        """Send a message of text; nothing once either side has closed."""
+        """Send a text message; do nothing once either side has closed."""
         if self._frames.state is ConnectionState.OPEN:
             await self._stream.send_all(self._frames.send(TextMessage(data=text)))
 

@@ -38,7 +38,7 @@ class ByteStream(Protocol):
         ...
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
-        """Return what has arrived; nothing once the peer has ended its half."""
+        """Return the received bytes; empty once the peer has ended its half."""
         ...
 
     async def aclose(self) -> None:
@@ -47,7 +47,7 @@ class ByteStream(Protocol):
 
 
 class Carrier:
-    """Moves bytes until one end closes.
+    """Moves bytes between a byte stream and an HTTP/2 connection.
 
     Args:
         stream: the connection below.
@@ -62,10 +62,10 @@ class Carrier:
         #: Sends without a change of tasks, where the stream can.
         self._send_nowait: Callable[[bytes], int] | None = getattr(stream, "send_nowait", None)
         self._sent_at = -inf
-        connection.on_output = self._has_output
+        connection.on_output = self._on_output
 
     async def run(self, first: bytes = b"") -> str:
-        """Carry until the connection ends; return why it did, or nothing if it was closed.
+        """Move bytes until the connection ends; return the error, or an empty string.
 
         Args:
             first: the bytes that were read from the stream before.
@@ -122,7 +122,7 @@ class Carrier:
             if reader is not None:
                 reader.wake(None)
 
-    def _has_output(self) -> None:
+    def _on_output(self) -> None:
         """Send output: at once, or in one write at the end of the current batch."""
         if self._wakes_writer is None:
             return  # it will look

@@ -115,14 +115,14 @@ class Http2Connection:
     # -- sending ------------------------------------------------------------------------
 
     def write(self, data: bytes) -> None:
-        """Collect bytes that are to be sent."""
+        """Buffer bytes for sending."""
         self.out.append(data)
         self.out_bytes += len(data)
         if len(self.out) == 1:
             self.on_output()
 
     def take_output(self) -> bytes:
-        """Return what is to be written now."""
+        """Remove and return the buffered output."""
         data = self.out[0] if len(self.out) == 1 else b"".join(self.out)
         self._sent_bytes += len(data)
         self.out.clear()
@@ -135,7 +135,7 @@ class Http2Connection:
         self.out_bytes += len(data)
 
     def open(self, headers: bytes, owner: StreamOwner) -> Stream:
-        """Begin a stream, as a client.
+        """Open a stream, as a client.
 
         Raises:
             ConnectionClosed: the server takes no more.
@@ -150,7 +150,7 @@ class Http2Connection:
         return stream
 
     def has(self, stream: Stream) -> bool:
-        """Return whether a stream goes on."""
+        """Return whether a stream is still open."""
         return stream.id in self._streams
 
     def __len__(self) -> int:
@@ -168,7 +168,7 @@ class Http2Connection:
             stream.reset(ErrorCode.NO_ERROR)
 
     def forget(self, stream: Stream) -> bool:
-        """End a stream; return whether it was there."""
+        """Remove a stream; return whether it existed."""
         if self._streams.pop(stream.id, None) is None:
             return False
         if stream.waiting_bytes:
@@ -184,7 +184,7 @@ class Http2Connection:
         self.write(frame(f.GOAWAY, 0, 0, payload))
 
     def lose(self) -> None:
-        """End every stream: the connection is gone."""
+        """End all streams, because the connection is lost."""
         self.closing = True
         if self.late_pings is not None:
             self.late_pings.remove(self)
@@ -244,7 +244,7 @@ class Http2Connection:
         self._rest = data[at:]
 
     def _take_whole_requests(self, data: bytes, at: int, end: int) -> int:
-        """Serve the requests at ``at`` that consist of known headers and one frame of data.
+        """Serve, from offset ``at``, requests that consist of known headers and one data frame.
 
         gRPC clients send hardly anything else. All other frames are left to the methods for single
         frames.

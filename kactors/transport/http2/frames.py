@@ -116,7 +116,7 @@ class ErrorCode(IntEnum):
 
 
 class ConnectionFault(TransportError):
-    """A peer has broken the protocol, and its connection ends.
+    """A peer has violated the protocol, which ends its connection.
 
     Attributes:
         code: the reason that the peer gets.
@@ -132,13 +132,13 @@ class ConnectionClosed(TransportError):
 
 
 def protocol_fault(problem: str) -> ConnectionFault:
-    """Return the end of a connection whose peer has broken the protocol."""
+    """Return the error for a peer that has violated the protocol."""
     return ConnectionFault(ErrorCode.PROTOCOL_ERROR, problem)
 
 
 @attrs.frozen
 class Http2Limits:
-    """The limits that one HTTP/2 connection keeps its peer to.
+    """The limits that an HTTP/2 connection enforces on its peer.
 
     Attributes:
         streams: the streams that the peer may have open at one time.

@@ -76,7 +76,7 @@ def _encode_string(data: bytes) -> bytes:
 
 
 class HeaderDecoder:
-    """Reads the header blocks of one peer; one that comes twice by name is joined by a comma.
+    """An HPACK decoder for one peer; repeated headers are joined by commas.
 
     Attributes:
         known: the headers of blocks that mean the same whenever they come.
@@ -90,7 +90,7 @@ class HeaderDecoder:
         self._changed = False
 
     def decode(self, block: bytes) -> Headers:
-        """Return the headers of a block; not to be changed.
+        """Return the headers of a block, which must not be changed.
 
         Raises:
             ConnectionFault: the block is malformed, which makes all later blocks unreadable.
@@ -115,15 +115,15 @@ class HeaderDecoder:
         while at < end:
             first = block[at]
             if first & 0x80:  # name and value are in a table
-                index, at = _integer(block, at, 0x7F)
+                index, at = _decode_integer(block, at, 0x7F)
                 name, value = self._table_entry(index)
             elif first & 0x60 == 0x20:  # a new size of the table
-                size, at = _integer(block, at, 0x1F)
+                size, at = _decode_integer(block, at, 0x1F)
                 self._resize_table(size)
                 continue
             else:
                 indexed = first & 0x40
-                index, at = _integer(block, at, 0x3F if indexed else 0x0F)
+                index, at = _decode_integer(block, at, 0x3F if indexed else 0x0F)
                 if index:
                     name = self._table_entry(index)[0]
                 else:
@@ -163,8 +163,8 @@ class HeaderDecoder:
             self._bytes -= len(name.encode()) + len(value.encode()) + _ENTRY_BYTES
 
 
-def _integer(block: bytes, at: int, mask: int) -> tuple[int, int]:
-    """Return an integer that begins in the low bits of a byte, and the place after it."""
+def _decode_integer(block: bytes, at: int, mask: int) -> tuple[int, int]:
+    """Decode an HPACK integer; return it with the offset after it."""
     value = block[at] & mask
     at += 1
     if value < mask:
@@ -183,7 +183,7 @@ def _integer(block: bytes, at: int, mask: int) -> tuple[int, int]:
 
 def _decode_string(block: bytes, at: int) -> tuple[str, int]:
     coded = block[at] & 0x80
-    size, at = _integer(block, at, 0x7F)
+    size, at = _decode_integer(block, at, 0x7F)
     end = at + size
     if end > len(block):
         raise IndexError("a header ends too early")

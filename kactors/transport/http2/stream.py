@@ -29,11 +29,11 @@ class StreamOwner(Protocol):
     """Handles the events of one stream. No method waits, and none raises."""
 
     def on_headers(self, headers: Headers, *, ended: bool) -> None:
-        """Take headers; after data they are trailers."""
+        """Handle headers, or trailers if they follow data."""
         ...
 
     def on_data(self, data: bytes, *, ended: bool) -> None:
-        """Take a piece of the body."""
+        """Handle a piece of the body."""
         ...
 
     def on_reset(self, code: int) -> None:
@@ -67,7 +67,7 @@ class AnswerTemplate:
 
 
 class Stream:
-    """One stream, as its owner sees it.
+    """An HTTP/2 stream.
 
     Data that exceeds the peer's flow-control windows waits in the stream.
 
@@ -124,7 +124,7 @@ class Stream:
             self.flush()
 
     def end(self, trailers: bytes | None = None) -> None:
-        """Send trailers, or nothing, after all data, and nothing after that."""
+        """End the stream after all data, with optional trailers."""
         self._check_open()
         self._mark_local_end()
         if trailers is None:
@@ -160,7 +160,7 @@ class Stream:
         return not self.local_ended and self._connection.has(self)
 
     def flush(self) -> None:
-        """Send what the windows allow, and the end when everything has left."""
+        """Send as much as the windows allow, and the end of the stream after all data."""
         connection, waiting = self._connection, self._waiting
         while waiting:
             room = min(self.window, connection.window, FRAME_BYTES_MAX)

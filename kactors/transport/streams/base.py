@@ -35,7 +35,7 @@ class ByteStream(Protocol):
         ...
 
     async def do_handshake(self) -> None:
-        """Finish the TLS handshake, which the first send or receive does too; else do nothing.
+        """Complete the TLS handshake, if any; the first send or receive does so too.
 
         Raises:
             TlsHandshakeFailed: the two sides do not agree.
@@ -43,7 +43,7 @@ class ByteStream(Protocol):
         ...
 
     async def send_all(self, data: bytes) -> None:
-        """Hand over ``data``; wait while the other side does not keep up.
+        """Send ``data``; wait while the other side does not keep up.
 
         Raises:
             StreamBroken: the connection was reset, or nothing has arrived for too long.
@@ -61,20 +61,20 @@ class ByteStream(Protocol):
         ...
 
     async def send_eof(self) -> None:
-        """End this side's half; the other side may go on."""
+        """Close the sending direction; the other side may keep sending."""
         ...
 
     async def aclose(self) -> None:
-        """Close. What was sent still arrives, if the other side takes it."""
+        """Close the stream; data that was sent is still delivered."""
         ...
 
 
 class Listener(Protocol):
-    """Takes the connections to one port."""
+    """Accepts the connections to one port."""
 
     @property
     def port(self) -> int:
-        """The port, also if any was asked for."""
+        """The bound port, also if port 0 was requested."""
         ...
 
     async def accept(self) -> ByteStream:
@@ -119,7 +119,7 @@ class StreamNetwork(Protocol):
     async def listen(
         self, port: int, *, host: str | None = None, tls: ssl.SSLContext | None = None
     ) -> Listener:
-        """Take connections to ``port`` from now on.
+        """Start listening on ``port``.
 
         Args:
             port: 0 for any that is free.
@@ -135,7 +135,7 @@ class StreamNetwork(Protocol):
 
 
 class StreamError(TransportError):
-    """Base of what streams, listeners and their networks raise; never raised itself.
+    """Base of the errors of streams, listeners and networks; never raised itself.
 
     Each error is also the built-in one that code written for sockets expects.
     """
@@ -158,7 +158,7 @@ class ConnectionRefused(StreamError, ConnectionRefusedError):
 
 
 class HostUnreachable(StreamError):
-    """The operating system knows no way to the address."""
+    """There is no route to the address."""
 
 
 class StreamBroken(StreamError, BrokenResourceError):
@@ -170,11 +170,11 @@ class ConnectionReset(StreamBroken, ConnectionResetError):
 
 
 class ConnectionTimedOut(StreamBroken, TimeoutError):
-    """The other side has given no sign of life for too long."""
+    """The other side has not responded for too long."""
 
 
 class StreamClosed(StreamError, ClosedResourceError):
-    """*You* closed the stream, its sending half or the listener that you are now using."""
+    """The caller has used a stream, a sending half or a listener that it had closed."""
 
 
 class StreamBusy(StreamError):

@@ -44,7 +44,7 @@ async def connect(
 async def listen(
     port: int, *, host: str | None = None, tls: ssl.SSLContext | None = None
 ) -> Listener:
-    """Take connections to the host on which this task runs; see `StreamNetwork.listen`."""
+    """Listen on a port of the current task's host; see `StreamNetwork.listen`."""
     return await network_of(current_host()).listen(port, host=host, tls=tls)
 
 

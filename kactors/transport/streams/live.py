@@ -62,7 +62,7 @@ class LiveStreamNetwork:
         server_name: str | None = None,
     ) -> ByteStream:
         """Open a connection; see `StreamNetwork.connect`."""
-        with _as_ours(join_endpoint(host, port)):
+        with _converting_errors(join_endpoint(host, port)):
             connected = await until_resumed(trio.open_tcp_stream(host, port))
         stream = LiveStream(connected, self._open)
         return stream if tls is None else await connect_tls(stream, tls, server_name or host)
@@ -70,9 +70,9 @@ class LiveStreamNetwork:
     async def listen(
         self, port: int, *, host: str | None = None, tls: ssl.SSLContext | None = None
     ) -> Listener:
-        """Take connections from now on; see `StreamNetwork.listen`."""
+        """Start listening; see `StreamNetwork.listen`."""
         host = host or LOOPBACK
-        with _as_ours(join_endpoint(host, port)):
+        with _converting_errors(join_endpoint(host, port)):
             listeners = await self._listeners(port, host)
         for further in listeners[1:]:  # `localhost` may have several addresses
             await further.aclose()
@@ -84,7 +84,7 @@ class LiveStreamNetwork:
 
     async def connect_unix(self, path: str) -> ByteStream:
         """Open a connection to a socket in the file system; see `connect` for the errors."""
-        with _as_ours(path):
+        with _converting_errors(path):
             connected = await until_resumed(trio.open_unix_socket(path))
         return LiveStream(connected, self._open)
 
@@ -96,7 +96,7 @@ class LiveStreamNetwork:
 
 
 class LiveListener:
-    """Takes the connections to one port of this machine."""
+    """Accepts the connections to one port of this machine."""
 
     def __init__(
         self, listener: trio.SocketListener, resources: dict[trio.abc.AsyncResource, None]
@@ -108,14 +108,14 @@ class LiveListener:
 
     @property
     def port(self) -> int:
-        """The port that the listener has."""
+        """The bound port."""
         return self._port
 
     async def accept(self) -> ByteStream:
         """Wait for a connection; see `Listener.accept`."""
         while True:
             try:
-                with _as_ours(f"port {self.port}"):
+                with _converting_errors(f"port {self.port}"):
                     accepted = await until_resumed(self._listener.accept())
                 return LiveStream(accepted, self._resources)
             except OSError as error:
@@ -153,15 +153,15 @@ class LiveStream:
         await trio.lowlevel.checkpoint()
 
     async def send_all(self, data: bytes) -> None:
-        """Hand over ``data``; see `ByteStream.send_all`."""
-        try:  # what `_as_ours` does, without its cost for each piece
+        """Send ``data``; see `ByteStream.send_all`."""
+        try:  # what `_converting_errors` does, without its cost for each piece
             await until_resumed(self._stream.send_all(data))
         except _TROUBLE:
-            with _as_ours(self.peer):
+            with _converting_errors(self.peer):
                 raise
 
     def send_nowait(self, data: bytes) -> int:
-        """Hand over what there is room for at once; return how many bytes that was.
+        """Send as many bytes as possible without waiting; return their number.
 
         This is only allowed while no task is sending. `send_all` reports errors.
         """
@@ -182,12 +182,12 @@ class LiveStream:
                         return os.read(descriptor, most)
             return bytes(await until_resumed(self._stream.receive_some(most)))
         except _TROUBLE:
-            with _as_ours(self.peer):
+            with _converting_errors(self.peer):
                 raise
 
     async def send_eof(self) -> None:
         """End the sending direction; the peer reads the end of the stream."""
-        with _as_ours(self.peer):
+        with _converting_errors(self.peer):
             await self._stream.send_eof()
 
     async def aclose(self) -> None:
@@ -207,7 +207,7 @@ def _peer_address_text(connected: trio.socket.SocketType) -> str:
 
 
 @contextmanager
-def _as_ours(peer: str) -> Generator[None]:
+def _converting_errors(peer: str) -> Generator[None]:
     """Convert errors of trio and the system to those of `kactors.transport.streams`."""
     try:
         yield
@@ -216,15 +216,15 @@ def _as_ours(peer: str) -> Generator[None]:
     except trio.BusyResourceError as error:
         raise StreamBusy(f"{peer}: another task does the same; let one do so") from error
     except trio.BrokenResourceError as error:
-        raise _translated(error.__cause__, peer) from error
+        raise _convert_error(error.__cause__, peer) from error
     except OSError as error:
         if error.errno in _OUT_OF_RESOURCES:
             raise
-        raise _translated(error, peer) from error
+        raise _convert_error(error, peer) from error
 
 
-def _translated(error: BaseException | None, peer: str) -> StreamError:
-    """Return our error for one of the system's; of several attempts the first counts."""
+def _convert_error(error: BaseException | None, peer: str) -> StreamError:
+    """Convert an error of the system; of several attempts, the first one counts."""
     while isinstance(error, OSError) and error.errno is None and error.__cause__ is not None:
         error = error.__cause__
     while isinstance(error, BaseExceptionGroup):

@@ -133,7 +133,7 @@ class TlsStream:
         return ""
 
     async def send_all(self, data: bytes) -> None:
-        """Encrypt and hand over ``data``; see `ByteStream.send_all`."""
+        """Encrypt and send ``data``; see `ByteStream.send_all`."""
         await self.do_handshake()
         rest = memoryview(data)
         if not rest:
@@ -246,7 +246,7 @@ class TlsListener:
 
     @property
     def port(self) -> int:
-        """The port that the listener has."""
+        """The bound port."""
         return self._raw.port
 
     async def accept(self) -> ByteStream:

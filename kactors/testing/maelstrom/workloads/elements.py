@@ -86,7 +86,7 @@ class GrowOnlySet(Workload):
         return "read", None
 
     async def invoke(self, client: Client, name: str, value: Any) -> Any:
-        """Do an operation."""
+        """Execute an operation."""
         if name == "read":
             return (await client.call({"type": "read"}, value=[object]))["value"] or []
         await client.call({"type": "add", "element": value})
@@ -139,7 +139,7 @@ class Broadcast(GrowOnlySet):
         await client.call({"type": "topology", "topology": neighbours})
 
     async def invoke(self, client: Client, name: str, value: Any) -> Any:
-        """Do an operation."""
+        """Execute an operation."""
         if name == "read":
             return (await client.call({"type": "read"}, messages=[object]))["messages"] or []
         await client.call({"type": "broadcast", "message": value})

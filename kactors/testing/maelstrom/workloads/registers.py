@@ -35,7 +35,7 @@ class LinearizableStore(Workload):
                 return "read", [key, None]
 
     async def invoke(self, client: Client, name: str, value: Any) -> Any:
-        """Do an operation."""
+        """Execute an operation."""
         key, argument = value
         timeout = max(10 * self.settings.latency_ms / 1000, 1.0)
         if name == "read":

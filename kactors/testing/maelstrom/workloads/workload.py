@@ -45,7 +45,7 @@ class History:
         )
 
     def never_done(self) -> Iterator[str]:
-        """Yield a sentence for each kind of operation that never succeeded."""
+        """Yield a message for each kind of operation that never succeeded."""
         for name in dict.fromkeys(event.f for event in self.events):
             ends = [event for event in self.events if event.f == name and event.type != "invoke"]
             if any(end.type == "ok" for end in ends):
@@ -107,4 +107,4 @@ class Workload(ABC):
 
     @abstractmethod
     def check(self, history: History) -> Finding:
-        """Return what is wrong with a history."""
+        """Check a history, and return the violations in it."""

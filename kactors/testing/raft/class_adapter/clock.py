@@ -29,7 +29,7 @@ _ELAPSED: Final = (
 
 
 class TimeSource(StrEnum):
-    """The way in which a class learns the time."""
+    """The way in which a class reads the time."""
 
     CALLS = "it counts the calls of tick()"
     NOW = "tick() is given the time"
@@ -163,7 +163,7 @@ def _copy_of(module: ModuleType) -> ModuleType:
 
 
 def time_source(tick: Callable[..., Any]) -> TimeSource:
-    """Return how a class learns the time, from a method's parameters and its calls."""
+    """Detect how a class reads the time, from a method's parameters and calls."""
     names = required(tick)
     if names:
         return TimeSource.ELAPSED if snake_case(names[0]) in _ELAPSED else TimeSource.NOW

@@ -54,9 +54,9 @@ class ClassRaft(Adapter):
             if missing := missing_methods(made):
                 raise UnknownShape(missing)
         replace_clocks(made)
-        self._look()
+        self._detect_conventions()
 
-    def _look(self) -> None:
+    def _detect_conventions(self) -> None:
         """Start single members, to detect the class's log format and time unit."""
         CLOCK.was_read = False
         member = self._standalone_member(0)
@@ -65,7 +65,10 @@ class ClassRaft(Adapter):
         source = time_source(member.tick_method)
         if source is TimeSource.CLOCK and self._counts_calls():
             source = TimeSource.CALLS
-        waits = [self._wait(self._standalone_member(seed), source) for seed in range(1, _ASKED + 1)]
+        waits = [
+            self._election_timeout(self._standalone_member(seed), source)
+            for seed in range(1, _ASKED + 1)
+        ]
         self.pace = Pace.of(source, sum(waits) / len(waits))
 
     def _counts_calls(self) -> bool:
@@ -81,7 +84,7 @@ class ClassRaft(Adapter):
                 return True
         return False
 
-    def _wait(self, member: ClassMember, source: TimeSource) -> float:
+    def _election_timeout(self, member: ClassMember, source: TimeSource) -> float:
         """Return the election timeout of a member, in the time unit of its class.
 
         Raises:

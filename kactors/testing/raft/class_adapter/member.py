@@ -128,7 +128,7 @@ class ClassMember:
         disk = self._disk = Disk(
             self._storage,
             lambda: None if power is None else power(self._outgoing),
-            self._present,
+            self._state_in_memory,
         )
         known = {
             "member": seat.member,
@@ -166,7 +166,7 @@ class ClassMember:
         finally:
             CLOCK.now_s = None
 
-    def _present(self) -> dict[str, Any]:
+    def _state_in_memory(self) -> dict[str, Any]:
         """Return the state in memory; empty before the constructor is done."""
         if self._raft is None:
             return {}
@@ -186,29 +186,29 @@ class ClassMember:
         elapsed, self._now = now - self._now, now
         match source:
             case TimeSource.NOW:
-                self._take(self._call(self.tick_method, now))
+                self._handle_result(self._call(self.tick_method, now))
             case TimeSource.ELAPSED:
-                self._take(self._call(self.tick_method, elapsed))
+                self._handle_result(self._call(self.tick_method, elapsed))
             case _:
-                self._take(self._call(self.tick_method))
+                self._handle_result(self._call(self.tick_method))
 
     def receive(self, sender: int, message: bytes) -> None:
         """Pass a copy of a message to the member."""
         decoded = pickle.loads(message)  # noqa: S301 - pickled by `_send_one`
         self._asked_by = sender
         if self._sender_first is None:
-            self._take(self._call(self._receive, decoded))
+            self._handle_result(self._call(self._receive, decoded))
         elif self._sender_first:
-            self._take(self._call(self._receive, sender, decoded))
+            self._handle_result(self._call(self._receive, sender, decoded))
         else:
-            self._take(self._call(self._receive, decoded, sender))
+            self._handle_result(self._call(self._receive, decoded, sender))
         self._asked_by = None
 
     def propose(self, data: bytes) -> bool:
         """Propose a command; return whether the leader has appended it."""
         before = len(self._log(self._raft))
         try:
-            self._take(self._call(self._propose, data))
+            self._handle_result(self._call(self._propose, data))
         except Exception:
             if self.view().role is Role.LEADER:
                 raise
@@ -276,7 +276,7 @@ class ClassMember:
 
     # What the class does
 
-    def _take(self, result: Any) -> None:
+    def _handle_result(self, result: Any) -> None:
         """Process the result of a method, and the messages in its outbox."""
         if isinstance(result, GeneratorType):
             result = list(result)
@@ -288,7 +288,7 @@ class ClassMember:
                 self._send_all(list(box))
                 box.clear()
         if self._ready is not None:
-            for messages in self._ready.take(lambda: self._disk.save(self._present())):
+            for messages in self._ready.take(lambda: self._disk.save(self._state_in_memory())):
                 self._send_all(messages)
         if self._to_itself:
             self.receive(self._member, self._to_itself.pop(0))

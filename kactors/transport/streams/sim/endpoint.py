@@ -29,7 +29,7 @@ WINDOW_BYTES: Final = 262_144
 """The most that may be on its way or unread in one direction of a connection."""
 
 
-def _nothing() -> None:
+def _ignore_change() -> None:
     """Do nothing: the default callback for changes of the connection's state."""
 
 
@@ -82,13 +82,13 @@ class Endpoint:
         self.error: StreamError | None = None
         self.room = WINDOW_BYTES
         self.unread = 0
-        self.changed: Callable[[], None] = _nothing
+        self.changed: Callable[[], None] = _ignore_change
         self._received: deque[bytes] = deque()
         self._read = 0  # bytes taken since the last window update to the other side
         self.flow: SegmentFlow
 
     def join(self, peer: Endpoint) -> None:
-        """Become one side of a connection, and ``peer`` the other."""
+        """Pair this endpoint with ``peer`` as the two sides of a connection."""
         self.peer, peer.peer = peer, self
         self.flow, peer.flow = SegmentFlow(self, peer), SegmentFlow(peer, self)
 
@@ -202,7 +202,7 @@ class Endpoint:
     # -- the network's side --------------------------------------------------------------
 
     def take(self, segment: Segment) -> bool:
-        """Take the next segment of the other side; return whether there is room for it."""
+        """Receive the next segment of the other side; return whether there is room for it."""
         kind = segment.what
         if kind is What.CONNECT:
             return self._on_connect(segment)
@@ -298,7 +298,7 @@ class Backlog:
         self.local = local
         self.size = BACKLOG
         self.held = 0
-        self.changed: Callable[[], None] = _nothing
+        self.changed: Callable[[], None] = _ignore_change
         self.stack = stack
         self.port = port.port
         self._binding = port
@@ -310,7 +310,7 @@ class Backlog:
         return len(self._waiting) + self.held >= self.size
 
     def add(self, endpoint: Endpoint) -> None:
-        """Take a connection that is established."""
+        """Queue an established connection."""
         self._waiting.append(endpoint)
         self.changed()
 

@@ -67,7 +67,7 @@ class Keepalive:
         endpoint = self._endpoint
         ours, theirs = endpoint.stack, endpoint.peer.stack
         runs = theirs.answers and not theirs.paused
-        if not (_passes(ours, theirs) and runs and _passes(theirs, ours)):
+        if not (_packet_gets_through(ours, theirs) and runs and _packet_gets_through(theirs, ours)):
             self._unanswered += 1
             self._set_timer(self._interval_ns)
         elif endpoint.peer.sending:
@@ -78,7 +78,7 @@ class Keepalive:
             endpoint.on_reset()
 
 
-def _passes(source: TcpStack, target: TcpStack) -> bool:
+def _packet_gets_through(source: TcpStack, target: TcpStack) -> bool:
     """Return whether a packet without data gets from one host to another now."""
     network = source.network
     link = network.rules.link(source.place, target.place)

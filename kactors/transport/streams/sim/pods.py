@@ -26,7 +26,7 @@ class PodStack(TcpStack):
 
     @property
     def absence(self) -> str:
-        """The reason for which nothing answers here."""
+        """The reason why nothing answers at this address."""
         return "pod removed" if self._removed and self.node.answers else self.node.absence
 
     def crash(self, *, power: bool) -> None:

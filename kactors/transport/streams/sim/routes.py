@@ -49,7 +49,7 @@ class Router(Protocol):
 
 
 def dial(source: TcpStack, address: str, port: int) -> Endpoint:
-    """Begin a connection to an address or a name; return the side that asks for it.
+    """Open a connection to an address or a name; return the client's endpoint.
 
     Raises:
         HostNotFound: the name is unknown.
