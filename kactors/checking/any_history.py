@@ -224,14 +224,16 @@ def history_of(
     """
     used = {invocation.invoke.f for invocation in invocations}
     if used & {"txn"} and model == "register":
-        return AnyHistory(name, operations=_begun([*map(_transaction, invocations)], initial))
+        return AnyHistory(
+            name, operations=_with_initial_puts([*map(_transaction, invocations)], initial)
+        )
     if used & {"txn"}:
         return AnyHistory(name, transactions=invocations)
     if not model:
         model = _guess_model(used, invocations)
     if model == "register":
         keyed = _are_keyed(invocations)
-        actions = _begun(
+        actions = _with_initial_puts(
             [_register_operation(invocation, keyed) for invocation in invocations], initial
         )
     else:
@@ -239,7 +241,7 @@ def history_of(
     return AnyHistory(name, operations=actions, model=model)
 
 
-def _begun(operations: list[Operation], initial: int | str | None) -> list[Operation]:
+def _with_initial_puts(operations: list[Operation], initial: int | str | None) -> list[Operation]:
     """Return the operations with additional puts of the registers' initial value.
 
     As in Knossos, reads of null and failed ``cas`` operations are then ignored.

@@ -113,7 +113,7 @@ def check_ground_truth(
     violations = truth.replay()
     violations += _real_time_order(truth.positions, operations)
     if complete:
-        violations += _unasked(truth, operations)
+        violations += _check_unanswered_entries(truth, operations)
     return violations
 
 
@@ -217,7 +217,7 @@ class _Truth:
         answer = self._ask(action)
         if agrees(action, claim, answer) and only_reads(action, answer):
             self.positions[index] = 2 * operation.revision + 1
-            yield from self._timely_look(operation, number)
+            yield from self._check_state_existed(operation, number)
         elif only_reads(action, claim):
             text = f"the state at revision {operation.revision} gives {answer!r}"
             yield _violation(Breach.WRONG_ANSWER, operation, text)
@@ -250,7 +250,7 @@ class _Truth:
         """Return the result that an action would have in the present state, without changing it."""
         return perform({k: self.store[k] for k in keys_of(action) if k in self.store}, action)
 
-    def _timely_look(self, operation: Operation, number: int) -> Iterator[Violation]:
+    def _check_state_existed(self, operation: Operation, number: int) -> Iterator[Violation]:
         """Check that the returned state existed between the call and the return."""
         assert operation.return_ns is not None
         if number >= 0:
@@ -296,7 +296,9 @@ def _real_time_order(
             yield _violation(Breach.STALE, operations[index], text)
 
 
-def _unasked(truth: _Truth, operations: Sequence[Operation]) -> Iterator[Violation]:
+def _check_unanswered_entries(
+    truth: _Truth, operations: Sequence[Operation]
+) -> Iterator[Violation]:
     """Check that each log entry without a response belongs to an operation of unknown outcome."""
     open_calls: dict[Action, list[Operation]] = {}
     for operation in sorted(operations, key=lambda operation: -operation.call_ns):

@@ -95,13 +95,13 @@ def check_isolation(invocations: Sequence[Invocation]) -> Isolation:
                 (by_number[first], graph.edges[first][other])
                 for first, other in zip(cycle, [*cycle[1:], cycle[0]], strict=True)
             )
-            anomalies[name] = Anomaly(name, _told(steps), breaks, steps)
+            anomalies[name] = Anomaly(name, _cycle_text(steps), breaks, steps)
     order = sorted(anomalies.values(), key=lambda anomaly: LEVELS.index(anomaly.breaks))
     committed = sum(transaction.outcome == "ok" for transaction in transactions)
     return Isolation(len(transactions), committed, tuple(order))
 
 
-def _told(steps: Sequence[tuple[Transaction, Dependency]]) -> str:
+def _cycle_text(steps: Sequence[tuple[Transaction, Dependency]]) -> str:
     """Return a text diagram of a cycle."""
     lines = []
     for number, (transaction, dependency) in enumerate(steps):
@@ -156,7 +156,7 @@ _SEARCHES: Final[Sequence[tuple[str, str, Callable[[Graph], list[int]]]]] = (
 def _shortest_cycle(edges: _Edges) -> list[Any]:
     """Return a short cycle; empty if there is none."""
     best: list[Any] = []
-    for knot in _knots(edges):
+    for knot in _strong_components(edges):
         members = set(knot)
         for start in knot[:_STARTS_MAX]:
             cycle = _cycle_through(edges, members, start)
@@ -185,7 +185,7 @@ def _cycle_through(edges: _Edges, members: set[Hashable], start: Any) -> list[An
     return []
 
 
-def _knots(edges: _Edges) -> Iterator[list[Any]]:
+def _strong_components(edges: _Edges) -> Iterator[list[Any]]:
     """Yield the strongly connected components with at least two nodes (Tarjan, not recursive)."""
     index: dict[Any, int] = {}
     low: dict[Any, int] = {}

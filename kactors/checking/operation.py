@@ -10,7 +10,7 @@ _MILLISECOND: Final = 1_000_000
 
 
 def time_text(ns: int) -> str:
-    """Return a time for people; histories that only count their events keep their small numbers.
+    """Format a time; histories that only count their events keep their small numbers.
 
     Example:
         >>> time_text(13_043_800_469), time_text(17)

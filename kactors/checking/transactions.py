@@ -151,7 +151,7 @@ def dependencies(transactions: Sequence[Transaction]) -> Graph:
                 graph.anomalies.append(Anomaly("duplicate writes", text, "read-committed"))
     for transaction in transactions:
         if transaction.outcome == "ok":
-            graph.anomalies += _of_one(transaction, writers)
+            graph.anomalies += _internal_anomalies(transaction, writers)
     if any(name == "append" for transaction in transactions for name, _, _ in transaction.steps):
         _add_list_dependencies(transactions, writers, graph)
     else:
@@ -159,7 +159,7 @@ def dependencies(transactions: Sequence[Transaction]) -> Graph:
     return graph
 
 
-def _of_one(
+def _internal_anomalies(
     transaction: Transaction, writers: dict[tuple[Any, Any], Transaction]
 ) -> Iterator[Anomaly]:
     """Yield anomalies within a single transaction."""

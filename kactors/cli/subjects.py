@@ -51,7 +51,7 @@ class Save(Protocol):
 
 @attrs.frozen
 class FailedSchedule:
-    """A schedule that has broken a promise.
+    """A schedule that has violated a property.
 
     Attributes:
         number: its place in the series.
@@ -168,7 +168,7 @@ def shrink_with_progress(
 
 
 def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
-    """Return a command that hunts in a subject of one's own, with the options of all hunts.
+    """Return a command that hunts in a custom subject, with the options of all hunts.
 
     Args:
         make: the subject's class, defined at the top level of a module.

@@ -48,7 +48,7 @@ class Display(Protocol):
 
 
 def in_words(event: ClusterEvent) -> str:
-    """Return an event as a sentence."""
+    """Describe an event in a sentence."""
     match event:
         case ProcessStarted(process, pid, starts):
             return f"{process}: {'started' if starts == 1 else 'restarted'}, pid {pid}"

@@ -69,7 +69,7 @@ class CertManager(Controller):
     """A stand-in for cert-manager; the cluster needs `cert_manager_definitions`."""
 
     def setup(self) -> None:
-        """Watch cert-manager's kinds, their Secrets, and objects that may want the authority."""
+        """Watch cert-manager's kinds, their Secrets, and objects that may need a CA bundle."""
         self._authority = SigningAuthority.from_seed(_AUTHORITY_SEED)
         self._listers = {
             plural: self.observes(_resource_for(plural), partial(_queue_keys, plural)).lister
@@ -78,7 +78,7 @@ class CertManager(Controller):
         self.observes("secrets", _certificate_keys)
 
     async def reconcile(self, key: str) -> None:
-        """Serve one object; its key begins with the plural name of its kind."""
+        """Reconcile one object; its key begins with the plural name of its kind."""
         plural, _, key = key.partition(" ")
         namespace, _, name = key.rpartition("/")
         obj = self._listers[plural].get(name, namespace)

@@ -56,7 +56,7 @@ _VOLUME_CONTROLLERS: Final = "simulated-volume-controllers"
 
 
 class ControlPlaneProgram(Actor):
-    """Runs a program in the place of a component, and again whenever it has ended.
+    """Runs a program in place of a component, and restarts it whenever it ends.
 
     Args:
         line: the command line that was given.
@@ -84,13 +84,13 @@ class ControlPlaneProgram(Actor):
 
     @property
     def leading(self) -> bool:
-        """True if the program holds the Lease, and has taken it in its present life."""
+        """True if the program holds the Lease, and has acquired it since its last start."""
         holder = self._holder() or ""
         mine = holder.partition("_")[0] == self.host.name
         return mine and holder != self._former and self.program.running
 
     def check(self, time: float) -> None:
-        """See whether the program may be the component that it is to be.
+        """Check that the program can replace its component.
 
         Args:
             time: the virtual time since the start of the cluster, in seconds.
@@ -118,7 +118,7 @@ def control_plane_programs(
     holder_of: Callable[[str], str | None],
     opened: ExitStack,
 ) -> Iterator[ActorPlan]:
-    """Yield what a master runs for the programs of the topology: fronts, and the programs.
+    """Yield the plans of a master's HTTP front ends and of the topology's programs.
 
     Args:
         holder_of: returns the holder of a Lease of ``kube-system``, or None without a Lease.
@@ -162,7 +162,7 @@ def _has_flag(words: list[str], flag: str) -> bool:
 
 
 def _flags_of_all(blueprint: Blueprint) -> dict[str, str]:
-    """Return the flags that each component has; nobody asks them over HTTPS."""
+    """Return the flags common to all components; their HTTPS servers are not used."""
     times = blueprint.configured("election", LeaderElectionConfig, name="")
     return {
         "leader-elect": "true",
@@ -203,7 +203,7 @@ def _authority_files(blueprint: Blueprint) -> dict[str, str]:
 
 
 def _volume_controllers(blueprint: Blueprint) -> ActorPlan:
-    """Return what drives simulated volumes, as the vendor of a storage does in other clusters."""
+    """Return the controllers of simulated volumes, which stand in for a storage driver."""
 
     def as_account(name: str) -> ClientConfig:
         return blueprint.client_of(service_account_user("kube-system", name), CONTROLLER_LIMIT)

@@ -88,7 +88,7 @@ def _coredns_deployment(replicas: int) -> Object:
                 "spec": {
                     "priorityClassName": "system-cluster-critical",
                     "serviceAccountName": COREDNS_NAME,
-                    "affinity": {"podAntiAffinity": _apart()},
+                    "affinity": {"podAntiAffinity": _anti_affinity()},
                     "tolerations": [
                         {"key": "CriticalAddonsOnly", "operator": "Exists"},
                         {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"},
@@ -103,7 +103,7 @@ def _coredns_deployment(replicas: int) -> Object:
     }
 
 
-def _apart() -> Object:
+def _anti_affinity() -> Object:
     """Return the affinity that places replicas on different nodes."""
     expression = {"key": "k8s-app", "operator": "In", "values": ["kube-dns"]}
     term = {

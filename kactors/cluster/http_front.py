@@ -158,7 +158,7 @@ def serving_context(
 
 
 def kubeconfig(token: str, server: str = f"http://{APISERVERS}:{SECURE_PORT}") -> str:
-    """Return the text of a kubeconfig that leads a program to the apiservers."""
+    """Return the text of a kubeconfig with which a program reaches the apiservers."""
     config = {
         "apiVersion": "v1",
         "kind": "Config",
@@ -172,7 +172,7 @@ def kubeconfig(token: str, server: str = f"http://{APISERVERS}:{SECURE_PORT}") -
 
 @contextmanager
 def kubeconfig_file(token: str) -> Iterator[str]:
-    """Write the file that leads programs to the apiservers; it is gone after the context."""
+    """Write a kubeconfig file for programs, and delete it at the end of the context."""
     with TemporaryDirectory(prefix="kactors-") as directory:
         path = Path(directory, "kubeconfig")
         path.write_text(kubeconfig(token), encoding="utf-8")

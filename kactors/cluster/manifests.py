@@ -239,7 +239,7 @@ async def _find_custom_resource(
         served = [entry["name"] for entry in spec["versions"] if entry.get("served")]
         if spec["group"] == group and spec["names"]["kind"] == manifest.get("kind"):
             if version not in served or not (
-                is_true(definition, "Established") or _new(definition)
+                is_true(definition, "Established") or _is_unchecked(definition)
             ):
                 return None
             names = GroupVersionResource(group, version, spec["names"]["plural"])
@@ -247,7 +247,7 @@ async def _find_custom_resource(
     return None
 
 
-def _new(definition: Object) -> bool:
+def _is_unchecked(definition: Object) -> bool:
     """Return whether the names of a new definition were not checked yet."""
     return not (definition.get("status") or {}).get("conditions")
 

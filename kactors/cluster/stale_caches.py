@@ -76,7 +76,7 @@ class OldCaches:
         self._caches[owner] = _Cache(fault.host, fault.resource, revision)
 
     def end_fault(self, owner: str) -> None:
-        """Let the cache catch up."""
+        """End a fault, so that lists are up to date again."""
         cache, network = self._caches.pop(owner, None), self._world.network
         if cache is None:
             return

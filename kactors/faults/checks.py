@@ -25,13 +25,13 @@ ADDRESS: Mapping[str, str] = {"names": "address"}
 
 
 def refuse(instance: object, field: Field, value: object, remedy: str) -> InvalidFaultError:
-    """Return the error for a field with a value that it cannot have."""
+    """Return the error for a field with an invalid value."""
     problem = f"{type(instance).__name__}.{field.name} is {value!r}: {remedy}"
     return InvalidFaultError(problem, field=field.name)
 
 
 def is_text(value: object) -> bool:
-    """Return whether a value is a text with something in it."""
+    """Return whether a value is a non-empty string."""
     return isinstance(value, str) and bool(value)
 
 
@@ -77,7 +77,7 @@ def check_address(instance: object, field: Field, value: object) -> None:
 
 
 def check_text(instance: object, field: Field, value: object) -> None:
-    """Accept a text that is not empty."""
+    """Accept a non-empty string."""
     if not is_text(value):
         raise refuse(instance, field, value, "give a text that is not empty")
 
@@ -113,19 +113,19 @@ def check_seconds(instance: object, field: Field, value: object) -> None:
 
 
 def check_probability(instance: object, field: Field, value: object) -> None:
-    """Accept what lies above 0 and not above 1, and is not less than one in a million."""
+    """Accept probabilities from one in a million up to 1."""
     if not is_number(value) or not 1e-6 <= value <= 1:  # type: ignore[operator]  # it is a number
         remedy = "give a probability from 0.000001 to 1, such as 0.05 for one in twenty"
         raise refuse(instance, field, value, remedy)
 
 
 def is_number(value: object) -> bool:
-    """Return whether a value is a finite number, and not a truth value."""
+    """Return whether a value is a finite number, and not a bool."""
     return type(value) in {int, float} and math.isfinite(value)  # type: ignore[arg-type]  # it is a number
 
 
 def as_tuple(value: Any) -> Any:
-    """Turn lists, however deep, into tuples: a fault is a value."""
+    """Convert nested lists to tuples, so that faults are hashable."""
     return tuple(as_tuple(item) for item in value) if isinstance(value, (list, tuple)) else value
 
 

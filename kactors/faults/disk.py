@@ -20,7 +20,7 @@ from kactors.storage.disk_faults import MILLION, DiskFaults
 
 
 class _Misbehaving(Effect["DiskFault"]):
-    """Lets a disk fail; several faults of one disk are combined."""
+    """The effect of a disk fault; several faults of one disk are combined."""
 
     def __init__(
         self, target: FaultTarget, fault: "DiskFault", owner: str, overlaps: Overlaps
@@ -33,7 +33,7 @@ class _Misbehaving(Effect["DiskFault"]):
         self._active = False
 
     def begin(self) -> bool:
-        """Let the disk fail."""
+        """Activate the fault on the disk."""
         disk = _require_disk(self._target, self._fault.host, self._fault)
         self._count_before = disk.felt[self._fault.counter]
         self._active = True
@@ -54,7 +54,7 @@ class _Misbehaving(Effect["DiskFault"]):
             self.end()
 
     def felt(self) -> bool:
-        """Return whether an operation of the disk has met the fault."""
+        """Return whether the fault has affected an operation of the disk."""
         if self._active:
             disk = _require_disk(self._target, self._fault.host, self._fault)
             self._felt = disk.felt[self._fault.counter] > self._count_before
@@ -88,7 +88,7 @@ class DiskFault(HostFault):
     """The name under which a disk counts the operations that have met the fault."""
 
     def change(self, faults: DiskFaults, used_bytes: int) -> None:
-        """Change the settings of a disk, on top of what other faults have changed.
+        """Apply this fault to a disk's settings, in addition to other faults.
 
         Args:
             faults: the settings.
@@ -99,7 +99,7 @@ class DiskFault(HostFault):
 
 @attrs.frozen(repr=False)
 class OperationFault(DiskFault):
-    """A fault that meets a share of a disk's operations of one sort.
+    """A fault that affects a share of one kind of disk operations.
 
     Attributes:
         probability: the share of operations that meet the fault.
@@ -108,7 +108,7 @@ class OperationFault(DiskFault):
     probability: float = attrs.field(default=1.0, validator=check_probability)
 
     def change(self, faults: DiskFaults, used_bytes: int) -> None:
-        """Raise the rate to that of operations which meet this fault, another one, or both."""
+        """Combine this fault's rate with the present one, as independent probabilities."""
         del used_bytes
         name = f"{self.counter}_per_million"
         own, other = round(self.probability * MILLION), getattr(faults, name)
@@ -194,7 +194,7 @@ class StalledDisk(DiskFault):
     counter = "stalled"
 
     def change(self, faults: DiskFaults, used_bytes: int) -> None:
-        """Let operations hang."""
+        """Make all operations of the disk hang."""
         del used_bytes
         faults.stalled = True
 
@@ -231,7 +231,7 @@ class TornWrite(DiskFault):
     counter = "torn_write"
 
     def change(self, faults: DiskFaults, used_bytes: int) -> None:
-        """Let a crash leave unsynced writes in part."""
+        """Make a crash leave unsynced writes partly on the disk."""
         del used_bytes
         faults.torn_writes = True
 

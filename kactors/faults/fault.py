@@ -43,7 +43,7 @@ class FaultyDisk(Protocol):
         ...
 
     def wipe(self) -> None:
-        """Lose everything."""
+        """Delete all files."""
         ...
 
 

@@ -40,7 +40,7 @@ class Image:
 
 
 class Images:
-    """The images whose containers are real programs. Of two with one name, the later one counts."""
+    """The images whose containers are real programs; later ones replace earlier ones."""
 
     def __init__(self, images: Iterable[Image] = ()) -> None:
         self._images: list[Image] = []

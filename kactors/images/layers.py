@@ -112,7 +112,7 @@ class Unpacker:
         plain = tarfile.TarInfo()
         plain.mode = 0o755
         for folder, _, _ in os.walk(self._root, topdown=False):
-            self._describe(Path(folder), self._folders.get(Path(folder), plain))
+            self._set_metadata(Path(folder), self._folders.get(Path(folder), plain))
 
     def _apply_member(self, layer: tarfile.TarFile, member: tarfile.TarInfo) -> None:
         folder, name = posixpath.split(posixpath.normpath(f"/{member.name.lstrip('/')}"))
@@ -169,9 +169,9 @@ class Unpacker:
                 shutil.copyfileobj(content, file, _CHUNK)
         else:  # a device: containers get a /dev of their own
             return
-        self._describe(path, member)
+        self._set_metadata(path, member)
 
-    def _describe(self, path: Path, member: tarfile.TarInfo) -> None:
+    def _set_metadata(self, path: Path, member: tarfile.TarInfo) -> None:
         """Set the owner, then the mode, from which a change of owner removes bits, and the time."""
         if self._sets_owners:
             user, group = (n if n in _NUMBERS else _NOBODY for n in (member.uid, member.gid))

@@ -102,7 +102,7 @@ def _explained(problem: Exception) -> str:
 
 
 def _root_folder(root: Path) -> Image:
-    """Return the image that a root file system is, named after its folder."""
+    """Return the image for a root file system, named after its folder."""
     if root == Path("/") or not any(root.iterdir()):
         raise ImageError(f"{root} cannot be an image: give a folder with a root file system in it")
     size = 0

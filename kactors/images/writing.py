@@ -68,7 +68,7 @@ def _add_layer(whole: tarfile.TarFile, root: str) -> str:
 
 
 def _portable(member: tarfile.TarInfo) -> tarfile.TarInfo:
-    """Remove what only this machine knows; times stay, as Python's compiled files name them."""
+    """Remove machine-specific metadata; times stay, as compiled Python files refer to them."""
     member.uid = 0 if member.uid == os.getuid() else member.uid
     member.gid = 0 if member.gid == os.getgid() else member.gid
     member.uname = member.gname = ""

@@ -4,7 +4,7 @@ from kactors.errors import KactorsError
 
 
 class NodeError(KactorsError):
-    """Base of what this package raises; never raised itself."""
+    """Base of the errors of nodes; never raised itself."""
 
 
 class MalformedBehaviour(NodeError, ValueError):

@@ -67,7 +67,7 @@ class KubeProxy(Actor):
         self._complete = False
 
     async def on_start(self) -> None:
-        """Begin to read."""
+        """Start the informers."""
         self._life = self._machine.enter(self.host)
         client = Client.connect(self, self._config.client)
         self.informers = SharedInformerFactory(client, self.start_soon)
@@ -150,19 +150,19 @@ class ServiceTracker:
         return tuple(self._dirty)
 
     def set_service(self, service: Object) -> None:
-        """Note a Service that has come or changed."""
+        """Record a new or changed Service."""
         key = key_of(service)
         self._services[key] = service
         self._dirty[key] = None
 
     def remove_service(self, service: Object) -> None:
-        """Note that a Service is gone."""
+        """Record a deleted Service."""
         key = key_of(service)
         if self._services.pop(key, None) is not None:
             self._dirty[key] = None
 
     def set_slice(self, endpoint_slice: Object) -> None:
-        """Note an EndpointSlice that has come or changed."""
+        """Record a new or changed EndpointSlice."""
         key, service = key_of(endpoint_slice), service_key_of(endpoint_slice)
         if self._service_of.get(key, service) != service:
             self._forget_slice(key)
@@ -172,7 +172,7 @@ class ServiceTracker:
             self._dirty[service] = None
 
     def remove_slice(self, endpoint_slice: Object) -> None:
-        """Note that an EndpointSlice is gone."""
+        """Record a deleted EndpointSlice."""
         self._forget_slice(key_of(endpoint_slice))
 
     def _forget_slice(self, key: str) -> None:

@@ -165,7 +165,9 @@ class Kubelet(Actor):
         await self._life.runtime.wait_until_listed()
         self._nodes = informers.informer("nodes", field_selector=f"metadata.name={name}")
         self._nodes.add_handler(
-            ResourceEventHandlerFuncs(add=self._node_changed, update=_newer(self._node_changed))
+            ResourceEventHandlerFuncs(
+                add=self._node_changed, update=_with_new_object_only(self._node_changed)
+            )
         )
         await self._nodes.wait_for_sync()
         if self.config.static_pods:
@@ -177,7 +179,9 @@ class Kubelet(Actor):
             self._take(pod)
         self._pods.add_handler(
             ResourceEventHandlerFuncs(
-                add=self._take, update=_newer(self._take), delete=self._on_pod_deleted
+                add=self._take,
+                update=_with_new_object_only(self._take),
+                delete=self._on_pod_deleted,
             )
         )
         self._end_orphans()
@@ -413,7 +417,7 @@ class Kubelet(Actor):
             worker.wake()
 
 
-def _newer(function: Callable[[Object], None]) -> Callable[[Object, Object], None]:
+def _with_new_object_only(function: Callable[[Object], None]) -> Callable[[Object, Object], None]:
     """Return a handler of updates that only receives the new object."""
     return lambda _, new: function(new)
 

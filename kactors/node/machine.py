@@ -54,7 +54,7 @@ class CpuTime:
 
 @attrs.define
 class Life:
-    """The state of a machine during one life of its host.
+    """The state of a machine between two reboots of its host.
 
     Attributes:
         runtime: containers.
@@ -100,7 +100,7 @@ class NodeMachine:
         self._wipes = 0
 
     def enter(self, host: Host) -> Life:
-        """Return the state of the machine in the present life of its host."""
+        """Return the state of the machine since the last boot of its host."""
         if self._life is None or host.incarnation != self._incarnation:
             self._incarnation = host.incarnation
             services = ServiceTable()
@@ -113,7 +113,7 @@ class NodeMachine:
         return self._life
 
     def life_in(self, incarnation: int) -> Life | None:
-        """Return the state in one life of the host; ``None`` if it was never used.
+        """Return the state in one incarnation of the host; None if it was never used.
 
         Observers use this, because it does not create anything.
         """

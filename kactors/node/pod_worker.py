@@ -112,7 +112,9 @@ class PodWorker:
         if is_being_deleted(pod):
             self._drop_work()
         ended = is_terminal(pod.get("status") or {}) and self.runs_on
-        if ended or _asked(before) != _asked(pod):  # and not only our own words that come back
+        if ended or _mutable_parts(before) != _mutable_parts(
+            pod
+        ):  # and not only our own words that come back
             self.wake()
 
     def gone(self) -> None:
@@ -190,7 +192,7 @@ class PodWorker:
         self._prober.follow(self.pod, view)
         self._resizer.advance(self.pod, view)
         status = self._report_status(view)
-        ended = _ended(status, view)
+        ended = _missing_exit_codes(status, view)
         pod = self.pod if self._resizer.pending is None else self.allocated
         actions = compute_pod_actions(pod, view, self._prober.results, self._redefined, ended)
         if actions.kill_pod or is_terminal(status):
@@ -392,7 +394,7 @@ class PodWorker:
 
     # -- the status ----------------------------------------------------------------------
 
-    def _old(self) -> Object:
+    def _last_reported_status(self) -> Object:
         """Return the last reported status, with the conditions of other components."""
         reported, shown = self._node.statuses.get(self.pod), self.pod.get("status") or {}
         if is_terminal(shown) and not is_terminal(reported):  # another client has ended the pod
@@ -413,7 +415,7 @@ class PodWorker:
     def _report_status(self, view: PodRuntime, *, over: bool = False) -> Object:
         if self._gone:
             return {}
-        old = self._old()
+        old = self._last_reported_status()
         if self._redefined and self._killed(view):
             return old  # it was killed to be restarted, and is not over
         if is_terminal(old) and not view.latest:
@@ -445,7 +447,7 @@ class PodWorker:
         self._node.tell(self.pod, WARNING, "Unhealthy", message)
 
 
-def _ended(status: Object, view: PodRuntime) -> dict[str, int]:
+def _missing_exit_codes(status: Object, view: PodRuntime) -> dict[str, int]:
     """Return the exit codes of ended containers that are missing from the runtime."""
     return {
         container["name"]: container["state"]["terminated"]["exitCode"]
@@ -454,7 +456,7 @@ def _ended(status: Object, view: PodRuntime) -> dict[str, int]:
     }
 
 
-def _asked(pod: Object) -> tuple[object, ...]:
+def _mutable_parts(pod: Object) -> tuple[object, ...]:
     """Return the parts of a pod that other components may change."""
     metadata = pod["metadata"]
     names = ("annotations", "labels", "deletionTimestamp", "deletionGracePeriodSeconds")

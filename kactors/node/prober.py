@@ -69,7 +69,7 @@ class StartSoon(Protocol):
     """Runs a task: `Actor.start_soon`."""
 
     def __call__(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> None:
-        """Run ``async_fn(*args)``, soon."""
+        """Start ``async_fn(*args)`` as a task."""
         ...
 
 

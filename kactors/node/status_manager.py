@@ -61,10 +61,10 @@ def covers(known: Object, status: Object) -> bool:
                     return False
         elif known.get(name) != value:
             return False
-    return not _resized(known, status)
+    return not _finished_resize_conditions(known, status)
 
 
-def _resized(known: Object, status: Object) -> list[str]:
+def _finished_resize_conditions(known: Object, status: Object) -> list[str]:
     """Return the conditions of a finished resize, which must be removed."""
     return [
         kind
@@ -84,7 +84,9 @@ def said_of(known: Object, status: Object) -> Object:
     for name in _MERGED:
         if merged.get(name):
             merged[name] = [{"$patch": "replace"}, *merged[name]]
-    merged["conditions"] = [{"$patch": "delete", "type": kind} for kind in _resized(known, status)]
+    merged["conditions"] = [
+        {"$patch": "delete", "type": kind} for kind in _finished_resize_conditions(known, status)
+    ]
     for condition in status["conditions"]:
         own = condition["type"] in (*OWN_CONDITIONS, *RESIZE_CONDITIONS)
         old = get_condition({"status": known}, condition["type"]) or {}

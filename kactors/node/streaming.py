@@ -75,7 +75,7 @@ class _Session:
         return self._measures
 
     async def read(self) -> bytes:
-        """Return what has come; empty at the end."""
+        """Return the buffered input; empty at the end."""
         while not self._waiting and not self._ended:
             self._reader = waiter()
             try:
@@ -176,7 +176,7 @@ class ContainerStreams:
         lines = list(self._runtime.access.log_of(pod, container).between(asked.since_ns - 1, now))
         if asked.tail_lines is not None:
             lines = lines[len(lines) - min(asked.tail_lines, len(lines)) :]
-        left = await self._print(lines, asked, out, asked.limit_bytes or inf)
+        left = await self._send_lines(lines, asked, out, asked.limit_bytes or inf)
         while asked.follow and left > 0:
             located = self._container(asked.pod_uid, asked.container)
             if located is None or located[1].id != container.id:
@@ -186,10 +186,10 @@ class ContainerStreams:
                 return
             await sleep(min(_LOOK_SECONDS, max(0.0, (log.next_ns(now) - now) / NANOSECONDS)))
             before, now = now, self._clock.wall_ns()
-            left = await self._print(list(log.between(before, now)), asked, out, left)
+            left = await self._send_lines(list(log.between(before, now)), asked, out, left)
 
     @staticmethod
-    async def _print(
+    async def _send_lines(
         lines: list[Line], asked: ContainerLogs, out: StreamWriter[Output], left: float
     ) -> float:
         """Send lines; return the remaining limit in bytes."""

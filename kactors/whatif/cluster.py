@@ -123,7 +123,7 @@ class DumpedCluster:
         cores: float | None = None,
         memory_gib: float | None = None,
     ) -> LoadReport:
-        """Return what uses the control plane, what it bears, and what growth would do.
+        """Return the control plane's consumers, its headroom, and the effects of growth.
 
         Args:
             metrics: an API server's metrics in Prometheus' text format: one file, or an earlier and

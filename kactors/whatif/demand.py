@@ -99,7 +99,7 @@ def replacement(nodes: int, masters: int) -> Part:
 
 
 def _is_agent(pod: Object) -> bool:
-    """Return whether a pod is of a DaemonSet, and has an account for more than Services."""
+    """Return whether a pod belongs to a DaemonSet whose account reads more than Services."""
     spec = pod["spec"]
     return (
         (owner_of_controller(pod) or {}).get("kind") == "DaemonSet"
@@ -123,7 +123,7 @@ def _pods_per_second(pods: list[Object]) -> tuple[float, str]:
 
 
 def guessed_demand(dump: Dump, masters: int) -> Demand:
-    """Return the work that clusters like the dumped one have. Raises: `BadDump` without nodes."""
+    """Estimate the load of a cluster like the dumped one. Raises: `BadDump` without nodes."""
     nodes, pods = len(dump.nodes), dump.of("Pod")
     agents = sum(map(_is_agent, pods))
     rate, method = _pods_per_second(pods)
@@ -156,7 +156,7 @@ def guessed_demand(dump: Dump, masters: int) -> Demand:
 
 
 def measured_demand(dump: Dump, masters: int, metrics: Metrics) -> Demand:
-    """Return the work by the metrics of an API server; the others are taken to have as much.
+    """Return the load from one API server's metrics, assuming the same for the others.
 
     Raises:
         BadDump: the dump has no nodes.

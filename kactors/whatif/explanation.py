@@ -218,7 +218,9 @@ def remedies(
     remedies = []
     for group in groups.values():
         there = [nodes[verdict.node] for verdict in group if verdict.node in nodes]
-        steps = [_step(plugin, reason, pod, there) for plugin, reason in group[0].objections]
+        steps = [
+            _remedies_for(plugin, reason, pod, there) for plugin, reason in group[0].objections
+        ]
         remedies += steps[0] if len(steps) == 1 else [", and ".join(step[0] for step in steps)]
     if len(remedies) > _SHOWN_MAX:
         remedies[_SHOWN_MAX:] = [f"({len(remedies) - _SHOWN_MAX} further ways)"]
@@ -230,11 +232,11 @@ def _kind(plugin: str, reason: str) -> str:
     return plugin if plugin == "NodeResourcesFit" else f"{plugin}: {reason}"
 
 
-def _step(plugin: str, reason: str, pod: PodInfo, nodes: Sequence[NodeInfo]) -> list[str]:
+def _remedies_for(plugin: str, reason: str, pod: PodInfo, nodes: Sequence[NodeInfo]) -> list[str]:
     """Return alternative changes that would remove one rejection."""
     node_names = _node_names_text(nodes)
     if plugin == "NodeResourcesFit":
-        return list(_room(pod, nodes)) or [f"{reason} ({node_names})"]
+        return list(_resource_remedies(pod, nodes)) or [f"{reason} ({node_names})"]
     if plugin == "NodeUnschedulable":
         return [f"uncordon {node_names}"]
     if plugin == "TaintToleration":
@@ -261,7 +263,7 @@ def _taint(pod: PodInfo, node: NodeInfo) -> str:
     return f"{taint.get('key')}{value}:{taint.get('effect')}"
 
 
-def _room(pod: PodInfo, nodes: Sequence[NodeInfo]) -> Iterator[str]:
+def _resource_remedies(pod: PodInfo, nodes: Sequence[NodeInfo]) -> Iterator[str]:
     """Yield changes that would provide the missing resources, for the closest node."""
     needs = pod.needs.requests
 

@@ -41,7 +41,7 @@ _UNREACHABLE: Final = {"key": "node.kubernetes.io/unreachable", "effect": "NoExe
 def lose(dump: Dump, selector: str, seconds: float, *, seed: int = 0) -> OutageReport:
     """Estimate the effects of a loss of nodes; see `kactors.whatif.simulation.lose`."""
     lost = dict.fromkeys(nodes_of(dump, selector))
-    given_up = _given_up(dump, lost)
+    given_up = _taint_times(dump, lost)
     gone: dict[str, float] = {}
     staying: list[Object] = []
     evicted: list[tuple[float, Object]] = []
@@ -76,7 +76,7 @@ def lose(dump: Dump, selector: str, seconds: float, *, seed: int = 0) -> OutageR
     )
 
 
-def _given_up(dump: Dump, lost: Iterable[str]) -> dict[str, float]:
+def _taint_times(dump: Dump, lost: Iterable[str]) -> dict[str, float]:
     """Return when each lost node gets a NoExecute taint; it may be never."""
     silent = set(lost)
     zones: defaultdict[str, list[str]] = defaultdict(list)

@@ -61,7 +61,7 @@ def removable_nodes(cluster: DumpedCluster) -> Table:
     rows = {}
     for node in sorted(dump.nodes, key=lambda node: (load.get(name_of(node), 0.0), name_of(node))):
         name = name_of(node)
-        obstacle = _obstacle(node, pods[name], never) or _try(trial, node, pods, name)
+        obstacle = _obstacle(node, pods[name], never) or _try_to_empty(trial, node, pods, name)
         rows[name] = {
             "node": name, "pods": len(pods[name]) if obstacle else 0,
             "requested": f"{load.get(name, 0.0):.0%}", "removable": "no" if obstacle else "yes",
@@ -101,7 +101,9 @@ def _obstacle(node: Object, pods: list[Object], budgets: Budgets) -> str:
     return ""
 
 
-def _try(trial: Trial, node: Object, pods: defaultdict[str, list[Object]], name: str) -> str:
+def _try_to_empty(
+    trial: Trial, node: Object, pods: defaultdict[str, list[Object]], name: str
+) -> str:
     """Move all pods of a node to others; if that is impossible, undo it and return why."""
     cordoned = replaced(node, True, "spec", "unschedulable")
     trial.core.node_changed(node, cordoned, 0)

@@ -168,7 +168,7 @@ class LoadCase:
 
 @attrs.frozen
 class Headroom:
-    """The further work that the control plane bears; each figure alone uses it up.
+    """The further load that the control plane can take; each figure alone uses it up.
 
     Attributes:
         lists_per_second: lists of all pods, as JSON from the cache.

@@ -150,10 +150,12 @@ def _surroundings(dump: Dump) -> Iterator[Object]:
             yield {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
     for priority_class in dump.of("PriorityClass"):
         if name_of(priority_class) not in _OWN_CLASSES:
-            yield _bare(priority_class, "value", "globalDefault", "preemptionPolicy")
+            yield _without_server_fields(
+                priority_class, "value", "globalDefault", "preemptionPolicy"
+            )
     yield from _missing_classes(dump)
     for pdb in dump.of("PodDisruptionBudget"):
-        yield _bare(pdb, "spec")
+        yield _without_server_fields(pdb, "spec")
 
 
 def _missing_classes(dump: Dump) -> Iterator[Object]:
@@ -172,7 +174,7 @@ def _missing_classes(dump: Dump) -> Iterator[Object]:
             }
 
 
-def _bare(obj: Object, *fields: str) -> Object:
+def _without_server_fields(obj: Object, *fields: str) -> Object:
     """Return an object without the fields that the apiserver has set."""
     metadata = {
         key: obj["metadata"][key]
@@ -216,7 +218,7 @@ class _Workloads:
         if node:
             stand_in["spec"]["nodeName"] = self._names.get(node, node)
         if kind and stand_in["spec"].get("restartPolicy", "Always") == "Always":
-            self._own(kind, namespace_of(pod), name, stand_in)
+            self._assign_controller(kind, namespace_of(pod), name, stand_in)
         if kind != "DaemonSet":
             self.pods.append(stand_in)
 
@@ -233,7 +235,7 @@ class _Workloads:
                 ]
         return new_spec
 
-    def _own(self, kind: str, namespace: str, name: str, pod: Object) -> None:
+    def _assign_controller(self, kind: str, namespace: str, name: str, pod: Object) -> None:
         """Create a controller for the pod, or enlarge an existing one."""
         if kind not in {"DaemonSet", "ReplicaSet", "StatefulSet"}:
             kind = "ReplicaSet"

@@ -185,7 +185,7 @@ class ClusterAutoscaler(Actor):
 
     async def _scale_once(self) -> None:
         groups = await self._provider.node_groups()
-        coming = await self._coming(groups)
+        coming = await self._starting_nodes(groups)
         if not self._is_healthy():
             self._unneeded.clear()
             return
@@ -209,7 +209,7 @@ class ClusterAutoscaler(Actor):
             > self.host.clock.wall_ns()
         )
 
-    async def _coming(self, groups: Sequence[NodeGroup]) -> list[Object]:
+    async def _starting_nodes(self, groups: Sequence[NodeGroup]) -> list[Object]:
         """Return the expected Nodes of instances that are starting.
 
         Machines that did not become nodes in time are deleted, down to the group's minimum size,

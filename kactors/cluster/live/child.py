@@ -62,7 +62,7 @@ class Child:
                     self._released = None
                     continue
                 began = trio.current_time()
-                why = await self._live()
+                why = await self._run_once()
                 if self._stopping.is_set():
                     self._on_event(ProcessEnded(self.name, why, None))
                     return
@@ -77,7 +77,7 @@ class Child:
         finally:
             self._gone.set()
 
-    async def _live(self) -> str:
+    async def _run_once(self) -> str:
         """Start the process and wait for its end; return the reason."""
         if self._disk_lost:
             self._disk_lost = False

@@ -54,7 +54,7 @@ _STOP_SECONDS: Final = 5.0
 _LOOK_SECONDS: Final = 0.02
 
 
-def _places(error: BaseException | None) -> str:
+def _traceback_lines(error: BaseException | None) -> str:
     """Return the source lines of an exception's traceback."""
     if error is None or error.__traceback__ is None:
         return ""
@@ -231,7 +231,7 @@ class Hosts:
     def _on_actor_died(self, address: Address) -> None:
         cell = self._world.hosts[address.host].system.cells.get(address.name)
         if cell is not None and cell.last_failure:
-            self._log(f"{address} failed: {cell.last_failure}{_places(cell.error)}")
+            self._log(f"{address} failed: {cell.last_failure}{_traceback_lines(cell.error)}")
 
     async def run(self, until: Callable[[], Awaitable[str]]) -> str | None:
         """Run until requested to stop, or until a host ends that is not restarted here."""

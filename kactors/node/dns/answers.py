@@ -204,7 +204,7 @@ class DnsIndex:
             namespace = namespace_of(service)
             self._counts[namespace] = self._counts.get(namespace, 0) + 1
         names.obj = service
-        self._changed(key_of(service), names)
+        self._invalidate(key_of(service), names)
 
     def remove_service(self, service: Object) -> None:
         """Remove a Service."""
@@ -214,7 +214,7 @@ class DnsIndex:
             return
         names.obj = None
         self._counts[namespace_of(service)] -= 1
-        self._changed(key, names)
+        self._invalidate(key, names)
         self._drop_empty(key)
 
     def set_slice(self, endpoint_slice: Object) -> None:
@@ -230,7 +230,7 @@ class DnsIndex:
             names.named[key] = {
                 ip: endpoint["hostname"] for ip, endpoint in ready if endpoint.get("hostname")
             }
-            self._changed(service, names)
+            self._invalidate(service, names)
 
     def remove_slice(self, endpoint_slice: Object) -> None:
         """Remove an EndpointSlice."""
@@ -241,7 +241,7 @@ class DnsIndex:
         if service is not None:
             names = self._services[service]
             del names.slices[key], names.named[key]
-            self._changed(service, names)
+            self._invalidate(service, names)
             self._drop_empty(service)
 
     def _drop_empty(self, key: str) -> None:
@@ -249,7 +249,7 @@ class DnsIndex:
         if names.obj is None and not names.slices:
             del self._services[key]
 
-    def _changed(self, key: str, service_names: ServiceNames) -> None:
+    def _invalidate(self, key: str, service_names: ServiceNames) -> None:
         """Discard the cached names of a Service, and update its reverse names."""
         service_names.names = None
         for ip in service_names.reverse:

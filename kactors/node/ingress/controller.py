@@ -165,7 +165,7 @@ class IngressController(Actor):
         self._config = client
 
     async def on_start(self) -> None:
-        """Begin to read."""
+        """Start the informers."""
         client = Client.connect(self, self._config)
         self._resource = client.resource("ingresses")
         self._informers = informers = SharedInformerFactory(client, self.start_soon)

@@ -116,7 +116,7 @@ def compute_pod_actions(
         if status is None:
             wanted = _wanted_in_new_sandbox(pod, container, runtime, ended or {})
         elif status.running:
-            kill = _judge(pod, container, status, probes)
+            kill = _kill_reason(pod, container, status, probes)
             kills += [kill] if kill else []
             lives |= kill is None or kill.restart
             continue
@@ -186,7 +186,7 @@ def _init_containers(
             passed = sidecar and is_started(container, status.id, probes)
             failed = probes.get((status.id, ProbeKind.STARTUP)) is ProbeResult.FAILURE
             if passed or (sidecar and failed):
-                kill = _judge(pod, container, status, probes, init=True)
+                kill = _kill_reason(pod, container, status, probes, init=True)
                 kills += [kill] if kill else []
         elif sidecar or init_container_failed(status):
             if not sidecar and not should_restart(pod, container, status.exit_code):
@@ -206,7 +206,7 @@ def _init_containers(
     return through
 
 
-def _judge(
+def _kill_reason(
     pod: Object,
     container: Object,
     status: ContainerStatus,

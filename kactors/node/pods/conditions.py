@@ -38,7 +38,7 @@ def pod_conditions(
     completed = {"reason": _REASONS["Succeeded"]} if status["phase"] == "Succeeded" else {}
     incomplete = _incomplete(pod, status, old)
     unready = _unready(pod, status)
-    gate = {} if unready else _gates(pod, old)
+    gate = {} if unready else _readiness_gate_problem(pod, old)
     sandbox = runtime.sandbox is not None and runtime.sandbox.ready
     mine = [
         condition_of("PodReadyToStartContainers", sandbox, {}, old, now),
@@ -132,7 +132,7 @@ def _all_restarting(
     return False, {}
 
 
-def _gates(pod: Object, old: Object) -> Object:
+def _readiness_gate_problem(pod: Object, old: Object) -> Object:
     """Return reason and message if a readiness gate is not satisfied; empty if all are."""
     open_gates = []
     for gate in pod["spec"].get("readinessGates") or ():

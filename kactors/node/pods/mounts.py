@@ -17,7 +17,7 @@ _REASON: Final = "CreateContainerConfigError"
 
 
 def part_of_volume(mount: Object, environment: Mapping[str, str]) -> str:
-    """Return the path that a mount has of its volume; empty for all of it.
+    """Return the subPath of a mount; empty for the whole volume.
 
     Args:
         mount: the container's ``volumeMounts`` entry.
@@ -57,7 +57,7 @@ def mounts_of(
 
 
 def recursive_read_only(mount: Object, *, supported: bool) -> bool:
-    """Return whether what is mounted below a read-only volume is read-only, too.
+    """Return whether mounts below a read-only volume are read-only, too.
 
     Args:
         mount: the container's ``volumeMounts`` entry.

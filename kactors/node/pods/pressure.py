@@ -237,12 +237,12 @@ def pods_to_preempt(
     for other_pod in others:
         if _may_preempt(pod, other_pod):
             by_class[qos_class(other_pod)].append(other_pod)
-    if _left(missing, [candidate for pods in by_class.values() for candidate in pods]):
+    if _still_missing(missing, [candidate for pods in by_class.values() for candidate in pods]):
         return []
     chosen: list[Object] = []
     for index, name in enumerate(_CLASSES):
         less = [candidate for other in _CLASSES[index + 1 :] for candidate in by_class[other]]
-        chosen += _nearest(by_class[name], _left(missing, [*less, *chosen]))
+        chosen += _closest_matches(by_class[name], _still_missing(missing, [*less, *chosen]))
     return chosen
 
 
@@ -257,7 +257,7 @@ def _requests_with_pod_count(pod: Object) -> Amounts:
     return {**pod_requests(pod), "pods": 1}
 
 
-def _left(missing: Mapping[str, int], ended: Iterable[Object]) -> Amounts:
+def _still_missing(missing: Mapping[str, int], ended: Iterable[Object]) -> Amounts:
     """Return the amounts still missing after some pods have ended."""
     left = dict(missing)
     for requests in map(_requests_with_pod_count, ended):
@@ -265,7 +265,7 @@ def _left(missing: Mapping[str, int], ended: Iterable[Object]) -> Amounts:
     return {name: amount for name, amount in left.items() if amount > 0}
 
 
-def _nearest(pods: list[Object], missing: Mapping[str, int]) -> list[Object]:
+def _closest_matches(pods: list[Object], missing: Mapping[str, int]) -> list[Object]:
     """Return pods that free the missing amounts, each time the closest match."""
 
     def key(pod: Object) -> tuple[float, int, int]:
@@ -278,5 +278,5 @@ def _nearest(pods: list[Object], missing: Mapping[str, int]) -> list[Object]:
         best = min(left, key=key)
         left.remove(best)
         victims.append(best)
-        missing = _left(missing, [best])
+        missing = _still_missing(missing, [best])
     return victims

@@ -88,7 +88,7 @@ def _port_matches(ports: Iterable[Object], port: tuple[int, str], target: Object
             continue
         first = entry.get("port")
         if isinstance(first, str):
-            first = _named(target, first, protocol)
+            first = _named_port(target, first, protocol)
         if first is None and "port" in entry:
             continue
         if first is None or first <= number <= (entry.get("endPort") or first):
@@ -96,7 +96,7 @@ def _port_matches(ports: Iterable[Object], port: tuple[int, str], target: Object
     return not listed
 
 
-def _named(pod: Object | None, name: str, protocol: str) -> int | None:
+def _named_port(pod: Object | None, name: str, protocol: str) -> int | None:
     """Return the number of a pod's named port; ``None`` if it has none."""
     for container in field(pod or {}, "spec", "containers", default=()) or ():
         for port in container.get("ports") or ():
@@ -195,7 +195,7 @@ class PolicyAgent:
         return self.permits(direction, own_ip, peer_ip, port, protocol)
 
     def permits(self, direction: str, own_ip: str, peer_ip: str, port: int, protocol: str) -> bool:
-        """Return what `allows` does, from the objects that are known by now."""
+        """Return the same as `allows`, from the objects that are cached now."""
         pod = self._by_ip.get(own_ip)
         if pod is None or self._policies is None:
             return True

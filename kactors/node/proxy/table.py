@@ -161,7 +161,7 @@ def categorize_endpoints(
     cluster: tuple[Endpoint, ...] = ()
     local: tuple[Endpoint, ...] = ()
     if port.uses_cluster_endpoints:
-        near = _topology(endpoints, node, zone)
+        near = _topology_filter(endpoints, node, zone)
         cluster = tuple(endpoint for endpoint in endpoints if endpoint.ready and near(endpoint))
         if not cluster:
             cluster = tuple(
@@ -183,7 +183,7 @@ def _serves_while_terminating(endpoint: Endpoint) -> bool:
     return endpoint.serving and endpoint.terminating and not endpoint.ready
 
 
-def _topology(endpoints: Sequence[Endpoint], node: str, zone: str) -> _Wanted:
+def _topology_filter(endpoints: Sequence[Endpoint], node: str, zone: str) -> _Wanted:
     """Return a filter that accepts the endpoints which topology hints assign to this node.
 
     Hints are used only if every ready endpoint has them and one of them is for this node or zone;

@@ -208,8 +208,8 @@ def behaviour_of(pod: Object, container: str, *, init: bool = False) -> Behaviou
             settings.setdefault(key, text)
     if init:
         settings.setdefault("run-seconds", "1")
-    elif _ends(pod, container):
-        settings.setdefault("run-seconds", "never" if _waits(pod, container) else "5")
+    elif _exits_by_itself(pod, container):
+        settings.setdefault("run-seconds", "never" if _is_idle_command(pod, container) else "5")
     drawn = {
         key.replace("-", "_"): parse_distribution(settings.get(key, default))
         for key, (default, _) in KEYS.items()
@@ -219,7 +219,7 @@ def behaviour_of(pod: Object, container: str, *, init: bool = False) -> Behaviou
     return Behaviour(pull_seconds=parse_distribution(pull) if pull else None, **drawn)
 
 
-def _ends(pod: Object, container: str) -> bool:
+def _exits_by_itself(pod: Object, container: str) -> bool:
     """Return whether a container ends by itself, unless an annotation states otherwise.
 
     Containers that always restart do not, nor do sidecars of pods that never end.
@@ -235,7 +235,7 @@ def _ends(pod: Object, container: str) -> bool:
     return bool(policy != "Always")
 
 
-def _waits(pod: Object, container: str) -> bool:
+def _is_idle_command(pod: Object, container: str) -> bool:
     """Return whether a container waits for input, or only sleeps."""
     spec = pod["spec"]
     containers = [*(spec.get("containers") or ()), *(spec.get("ephemeralContainers") or ())]

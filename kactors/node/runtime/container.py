@@ -49,7 +49,7 @@ class SimulatedContainer:
     timer: Stoppable | None = None
 
     def status(self, now: int) -> ContainerStatus:
-        """Return its status at a time."""
+        """Return the container's status at a time."""
         if now < self.ends:
             return self.first
         return attrs.evolve(
@@ -61,20 +61,20 @@ class SimulatedContainer:
         )
 
     def answers(self, now: int) -> bool:
-        """Return whether it accepts connections and commands."""
+        """Return whether the container accepts connections and commands."""
         hangs = time_after(self.started, self.fate.hangs)
         return time_after(self.started, self.fate.up) <= now < min(hangs, self.ends)
 
     def hangs(self, now: int) -> bool:
-        """Return whether it runs and does not react to anything."""
+        """Return whether the container is running but unresponsive."""
         return time_after(self.started, self.fate.hangs) <= now < self.ends
 
     def cpu_nanos(self, now: int) -> int:
-        """Return the CPU time that it has used."""
+        """Return the CPU time that the container has used, in nanoseconds."""
         return (int(min(now, self.ends)) - self.started) * self.fate.cpu_milli // 1000
 
     def disarm(self) -> None:
-        """Cancel the notification about its end."""
+        """Cancel the notification about the container's end."""
         if self.timer is not None:
             self.timer.cancel()
             self.timer = None

@@ -67,19 +67,19 @@ class ContainerLog:
 
     def between(self, since_ns: float, until_ns: float) -> Iterator[Line]:
         """Yield the lines printed between two times, up to a limit."""
-        last = self._prints(min(until_ns, self.end_ns))
-        for number in range(max(self._prints(since_ns), last - _KEPT), last):
+        last = self._output_count(min(until_ns, self.end_ns))
+        for number in range(max(self._output_count(since_ns), last - _KEPT), last):
             at = self.start_ns + (0 if number == 0 else int(number * self.every_ns))
             for text in self.lines:
                 yield Line(at, text)
 
     def next_ns(self, after_ns: int) -> float:
         """Return the time of the next line; infinite if there is none."""
-        number = self._prints(after_ns)
+        number = self._output_count(after_ns)
         at = self.start_ns if number == 0 else self.start_ns + number * self.every_ns
         return at if at <= self.end_ns else inf
 
-    def _prints(self, until_ns: float) -> int:
+    def _output_count(self, until_ns: float) -> int:
         """Return the number of outputs up to a time."""
         if until_ns < self.start_ns:
             return 0

@@ -54,7 +54,7 @@ class Machine(Protocol):
         ...
 
     def random(self, *key: str | int) -> Random:
-        """Return the stream of chance under ``key``, from its beginning."""
+        """Return a new random stream for ``key``."""
         ...
 
 

@@ -99,7 +99,7 @@ class LogFile:
         return text if self._open_line or not text else text + b"\n"
 
     def between(self, since_ns: float, until_ns: float) -> Iterator[Line]:
-        """Yield what was printed after one instant, up to another one."""
+        """Yield the lines printed between two times."""
         position = bisect_right(self._index, since_ns, key=lambda entry: entry[0])
         with self._path.open("rb") as file:
             file.seek(self._index[max(0, position - 1)][1])
@@ -112,7 +112,7 @@ class LogFile:
                     yield Line(at, text.decode(errors="replace"))
 
     def next_ns(self, after_ns: int) -> float:
-        """Return when to look for the next line; infinite if none comes."""
+        """Return the time to check for the next line; infinite if none will come."""
         return after_ns + _LOOK_NS if self.end_ns == inf else inf
 
 

@@ -189,7 +189,7 @@ class ProcessRuntime(SimulatedRuntime):
 
     # -- images --------------------------------------------------------------------------
 
-    def _meaning(self, image: str) -> Image | None:
+    def _image_entry(self, image: str) -> Image | None:
         """Return the entry of an image; ``None`` for a simulated one. Raises: `ImagePullError`."""
         try:
             return self._image_table.find(image)
@@ -200,7 +200,7 @@ class ProcessRuntime(SimulatedRuntime):
         self, pod: Object, container: Object, secrets: Sequence[Object] = ()
     ) -> None:
         """See `ContainerRuntime.pull_image`; images with an entry need no pull."""
-        if self._meaning(container["image"]) is None:
+        if self._image_entry(container["image"]) is None:
             await super().pull_image(pod, container, secrets)
         else:
             self._images.images.setdefault(container["image"], 0)
@@ -266,7 +266,7 @@ class ProcessRuntime(SimulatedRuntime):
         environment: Mapping[str, str] | None = None,
     ) -> ContainerStatus:
         """See `ContainerRuntime.start_container`."""
-        image = self._meaning(container["image"])
+        image = self._image_entry(container["image"])
         if image is None:
             return await super().start_container(
                 sandbox_id, pod, container, attempt, mounts, environment
@@ -292,7 +292,7 @@ class ProcessRuntime(SimulatedRuntime):
         ip = loopback_of(sandbox.ip)
         variables = self._variables(pod, image, home, ip, ports, environment or {}, seen)
         command = Command(
-            _words(container, image, variables, seen),
+            _command_line(container, image, variables, seen),
             variables,
             Path(seen.translate(container.get("workingDir") or "") or image.directory or home),
             bool(container.get("stdin")),
@@ -441,7 +441,7 @@ class ProcessRuntime(SimulatedRuntime):
             process.group.memory_limit = memory_limit_of(pod, container)
 
 
-def _words(
+def _command_line(
     container: Object, image: Image, variables: Mapping[str, str], mounts: Mounts
 ) -> tuple[str, ...]:
     """Return the command line of a container: its own, or that of the image."""

@@ -88,7 +88,7 @@ class ImageArchives:
                 yield archive
 
     async def have(self, image: str) -> None:
-        """Import the archives that contain an image; raises as `load`."""
+        """Import the archives that contain an image; raises the same errors as `load`."""
         wanted = full_reference(image)
         for archive in list(self.new()):
             key = f"{archive.name} {_mtime_and_size(archive)}"
@@ -241,7 +241,7 @@ class ImageTable:
         except (CommandFailed, OSError) as problem:
             raise ImagePullError(f"an archive cannot be imported: {problem}") from problem
         except GrpcError as problem:
-            raise ImagePullError(_words(problem)) from problem
+            raise ImagePullError(_grpc_error_text(problem)) from problem
         self._used[full_reference(image)] = image
         with suppress(GrpcError):
             await self.refresh()
@@ -272,7 +272,7 @@ class ImageTable:
             self.sizes.pop(image, None)
 
 
-def _words(problem: GrpcError) -> str:
+def _grpc_error_text(problem: GrpcError) -> str:
     """Return the message of a gRPC error in the format of Go clients."""
     code = "".join(part.capitalize() for part in problem.code.name.split("_"))
     return f"rpc error: code = {code} desc = {problem}"

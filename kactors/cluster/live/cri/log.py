@@ -32,7 +32,7 @@ class CriLog:
     end_ns: float = inf
 
     def between(self, since_ns: float, until_ns: float) -> Iterator[Line]:
-        """Yield what was printed after one instant, up to another one."""
+        """Yield the lines printed between two times."""
         if self.end_ns == inf:  # what comes late is for the next look
             since_ns, until_ns = since_ns - _LATE_NS, until_ns - _LATE_NS
         else:
@@ -57,7 +57,7 @@ class CriLog:
             yield Line(started, text)
 
     def next_ns(self, after_ns: int) -> float:
-        """Return when to look for the next line; infinite if none comes."""
+        """Return the time to check for the next line; infinite if none will come."""
         return after_ns + _LOOK_NS if self.end_ns == inf else inf
 
 

@@ -47,7 +47,7 @@ class Controls:
 
     @classmethod
     def of(cls, root: Path, pages: Path = _HUGE_PAGES) -> "Controls":
-        """Return what the machine can limit.
+        """Detect the limits that the machine supports.
 
         Args:
             root: the mount point of the cgroups.
@@ -118,7 +118,7 @@ def container_resources(
 
 
 def _huge_pages(limits: Object, sizes: Iterable[int]) -> Iterable[dict[str, Any]]:
-    """Yield a limit for each size of huge pages; those that nobody asks for are not allowed.
+    """Yield a limit for each size of huge pages; sizes that are not requested get 0.
 
     Source: ``GetHugepageLimitsFromResources``.
     """
@@ -143,7 +143,7 @@ def sandbox_resources(pod: Object, controls: Controls) -> dict[str, Any]:
 
 
 def overhead_resources(pod: Object, controls: Controls) -> dict[str, Any]:
-    """Return the limits for what the sandbox itself needs, by its RuntimeClass."""
+    """Return the limits for the sandbox's own overhead, from its RuntimeClass."""
     overhead = pod["spec"].get("overhead")
     if not overhead:
         return {}

@@ -207,7 +207,7 @@ def _may_run(status: Message) -> bool:
 
 
 def _user_of(status: Message) -> ContainerUser | None:
-    """Return who runs in a container; older runtimes do not say."""
+    """Return the user of a container; older runtimes do not report it."""
     if not status.HasField("user"):
         return None
     user = status.user.linux

@@ -103,7 +103,7 @@ class UsageTable:
 
 
 def _traffic(pod: Message) -> tuple[InterfaceTraffic, ...]:
-    """Return what has passed the interfaces of a pod, the default one first."""
+    """Return the traffic of a pod's interfaces, the default one first."""
     network = pod.linux.network
     return tuple(
         InterfaceTraffic(
@@ -119,7 +119,7 @@ def _traffic(pod: Message) -> tuple[InterfaceTraffic, ...]:
 
 
 def traffic_in(lines: str) -> tuple[InterfaceTraffic, ...]:
-    r"""Return the traffic in a file ``/proc/PID/net/dev``, without what stays on the machine.
+    r"""Parse the traffic in a file ``/proc/PID/net/dev``, without local interfaces.
 
     Example:
         >>> lines = "Inter-| Receive\n face |bytes\n eth0: 10 1 2 0 0 0 0 0 30 3 4 0 0 0 0 0"

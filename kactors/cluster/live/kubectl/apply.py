@@ -34,7 +34,7 @@ def client_of(client: Client, resource: Resource) -> ResourceClient:
 
 
 async def apply_manifest(client: Client, manifest: Manifest, *, overwrite: bool = True) -> str:
-    """Create or change one object; return which it was.
+    """Create or update one object; return whether it was created, changed or unchanged.
 
     It may be repeated, so a request with an unknown outcome is retried.
 

@@ -104,8 +104,8 @@ def wire_scripts(host: str, switch: int, wiring: Wiring) -> tuple[str, str]:
         f"ip link add {device} mtu {MTU} type veth peer name {host} mtu {MTU} netns {switch}",
         f"ip link set {device} up",
     ]
-    lines += [f"ip addr add {ip} dev {device}{_at_once(ip)}" for ip in wiring.ips]
-    lines += [f"ip addr add {ip} dev {loopback}{_at_once(ip)}" for ip in wiring.own]
+    lines += [f"ip addr add {ip} dev {device}{_no_dad_option(ip)}" for ip in wiring.ips]
+    lines += [f"ip addr add {ip} dev {loopback}{_no_dad_option(ip)}" for ip in wiring.own]
     routes = [f"route add {cidr} via {gateway}" for cidr, gateway in wiring.routes.items()]
     lines += ["ip -batch - <<END", *routes, "END"]
     lines += [f"ip route add {cidr} dev {device}" for cidr in wiring.services]
@@ -145,6 +145,6 @@ def extension_scripts(switch: int, own: str, peer: str, number: int) -> tuple[st
     return here, f"ip link set {name} master {BRIDGE} up"
 
 
-def _at_once(ip: str) -> str:
+def _no_dad_option(ip: str) -> str:
     """Return the option that makes an IPv6 address usable immediately."""
     return " nodad" if family_of(ip) == IPV6 else ""

@@ -69,7 +69,7 @@ def _netlink_attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
         offset += size + 3 & ~3
 
 
-def _end(tuple_: bytes, family: int, side: int) -> tuple[str, int] | None:
+def _flow_endpoint(tuple_: bytes, family: int, side: int) -> tuple[str, int] | None:
     """Return the source (0) or target (1) of a direction; ``None`` unless it is UDP."""
     parts = dict(_netlink_attributes(tuple_))
     protocol = dict(_netlink_attributes(parts[_PROTOCOL]))
@@ -106,7 +106,10 @@ def read_flows(netlink: socket.socket, family: int) -> list[Flow]:
             if kind in {_ERROR, _DONE}:
                 return flows
             parts = dict(_netlink_attributes(body[_ABOUT.size :]))
-            to, back = _end(parts[_THERE], family, 1), _end(parts[_BACK], family, 0)
+            to, back = (
+                _flow_endpoint(parts[_THERE], family, 1),
+                _flow_endpoint(parts[_BACK], family, 0),
+            )
             if to is not None and back is not None:
                 flows.append(Flow(*to, *back, parts[_THERE]))
 

@@ -133,7 +133,7 @@ class _Writer:
                             self._address_set_match(direction, [peer]), ports, peer
                         )
                     continue
-                for address_match in self._places(direction, policy, peers):
+                for address_match in self._peer_matches(direction, policy, peers):
                     yield from self._rules_for_ports([address_match], ports, pod)
 
     def _rules_for_ports(
@@ -146,7 +146,9 @@ class _Writer:
                 if (text := _port(port, pod)) is not None:
                     yield f"{address_match}{text}"
 
-    def _places(self, direction: str, policy: Object, peers: Sequence[Object]) -> Iterator[str]:
+    def _peer_matches(
+        self, direction: str, policy: Object, peers: Sequence[Object]
+    ) -> Iterator[str]:
         """Yield matches for the peers that a policy rule allows."""
         if not peers:
             yield ""

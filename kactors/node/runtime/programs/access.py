@@ -26,7 +26,7 @@ _CANNOT_EXECUTE: Final = 126
 
 @attrs.define(eq=False)
 class _Relay:
-    """Carries bytes between a client's terminal and a process, at the pace of the slower one."""
+    """Relays bytes between a client's terminal and a process, with flow control."""
 
     terminal: Terminal
     _waiting: deque[tuple[bytes, bool]] = attrs.field(factory=deque)
@@ -37,7 +37,7 @@ class _Relay:
     _is_over: bool = False
 
     def take(self, data: bytes, is_error: bool) -> None:
-        """Take output of the process; that of descendants which outlive it is dropped."""
+        """Queue output of the process; that of descendants which outlive it is dropped."""
         if self._is_over:
             return
         self._waiting.append((data, is_error))
@@ -51,7 +51,7 @@ class _Relay:
             self._process.hold_output(held=held)
 
     async def run(self, process: ContainerProcess, ended: Event, *, owns_input: bool) -> None:
-        """Carry bytes until the process has ended and all its output is sent.
+        """Relay bytes until the process has ended and all its output is sent.
 
         Args:
             owns_input: whether the end of the client's input is that of the process; otherwise

@@ -50,7 +50,7 @@ class Command:
     scope: CancelScope = attrs.field(factory=cancel_scope)
 
     def kill(self) -> None:
-        """End it with all its descendants, at once."""
+        """Kill the process and all its descendants immediately."""
         self.process.end(power=False)
         self.scope.cancel()
 
@@ -143,7 +143,7 @@ class ProgramContainer:
             self.first.process.kill()
 
     def remove(self) -> None:
-        """End all processes at once, and delete the files; what they have written is safe."""
+        """Kill all processes and delete the files; data written to volumes is kept."""
         for command in reversed(self._commands):
             command.kill()
         self.log.close()
@@ -155,7 +155,7 @@ class ProgramContainer:
         self.first.process.limit_memory(size)
 
     def wake(self) -> None:
-        """Let all processes look at files that were changed from outside."""
+        """Wake all processes, because files were changed from outside."""
         for command in self._commands:
             command.process.wake()
 

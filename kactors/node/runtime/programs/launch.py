@@ -52,7 +52,7 @@ class _Account:
 def launch_of(
     pod: Object, container: Object, image: Image, variables: Mapping[str, str], hostname: str
 ) -> Launch:
-    """Return how the first process of a container starts.
+    """Return the command, user and environment of a container's first process.
 
     Args:
         container: the container's entry in the pod's spec.

@@ -27,7 +27,7 @@ def make_root(
     mounts: Iterable[Mount],
     files: Mapping[str, bytes],
 ) -> tuple[HostFolder, Launch]:
-    """Return the files of a container, and its command as it is called there.
+    """Return the root folder of a container, and its command with paths inside it.
 
     Args:
         container: its entry in the pod's spec.

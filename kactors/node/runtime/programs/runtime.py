@@ -334,13 +334,13 @@ class ProgramRuntime(SimulatedRuntime):
         if sandbox_id not in self._sandboxes:
             return
         uid = self._sandboxes[sandbox_id].status.pod_uid
-        self._leave(uid, sandbox_id)
+        self._remove_programs(uid, sandbox_id)
         super().remove_sandbox(sandbox_id)
         if uid in self._pods and not self.sandboxes(uid):
             self._pods.pop(uid).folders.close()
             self.disk.remove_pod(uid)
 
-    def _leave(self, uid: str, sandbox_id: str) -> None:
+    def _remove_programs(self, uid: str, sandbox_id: str) -> None:
         """Remove the programs of a sandbox, and their namespaces."""
         if uid in self._pods and sandbox_id in self._pods[uid].namespaces:
             for program in reversed(tuple(self._containers_of(uid).values())):
@@ -349,7 +349,7 @@ class ProgramRuntime(SimulatedRuntime):
             self._pods[uid].namespaces.pop(sandbox_id).remove()
 
     def discard(self) -> None:
-        """Delete what does not outlive this life of the node, which is over."""
+        """Delete everything that does not survive a reboot of the node."""
         for process in self._processes:  # its task may not have begun
             process.end(power=False)
         for pod in self._pods.values():

@@ -146,7 +146,7 @@ class PodFolders:
             yield Mount(path, folder.volume, folder.path, bool(read_only or fixed))
 
     def limited_mounts(self, container: Object) -> Iterator[LimitedMount]:
-        """Yield the mounts of claims, which faults can strike, and of memory with a limit."""
+        """Yield the mounts that can fail or fill up: claims, and memory with a limit."""
         for mount in container.get("volumeMounts") or ():
             spec, content = self._specs[mount["name"]], self._contents[mount["name"]]
             if content.source:
@@ -294,7 +294,7 @@ def _part_of(folder: _Folder, part: str, volume: str, container: str) -> _Folder
 
 
 def _follow(folder: _Folder, content: VolumeDir, *, copies: bool = True) -> None:
-    """Show programs the files that containers without a process write to a volume."""
+    """Make the files that simulated containers write to a volume visible to programs."""
     if copies and content.files:
         folder.change(_write_changes, {}, content.files)
     content.publish = lambda files: folder.change(_write_changes, content.files, files)
