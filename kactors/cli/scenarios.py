@@ -91,7 +91,8 @@ images_option = click.option(
     multiple=True,
     callback=_unpack_images,
     help="Run the containers of these images as real programs: an archive of 'docker save', or a "
-    "folder. Can be repeated.  [default: the images of the scenario]",
+    "folder. A Python file has stand-ins that answer HTTP instead. Can be repeated."
+    "  [default: the images of the scenario]",
 )
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 import attrs
 
 from kactors.images.names import full_reference, without_tag
+from kactors.images.stand_ins import StandIn
 
 
 @attrs.frozen(kw_only=True)
@@ -23,6 +24,7 @@ class Image:
         digests: the digests by which the image can be named after ``@``.
         size: the number of bytes that a node pulls.
         port: the value of ``$(PORT)`` for commands of this machine, if the pod declares no port.
+        stand_in: the class that answers for its containers, which then stay simulated.
     """
 
     names: tuple[str, ...] = attrs.field(converter=tuple[str, ...])
@@ -37,6 +39,7 @@ class Image:
     digests: tuple[str, ...] = attrs.field(default=(), converter=tuple[str, ...])
     size: int = 0
     port: int = 0
+    stand_in: type[StandIn] | None = None
 
 
 class Images:

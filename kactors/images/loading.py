@@ -21,6 +21,7 @@ from kactors.images.errors import ImageError
 from kactors.images.image import Image, Images
 from kactors.images.layers import Unpacker, uncompressed
 from kactors.images.names import invalid_reference
+from kactors.images.stand_ins import read_stand_ins
 from kactors.programs.native.compiler import NativeUnavailable
 from kactors.programs.native.keeper import as_root, keeper
 
@@ -43,8 +44,8 @@ def load_images(
 
     Args:
         sources: archives of ``docker save``, ``podman save`` or ``skopeo``, as files or folders;
-            folders that are root file systems; YAML files that map images to commands; or `Image`
-            objects. ``NAME=PATH`` gives a name to the only image at a path.
+            folders that are root file systems; YAML files that map images to commands; Python files
+            with a `StandIn`; or `Image` objects. ``NAME=PATH`` names the only image at a path.
         progress: called with a line of text before an image is unpacked.
 
     Raises:
@@ -81,6 +82,8 @@ def _images_at(path: Path, progress: Progress | None) -> list[Image]:
         return [_root_folder(path.resolve())]
     if path.suffix in {".yaml", ".yml", ".json"}:
         return list(_images_of_commands(path))
+    if path.suffix == ".py":
+        return [Image(names=(kind.image,), root="", stand_in=kind) for kind in read_stand_ins(path)]
     try:
         images = _archived(path.absolute(), progress)
     except _DAMAGE as problem:

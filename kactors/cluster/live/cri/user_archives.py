@@ -31,6 +31,8 @@ def add_archives(directory: Path, sources: Iterable[str]) -> None:
             _copy(path, archive)
             continue
         images = load_images(source)
+        if any(image.stand_in for image in images):
+            raise ImageError(f"{source} has stand-ins, which only simulated clusters can use")
         if not all(image.root for image in images):
             raise ImageError(f"{source} maps images to commands: use it with --runtime process")
         write_archive(archive, images)

@@ -9,12 +9,12 @@ import attrs
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
-from kactors.images import Image, Images
+from kactors.images import HttpCall, Image, Images, StandIn
 from kactors.node.errors import NoSuchContainer
 from kactors.node.machine import MakeRuntime
 from kactors.node.proxy.table import ServiceTable
 from kactors.node.proxy.variables import variables_for
-from kactors.node.runtime.addresses import ports_of
+from kactors.node.runtime.addresses import port_of_probe, ports_of
 from kactors.node.runtime.behaviour import behaviour_of, draw_fate, memory_limit_of
 from kactors.node.runtime.cri import (
     ContainerState,
@@ -29,6 +29,7 @@ from kactors.node.runtime.programs.container import ProgramContainer
 from kactors.node.runtime.programs.launch import launch_of, stop_signal_of
 from kactors.node.runtime.programs.log import ProgramLog
 from kactors.node.runtime.programs.root import make_root
+from kactors.node.runtime.programs.stand_ins import RunningStandIns, as_server, response_of, serve
 from kactors.node.runtime.programs.volumes import NodeDisk, PodFolders
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.programs.native.container import ContainerProcess
@@ -39,6 +40,7 @@ from kactors.runtime import move_on_after, sleep
 #: Source: ``maxReadLength`` of kubernetes pkg/probe/exec/exec.go.
 _PROBE_OUTPUT_MAX: Final = 10 * 1024
 _HOOK_SECONDS: Final = 3600.0
+_BAD_REQUEST: Final = 400
 #: For containers that start before kube-proxy has read the Services.
 _API_VARIABLES: Final = {
     "KUBERNETES_SERVICE_HOST": "kubernetes.default.svc",
@@ -69,6 +71,7 @@ class ProgramRuntime(SimulatedRuntime):
         services: the Services of the cluster, for environment variables.
         disk: the files that the node's earlier lives have left.
         shared: the volumes that belong to no node, by a name of their storage.
+        running: the stand-ins on all nodes.
     """
 
     def __init__(
@@ -79,6 +82,7 @@ class ProgramRuntime(SimulatedRuntime):
         images: Images,
         disk: NodeDisk,
         shared: dict[str, Volume],
+        running: RunningStandIns,
     ) -> None:
         super().__init__(host, *node_ip.split(","))
         self.disk = disk
@@ -86,6 +90,8 @@ class ProgramRuntime(SimulatedRuntime):
         self._services = services
         self._known = images
         self._shared = shared
+        self._cluster_stand_ins = running
+        self._stand_ins: dict[str, StandIn] = {}  # by ID
         self._contents: Mapping[str, Mapping[str, VolumeDir]] = {}
         self._pods: dict[str, _Pod] = {}  # by UID
         self._programs: dict[str, ProgramContainer] = {}  # by ID
@@ -184,10 +190,15 @@ class ProgramRuntime(SimulatedRuntime):
     ) -> ContainerStatus:
         """See `ContainerRuntime.start_container`."""
         image = self._known.find(container["image"])
-        if image is None:
-            return await super().start_container(
-                sandbox_id, pod, container, attempt, mounts, environment
+        if image is None or image.stand_in is not None:
+            kind = image.stand_in if image and container in pod["spec"]["containers"] else None
+            behaving = as_server(pod, container["name"]) if kind else pod
+            status = await super().start_container(
+                sandbox_id, behaving, container, attempt, mounts, environment
             )
+            if kind is not None:
+                self._start_stand_in(kind, pod, status)
+            return status
         uid, name = uid_of(pod), container["name"]
         await sleep(self._random("container", uid, name, attempt).uniform(0.05, 0.2))
         if sandbox_id not in self._sandboxes:
@@ -321,6 +332,8 @@ class ProgramRuntime(SimulatedRuntime):
             del self.disk.logs[program.status.pod_uid][container_id]
         else:
             super().remove_container(container_id)
+            self._stand_ins.pop(container_id, None)
+            self._probe_errors.pop(container_id, None)
 
     def _remove(self, program: ProgramContainer) -> None:
         """Remove a container, but not its log."""
@@ -374,10 +387,34 @@ class ProgramRuntime(SimulatedRuntime):
         """See `ContainerRuntime.probe`."""
         program = self._programs.get(container_id)
         if program is None:
-            return await super().probe(container_id, kind, probe)
+            healthy = await super().probe(container_id, kind, probe)
+            return healthy and await self._probe_stand_in(container_id, probe)
         error = await self._ask(program, probe, float(probe.get("timeoutSeconds") or 1))
         if container_id in self._programs:
             self._probe_errors[container_id] = error
+        return not error
+
+    def _start_stand_in(self, kind: type[StandIn], pod: Object, status: ContainerStatus) -> None:
+        container, sandbox = self._containers[status.id], self._sandboxes[status.sandbox_id].status
+        machine, life = self._host, self._host.incarnation
+
+        def runs() -> bool:
+            return machine.up and machine.incarnation == life and container.answers(self._now_ns())
+
+        stand_in = self._cluster_stand_ins.start(kind, pod, sandbox.ip, runs)
+        self._stand_ins[status.id] = stand_in
+        for port in (*(declared["containerPort"] for declared in container.ports), *kind.ports):
+            self.networks.serve(sandbox, port, partial(serve, stand_in, port, self._clock.wall_ns))
+
+    async def _probe_stand_in(self, container_id: str, probe: Object) -> bool:
+        stand_in = self._stand_ins.get(container_id)
+        if stand_in is None or "httpGet" not in probe:
+            return True
+        port = port_of_probe(probe, self._containers[container_id].ports) or 0
+        call = HttpCall("GET", probe["httpGet"].get("path") or "/", port)
+        status = (await response_of(stand_in, call)).status
+        error = f"HTTP probe failed with statuscode: {status}" if status >= _BAD_REQUEST else ""
+        self._probe_errors[container_id] = error
         return not error
 
     def why_unhealthy(self, container_id: str, probe: Object) -> str:
@@ -434,6 +471,7 @@ def programs(images: Images) -> Callable[[str], MakeRuntime]:
     """Return the factory of the runtimes of one cluster's nodes, for `Blueprint.runtime_of`."""
     shared: dict[str, Volume] = {}
     latest: dict[str, ProgramRuntime] = {}
+    running = RunningStandIns()
 
     def make(host: Any, node_ip: str, services: ServiceTable) -> ProgramRuntime:
         disk = NodeDisk(host.disk.wipes)
@@ -443,7 +481,7 @@ def programs(images: Images) -> Callable[[str], MakeRuntime]:
                 disk = earlier.disk
             else:
                 earlier.disk.wipe()
-        latest[host.name] = ProgramRuntime(host, node_ip, services, images, disk, shared)
+        latest[host.name] = ProgramRuntime(host, node_ip, services, images, disk, shared, running)
         return latest[host.name]
 
     return lambda _node: make

@@ -1,0 +1,96 @@
+"""Stand-ins: Python classes that answer HTTP for the simulated containers of an image."""
+
+import json
+import runpy
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, ClassVar, Self
+from urllib.parse import parse_qsl, unquote
+
+import attrs
+
+from kactors.images.errors import ImageError
+from kactors.images.names import invalid_reference
+
+
+@attrs.frozen
+class HttpCall:
+    """An HTTP request to a stand-in.
+
+    Attributes:
+        target: the path and the query, as they were sent.
+    """
+
+    method: str
+    target: str
+    port: int
+    body: bytes = b""
+
+    @property
+    def path(self) -> str:
+        """The path without the query."""
+        return unquote(self.target.partition("?")[0])
+
+    @property
+    def query(self) -> dict[str, str]:
+        """The parameters of the query."""
+        return dict(parse_qsl(self.target.partition("?")[2]))
+
+    def json(self) -> Any:
+        """Return the body as JSON."""
+        return json.loads(self.body)
+
+
+class StandIn:
+    """Answers HTTP for one run of a container; a subclass sets `image`, and defines `answer`.
+
+    Attributes:
+        image: the name of the image; without a tag it stands for all tags.
+        ports: the ports to answer at if the container declares none.
+        pod: the pod as it was when the container started.
+        ip: the address of the pod.
+    """
+
+    image: ClassVar[str] = ""
+    ports: ClassVar[tuple[int, ...]] = ()
+
+    def __init__(self, pod: dict[str, Any], ip: str, running: Callable[[], list[Any]]) -> None:
+        self.pod = pod
+        self.ip = ip
+        self._running = running
+
+    @property
+    def peers(self) -> list[Self]:
+        """The stand-ins of this class whose containers run, with this one, the oldest first."""
+        return self._running()
+
+    def answer(self, call: HttpCall) -> Any:
+        """Answer a request or an HTTP probe; this may be a coroutine function.
+
+        Returns:
+            A status, a text, a value to send as JSON, or a status with a text or value. None is
+            the status 404.
+        """
+        raise NotImplementedError
+
+
+def read_stand_ins(path: Path) -> list[type[StandIn]]:
+    """Run a Python file, and return its stand-ins; each call has new classes and variables.
+
+    Raises:
+        ImageError: the file fails, or has no usable stand-in.
+    """
+    try:
+        values = runpy.run_path(str(path)).values()
+    except Exception as problem:
+        raise ImageError(f"{path} fails with {type(problem).__name__}: {problem}") from problem
+    classes = (value for value in values if isinstance(value, type) and issubclass(value, StandIn))
+    stand_ins = [stand_in for stand_in in classes if stand_in.image]
+    if not stand_ins:
+        raise ImageError(f"{path} has no subclass of kactors.images.StandIn with an image")
+    for stand_in in stand_ins:
+        if reason := invalid_reference(str(stand_in.image)):
+            raise ImageError(f"{stand_in.image!r} in {path} is not the name of an image: {reason}")
+        if stand_in.answer is StandIn.answer:
+            raise ImageError(f"{stand_in.__name__} in {path} has no method answer(self, call)")
+    return stand_ins

@@ -1,0 +1,70 @@
+"""Connects the stand-ins of images to the ports and probes of simulated containers."""
+
+import json
+from collections.abc import Callable
+from functools import partial
+from inspect import isawaitable
+from typing import Final
+
+from kactors.api.behaviour_annotations import PREFIX
+from kactors.api.meta import annotations_of, owner_of_controller
+from kactors.api.objects import Object
+from kactors.images import HttpCall, StandIn
+from kactors.transport.http.messages import Response
+from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits
+from kactors.transport.streams import ByteStream
+
+_OK: Final = 200
+_NOT_FOUND: Final = 404
+
+
+class RunningStandIns:
+    """The stand-ins of one cluster, each with a function that tells whether its container runs."""
+
+    def __init__(self) -> None:
+        self._members: dict[type[StandIn], list[tuple[StandIn, Callable[[], bool]]]] = {}
+
+    def start(self, kind: type[StandIn], pod: Object, ip: str, runs: Callable[[], bool]) -> StandIn:
+        """Return the stand-in of a container that has just started."""
+        stand_in = kind(pod, ip, partial(self._running, kind))
+        self._members.setdefault(kind, []).append((stand_in, runs))
+        return stand_in
+
+    def _running(self, kind: type[StandIn]) -> list[StandIn]:
+        self._members[kind] = [(stand_in, runs) for stand_in, runs in self._members[kind] if runs()]
+        return [stand_in for stand_in, _ in self._members[kind]]
+
+
+def as_server(pod: Object, container: str) -> Object:
+    """Return a pod whose container does not end by itself, unless it is a Job's or is told to."""
+    annotations, key = annotations_of(pod), f"{PREFIX}run-seconds"
+    if key in annotations or (owner_of_controller(pod) or {}).get("kind") == "Job":
+        return pod
+    metadata = {**pod["metadata"], "annotations": {f"{key}.{container}": "never", **annotations}}
+    return {**pod, "metadata": metadata}
+
+
+async def response_of(stand_in: StandIn, call: HttpCall) -> Response:
+    """Return a stand-in's answer as a response."""
+    answer = stand_in.answer(call)
+    if isawaitable(answer):
+        answer = await answer
+    if answer is None or isinstance(answer, int):
+        return Response(answer or _NOT_FOUND, b"", "")
+    status, body = answer if isinstance(answer, tuple) else (_OK, answer)
+    if isinstance(body, str):
+        return Response(status, body.encode(), "text/plain; charset=utf-8")
+    return Response(status, json.dumps(body).encode())
+
+
+async def serve(
+    stand_in: StandIn, port: int, wall_ns: Callable[[], int], stream: ByteStream
+) -> None:
+    """Answer the requests of one connection."""
+
+    async def handle(exchange: Exchange) -> Response:
+        request = exchange.request
+        call = HttpCall(request.method, request.target, port, request.body)
+        return await response_of(stand_in, call)
+
+    await HttpConnection(stream, handle, HttpLimits(), wall_ns).run()

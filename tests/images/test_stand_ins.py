@@ -1,0 +1,85 @@
+"""Stand-ins answer programs and probes for the simulated containers of an image."""
+
+from pathlib import Path
+
+import pytest
+
+from kactors.images import ImageError, load_images
+from kactors.scenario import Scenario, Topology, deployment, service
+
+DATABASE = """
+from kactors.images import StandIn
+
+class Database(StandIn):
+    image = "example.org/database"
+    started = False
+
+    async def answer(self, call):
+        self.started |= (call.method, call.path) == ("POST", "/start") and call.json() == "now"
+        if call.path == "/members":
+            return {call.query["as"]: [peer.started for peer in self.peers]}
+        return 200 if self.started else (503, "not started")
+"""
+CLIENT = """
+import socket, time, urllib.request
+
+def ask(url, body=None):
+    try:
+        return urllib.request.urlopen(url, body).read().decode()
+    except urllib.error.HTTPError as problem:
+        return f"{problem.code} {problem.read().decode()}"
+
+time.sleep(25)
+for address in socket.gethostbyname_ex("db.default.svc.cluster.local")[2]:
+    print(ask(f"http://{address}:8080/ready"), ask(f"http://{address}:8080/start", b'"now"'))
+print(ask(f"http://{address}:8080/members?as=started"))
+time.sleep(1000)
+"""
+
+
+def test_pods_get_ready_when_a_program_has_started_their_stand_ins(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "database.py").write_text(DATABASE)
+    (tmp_path / "client.py").write_text(CLIENT)
+    probe = {"httpGet": {"path": "/ready", "port": 8080}, "periodSeconds": 1}
+    container = {"readinessProbe": probe, "ports": [{"containerPort": 8080}]}
+    names = service("db")
+    names["spec"] |= {"clusterIP": "None", "publishNotReadyAddresses": True}
+    outcome = Scenario(
+        name="stand-ins",
+        topology=Topology.of(masters=1, nodes=1),
+        workload=(names,),
+        setup=(deployment("db", 2, image="example.org/database:3", container=container),),
+        programs=(f"python {tmp_path / 'client.py'}",),
+        images=(tmp_path / "database.py",),
+        chaos_s=1,
+    ).run()
+
+    assert not outcome.violations
+    assert outcome.timeline.phases["come up"] < -25
+    assert not outcome.real_images
+    lines = capsys.readouterr().out.splitlines()
+    assert lines == ["503 not started ", "503 not started ", '{"started": [true, true]}']
+
+
+@pytest.mark.parametrize(
+    ("source", "said"),
+    [
+        ("1 / 0", "fails with ZeroDivisionError"),
+        ("", "has no subclass of kactors.images.StandIn"),
+        (DATABASE.replace("example.org/database", "A B"), "is not the name of an image"),
+        (DATABASE.replace("def answer", "def reply"), "has no method answer"),
+    ],
+)
+def test_a_file_without_a_usable_stand_in_is_refused(
+    tmp_path: Path, source: str, said: str
+) -> None:
+    (tmp_path / "database.py").write_text(source)
+    with pytest.raises(ImageError, match=said):
+        load_images(tmp_path / "database.py")
+
+
+def test_the_stand_ins_of_the_documentation_can_be_loaded() -> None:
+    images = load_images(Path(__file__).parents[2] / "docs" / "found" / "databases.py")
+    assert images.find("apache/nifi:1.12.1").stand_in.__name__ == "Nifi"
