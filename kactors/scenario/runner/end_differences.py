@@ -55,7 +55,9 @@ def differences(
         for other in _object_differences(state, references, related)
         if other.title not in titles
     ]
-    return sorted((*lost, *others), key=_difference_sort_key)
+    omissions = state.omissions.unlike([reference.omissions for reference in references])
+    omitted = (Difference("value", title, text) for title, text in omissions)
+    return [*sorted((*lost, *others), key=_difference_sort_key), *omitted]
 
 
 def _difference_sort_key(difference: Difference) -> tuple[bool, int, str]:

@@ -30,6 +30,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.scenario.clients import HISTORIES
+from kactors.scenario.runner.end_omissions import OmissionHistory, Omissions
 from kactors.scenario.runner.ground_truth import Change, GroundTruth
 from kactors.scenario.why.objects import thing
 
@@ -80,6 +81,7 @@ class EndState:
         deletions: how often each holder of data was deleted while its owner lived.
         claims: all volume claims that have ever existed.
         leftovers: the volume claims that pods have used, and use no more.
+        omissions: the traces of work that was left out or repeated.
     """
 
     counts: Counter[str]
@@ -87,6 +89,7 @@ class EndState:
     deletions: Counter[str]
     claims: frozenset[str]
     leftovers: frozenset[str]
+    omissions: Omissions = attrs.Factory(Omissions)
 
 
 class History:
@@ -104,6 +107,7 @@ class History:
         self._mounted: set[str] = set()
         self._addresses: set[str] = set()
         self._living: set[str] = set()  # uids
+        self._omissions = OmissionHistory()
         truth.on_change.append(self._on_change)
 
     def _on_change(self, change: Change) -> None:
@@ -117,6 +121,7 @@ class History:
             self._mounted.update(_claims_of(obj))
         elif change.resource == CLAIMS:
             self._claims.add(thing(CLAIMS, change.namespace, change.name))
+        self._omissions.note(change, custom=change.resource not in _BUILT_IN)
         self._addresses.update(_addresses_of(change.resource, obj))
         if after is not None and not is_being_deleted(after):
             self._living.add(uid_of(obj))
@@ -155,7 +160,8 @@ class History:
                     facts.setdefault(title, Counter()).update(self._facts("", content, chosen))
         in_use = {claim for pod in truth.objects("pods").values() for claim in _claims_of(pod)}
         leftovers = frozenset(self._mounted - in_use)
-        return EndState(counts, facts, self._deletions.copy(), frozenset(self._claims), leftovers)
+        deletions, claims = self._deletions.copy(), frozenset(self._claims)
+        return EndState(counts, facts, deletions, claims, leftovers, self._omissions.result())
 
     def _contents(self, plural: str, obj: Object) -> Iterator[Object]:
         """Yield the compared part of an object; for a slice, that of each endpoint."""

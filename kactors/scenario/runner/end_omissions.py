@@ -1,0 +1,154 @@
+"""Follows the work that a disturbed operator may leave out or repeat without a trace in any spec.
+
+Each kind is recorded in every run; it is a difference only if the runs without faults lack it.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+import attrs
+
+from kactors.api.meta import finalizers_of, generation_of, is_being_deleted, namespace_of, uid_of
+from kactors.api.objects import Object, field
+from kactors.runtime.clock import NANOSECONDS
+from kactors.scenario.runner.ground_truth import Change
+from kactors.scenario.why.objects import of_change, thing
+
+_BUDGETS: Final = "poddisruptionbudgets"
+_CONFIGURATIONS: Final = ("configmaps", "secrets")
+#: Fields of a status that tell of passing trouble, which an operator that was down has not met.
+_TROUBLE: Final = re.compile(r"err|fail|message|reason|retr|warn", re.IGNORECASE)
+#: Later creations for a resource that is gone come from an old cache, which no operator can know.
+_SAME_ATTEMPT_NS: Final = 10 * NANOSECONDS
+
+
+@attrs.frozen
+class Omissions:
+    """The traces of one run; objects are known by their titles.
+
+    Attributes:
+        reloaded: the ConfigMaps and Secrets whose change has been followed by a new pod.
+        outdated: those that have changed since the start of a pod that uses them.
+        filled: the custom resources, each with a path in its status that has a text at the end.
+        filled_first: those that got their text before the spec changed.
+        repeated: how often each sentence about needless work on an object is true.
+    """
+
+    reloaded: frozenset[str] = frozenset()
+    outdated: frozenset[str] = frozenset()
+    filled: frozenset[tuple[str, str]] = frozenset()
+    filled_first: frozenset[tuple[str, str]] = frozenset()
+    repeated: Counter[tuple[str, str]] = attrs.Factory(Counter)
+
+    def unlike(self, references: Sequence["Omissions"]) -> Iterator[tuple[str, str]]:
+        """Yield a title and a sentence for all that is wrong here, but not without faults."""
+        for title in sorted(self.outdated):
+            if all(title in other.reloaded - other.outdated for other in references):
+                yield title, f"{title} has changed, but unlike without faults no pod has restarted"
+        titles = {title for title, _ in self.filled}
+        for title, path in sorted(references[0].filled_first - self.filled):
+            if title in titles and all((title, path) in other.filled for other in references):
+                yield title, f"{title} has no {path}, unlike without faults"
+        for (title, text), times in sorted(self.repeated.items()):
+            # Varied runs excuse nothing here: one of them has a slow operator.
+            if times > references[0].repeated[title, text]:
+                yield title, f"{title} {text}"
+
+
+class OmissionHistory:
+    """Follows the stored objects of a run, for its `Omissions`."""
+
+    def __init__(self) -> None:
+        self._users: dict[str, dict[str, bool]] = {}  # whether each pod of a title is outdated
+        self._reloaded: set[str] = set()
+        self._first_generations: dict[str, int] = {}  # by uid
+        self._filled: dict[str, set[str]] = {}
+        self._filled_first: set[tuple[str, str]] = set()
+        self._deleted_budgets: dict[str, tuple[Any, Any]] = {}
+        self._released_ns: dict[str, int] = {}  # by uid
+        self._repeated: Counter[tuple[str, str]] = Counter()
+
+    def note(self, change: Change, *, custom: bool) -> None:
+        """Record a change of an object, which may be a custom resource."""
+        before, after = change.before, change.after
+        if custom:
+            self._note_custom(change)
+        elif change.resource == "pods":
+            self._note_pod(before, after)
+        elif change.resource == _BUDGETS:
+            self._note_budget(change)
+        elif change.resource in _CONFIGURATIONS and before and after:
+            users = self._users.get(of_change(change), {})
+            users |= dict.fromkeys(users if before.get("data") != after.get("data") else (), True)
+        if change.resource == "secrets" and after and not before:
+            for owner in field(after, "metadata", "ownerReferences", default=()) or ():
+                released_ns = self._released_ns.get(owner.get("uid"))
+                if released_ns is not None and change.at_ns - released_ns < _SAME_ATTEMPT_NS:
+                    text = "was made again after the last finalizer of its owner had been removed"
+                    self._repeated[of_change(change), text] += 1
+
+    def _note_pod(self, before: Object | None, after: Object | None) -> None:
+        if after is not None and before is None:
+            for title in _configurations_of(after):
+                self._users.setdefault(title, {})[uid_of(after)] = False
+        elif before is not None and after is None:
+            for title in _configurations_of(before):
+                if self._users.get(title, {}).pop(uid_of(before), False):
+                    self._reloaded.add(title)
+
+    def _note_budget(self, change: Change) -> None:
+        """Count a budget that is replaced by an equal one: its pods were unprotected in vain."""
+        title, obj = of_change(change), change.after or change.before or {}
+        content = (obj.get("spec"), field(obj, "metadata", "ownerReferences"))
+        if change.after is None:
+            self._deleted_budgets[title] = content
+        elif change.before is None and content[1] and self._deleted_budgets.get(title) == content:
+            self._repeated[title, "of a living resource was deleted and made again, unchanged"] += 1
+
+    def _note_custom(self, change: Change) -> None:
+        title, before, after = of_change(change), change.before, change.after
+        if after is None:
+            self._filled.pop(title, None)
+            if before is not None and is_being_deleted(before) and finalizers_of(before):
+                self._released_ns[uid_of(before)] = change.at_ns
+        elif status := after.get("status"):
+            self._filled[title] = paths = set(_texts_in("status", status))
+            generation = generation_of(after)
+            # What later specs add to a status is rightly missing if they were never seen.
+            if self._first_generations.setdefault(uid_of(after), generation) == generation:
+                self._filled_first.update((title, path) for path in paths)
+
+    def result(self) -> Omissions:
+        """Return the traces as they are at present."""
+        return Omissions(
+            frozenset(self._reloaded),
+            frozenset(title for title, users in self._users.items() if any(users.values())),
+            frozenset((title, path) for title, paths in self._filled.items() for path in paths),
+            frozenset(self._filled_first),
+            self._repeated.copy(),
+        )
+
+
+def _configurations_of(pod: Object) -> set[str]:
+    """Return the titles of the ConfigMaps and Secrets that a pod mounts."""
+    return {
+        thing(resource, namespace_of(pod), name)
+        for volume in field(pod, "spec", "volumes", default=()) or ()
+        for resource, name in (
+            ("configmaps", field(volume, "configMap", "name")),
+            ("secrets", field(volume, "secret", "secretName")),
+        )
+        if name
+    }
+
+
+def _texts_in(path: str, value: Any) -> Iterator[str]:
+    """Yield the paths of the texts in nested maps; lists are records of the past."""
+    if isinstance(value, dict):
+        for key, member in value.items():
+            if not _TROUBLE.search(key):
+                yield from _texts_in(f"{path}.{key}", member)
+    elif value and isinstance(value, str):
+        yield path
