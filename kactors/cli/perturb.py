@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 __all__ = ["PATTERNS", "as_json", "perturb"]
 
 #: Those of `kactors.scenario.perturbation`, which is loaded when the command runs.
-PATTERNS: Final = ("crash", "stale", "unseen", "reordered", "late", "conflict", "leaders")
+PATTERNS: Final = ("crash", "stale", "unseen", "reordered", "late", "slow", "conflict", "leaders")
 _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload")
 
 
@@ -113,9 +113,9 @@ def perturb(
 
     Each workload is run without faults first. Each further run has one disturbance, the likeliest
     first: the controller crashes after a write, restarts with stale caches, misses a state, gets
-    one list later than the others, learns late of its own write, meets a conflict on each update,
-    or writes after another replica has taken over. Every run has to end in the same state as the
-    first, and must not delete data.
+    one list later than the others, learns late of its own write, stands still after a deletion,
+    meets a conflict on each update, or writes after another replica has taken over. Every run has
+    to end in the same state as the first, and must not delete data.
 
     The replay file of a failure is written as soon as it is found. Ctrl-C reports the runs so far.
 

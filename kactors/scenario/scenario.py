@@ -132,6 +132,9 @@ class Scenario:
         name: that of its file, with dashes.
         topology: of the cluster.
         workload: objects that are there before time 0, and settled.
+        setup: objects that are applied in order when the workload has settled, such as the
+            resources of an operator that has to run first.
+        setup_s: the least time from then until time 0.
         script: what an administrator does meanwhile.
         faults: a plan, or a storm that draws one, and knobs, from the seed.
         goals: what must hold.
@@ -161,6 +164,8 @@ class Scenario:
     name: str
     topology: Topology = attrs.field(factory=Topology)
     workload: tuple[Object, ...] = attrs.field(default=(), converter=_object_tuple)
+    setup: tuple[Object, ...] = attrs.field(default=(), converter=_object_tuple)
+    setup_s: float = attrs.field(default=1.0, validator=_require_positive)
     script: tuple[AnyStep, ...] = attrs.field(default=(), converter=_step_tuple)
     faults: FaultPlan | Storm = attrs.field(factory=FaultPlan)
     goals: tuple[Goal, ...] = attrs.field(default=(), converter=_goal_tuple)
@@ -189,7 +194,7 @@ class Scenario:
 
     def __attrs_post_init__(self) -> None:
         self._check_kinds()
-        check_behaviours(self.workload, self.script)
+        check_behaviours((*self.workload, *self.setup), self.script)
         self._check_names()
         self._check_controllers()
         self._check_clients()
@@ -264,6 +269,7 @@ class Scenario:
             ("script", self.script, AnyStep, "steps, such as Scale('web', replicas=3, at_s=5)"),
             ("goals", self.goals, Goal, "goals: Always(...) and Eventually(...)"),
             ("workload", self.workload, dict, "objects, such as deployment('web', 3)"),
+            ("setup", self.setup, dict, "objects, such as deployment('web', 3)"),
             ("calls", self.calls, Calls, "calls, such as Calls('web')"),
             ("clients", self.clients, Clients, "clients, such as Clients(my_function)"),
             ("load", self.load, (Listers, Watchers, Writers), "Listers, Watchers and Writers"),

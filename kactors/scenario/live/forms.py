@@ -76,6 +76,7 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
     changes: dict[str, Any] = {
         "faults": FaultPlan(tuple(faults)), "goals": tuple(goals), "script": tuple(script),
         "controllers": (), "plugins": (), "programs": (), "clients": (), "load": (),
+        "workload": (*scenario.workload, *scenario.setup), "setup": (),
         "topology": attrs.evolve(scenario.topology, controller_manager="", scheduler=""),
     }  # fmt: skip
     if not containers:

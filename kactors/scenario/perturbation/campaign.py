@@ -3,8 +3,9 @@
 import os
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
-from contextlib import closing
+from contextlib import ExitStack, closing
 from functools import partial
+from itertools import chain, takewhile
 from math import inf
 from time import monotonic  # noqa: TID251 - the budget is real time, which no run sees
 from typing import Any, Final
@@ -39,12 +40,14 @@ class Workload:
         since_s: earlier moments are not perturbed, because another workload has them, too.
         further: derives more workloads from the run without faults.
         needs_writes: whether it is an error if the component changes nothing without faults.
+        known: the resources and names of objects whose creation another workload has, too.
     """
 
     scenario: Scenario
     since_s: float = 0.0
     further: Callable[[Observed], Iterable["Workload"]] = lambda _: ()
     needs_writes: bool = False
+    known: frozenset[tuple[str, str]] = frozenset()
 
 
 @attrs.define(eq=False)
@@ -95,10 +98,10 @@ def perturb(
         attrs.evolve(workload, scenario=_comparable(workload.scenario)) for workload in originals
     ]
     began_cpu_s = _cpu_s()
-    with started(workloads[0].scenario, name, seed) as stage:
-        campaign = _Campaign(
-            stage, deque(workloads), patterns, processes, deadline, began_cpu_s, on_found, on_note
-        )
+    with ExitStack() as cluster:
+        stage = cluster.enter_context(started(workloads[0].scenario, name, seed))
+        limits = (patterns, processes, deadline, began_cpu_s)
+        campaign = _Campaign(stage, cluster, deque(workloads), *limits, on_found, on_note)
         complete = True
         try:
             with closing(campaign.runs()) as runs:
@@ -120,12 +123,15 @@ class _Campaign:
     """The state of a campaign.
 
     Attributes:
+        stage: the started cluster of the present workload.
+        cluster: closes that cluster.
         waiting: the workloads that have not run without faults yet.
         findings: the first finding of each kind, with its workload.
         done: the number of finished runs with faults.
     """
 
     stage: Stage
+    cluster: ExitStack
     waiting: deque[Workload]
     patterns: Collection[str]
     processes: int
@@ -147,10 +153,19 @@ class _Campaign:
 
     def runs(self) -> Generator[tuple[Perturbed, Outcome | Death]]:
         """Execute the runs with faults, and yield their results in the order of completion."""
+        plans = self._plans()
+        for first in plans:
+            yield from self._runs_of(filter(None, takewhile(bool, chain((first,), plans))))
+            if self.prepared and monotonic() >= self.deadline:
+                return
+
+    def _runs_of(
+        self, plans: Iterable[tuple[_Prepared, Perturbed]]
+    ) -> Generator[tuple[Perturbed, Outcome | Death]]:
         begun: list[tuple[_Prepared, Perturbed]] = []
 
         def functions() -> Iterator[Callable[[], Trial]]:
-            for prepared, perturbed in self._plans():
+            for prepared, perturbed in plans:
                 if monotonic() >= self.deadline:
                     return
                 begun.append((prepared, perturbed))
@@ -169,26 +184,47 @@ class _Campaign:
                     self._note_failure(prepared, perturbed, trial)
                 yield perturbed, trial.outcome
 
-    def _plans(self) -> Iterator[tuple[_Prepared, Perturbed]]:
-        """Yield all plans by rank; a workload runs without faults when its first plan is due."""
+    def _plans(self) -> Iterator[tuple[_Prepared, Perturbed] | None]:
+        """Yield all plans by rank; a workload runs without faults when its first plan is due.
+
+        After None, all runs have to end, because their cluster is replaced.
+        """
         while self.waiting and (monotonic() < self.deadline or not self.prepared):
+            if not self._suits(self.waiting[0]):
+                yield None
             prepared = self._prepare(self.waiting.popleft())
             if prepared is not None:
                 yield from ((prepared, plan) for plan in prepared.plans if not plan.rank)
         for rank in tuple(Rank)[1:]:
             for prepared in self.prepared:
-                yield from ((prepared, plan) for plan in prepared.plans if plan.rank == rank)
+                plans = [(prepared, plan) for plan in prepared.plans if plan.rank == rank]
+                if plans and not self._suits(prepared.workload):
+                    yield None
+                    self._start(prepared.workload)
+                yield from plans
         for single in tuple(self.prepared) if "leaders" in self.patterns else ():
             double = _with_second_replica(single, self.stage.name)
             if double is not None and monotonic() < self.deadline:
+                yield None
                 prepared = self._prepare(double, replicas=True)
                 yield from ((prepared, plan) for plan in prepared.plans) if prepared else ()
+
+    def _suits(self, workload: Workload) -> bool:
+        return self.stage.environment.suits(workload.scenario, self.stage.seed)
+
+    def _start(self, workload: Workload) -> None:
+        """Replace the cluster, unless a workload begins as it did; no run may be under way."""
+        if not self._suits(workload):
+            self.cluster.close()
+            stage = started(workload.scenario, self.stage.name, self.stage.seed)
+            self.stage = self.cluster.enter_context(stage)
 
     def _prepare(self, workload: Workload, *, replicas: bool = False) -> _Prepared | None:
         """Run a workload without faults, and derive its plans; return None if it fails."""
         scenario = workload.scenario
         self.on_note(f"{scenario.name}: running without faults")
         try:
+            self._start(workload)
             trial, ends = self._without_faults(workload, replicas=replicas)
         except InvalidScenario as problem:
             if not (
@@ -203,7 +239,7 @@ class _Campaign:
             self._note_failure(prepared, _WITHOUT_FAULTS, trial)
             return None
         component = component_of(scenario, self.stage.name)
-        planner = Planner(scenario, component, trial.observed, workload.since_s)
+        planner = Planner(scenario, component, trial.observed, workload.since_s, workload.known)
         plans = planner.leader_plans() if replicas else planner.plans()
         prepared.plans = [plan for plan in plans if plan.pattern in self.patterns]
         writes = sum(write.at_s >= workload.since_s for write, _ in trial.observed.writes)
@@ -278,8 +314,9 @@ class _Campaign:
 
     def shrink(self) -> None:
         """Leave out the faults that findings do not need."""
-        for kind, (finding, _) in tuple(self.findings.items()):
-            if len(finding.perturbed.plan) > 1:
+        for kind, (finding, prepared) in tuple(self.findings.items()):
+            if len(finding.perturbed.plan) > 1 and monotonic() < self.deadline:
+                self._start(prepared.workload)
                 ddmin(finding.perturbed.plan.faults, partial(self._fails_with, kind))
 
     def _fails_with(self, kind: tuple[str, ...], faults: tuple[Fault, ...]) -> bool:
@@ -340,7 +377,7 @@ def _with_second_replica(prepared: _Prepared, name: str) -> Workload | None:
     double = attrs.evolve(
         scenario, programs=(*scenario.programs, second), workload=(*scenario.workload, *pods)
     )
-    return Workload(double, prepared.workload.since_s)
+    return Workload(double, prepared.workload.since_s, known=prepared.workload.known)
 
 
 def _log_tail(trial: Trial) -> str:

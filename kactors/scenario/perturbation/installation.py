@@ -261,7 +261,7 @@ class Installation:
         """Yield a class like the default one for each that the samples name."""
         for path, value in leaves_of(list(self.samples)):
             if (
-                path[-1] in {"storageClass", "storageClassName"}
+                str(path[-1]).lower().endswith(("storageclass", "storageclassname"))
                 and value
                 and isinstance(value, str)
             ):

@@ -80,6 +80,7 @@ class ObjectEvent:
         family: its name, or the prefix of its generated name.
         fields: the changed fields, such as ``spec.replicas``.
         write: the component's write that has caused it, if any.
+        details: for such a write, the whole paths of the changed fields; of new ones after a ``+``.
     """
 
     at_s: float
@@ -89,6 +90,7 @@ class ObjectEvent:
     effect: Effect
     fields: tuple[str, ...]
     write: Written | None
+    details: tuple[str, ...] = ()
 
     @property
     def is_custom(self) -> bool:
@@ -235,8 +237,12 @@ class Observation:
             if write is not None:
                 write = attrs.evolve(write, name="" if prefix else change.name)
             title, family = of_change(change), prefix or change.name
-            event = ObjectEvent(at_s, change.resource, title, family, effect, fields, write)
-            self._events.append(event)
+            details = _details_of("", change.before, change.after) if write and fields else ()
+            self._events.append(
+                ObjectEvent(
+                    at_s, change.resource, title, family, effect, fields, write, (*details,)
+                )
+            )
 
     def _cause_of(self, change: Change, fields: tuple[str, ...], at_s: float) -> Written | None:
         """Return the component's latest request that fits a change; others have had no effect."""
@@ -298,6 +304,16 @@ def _fields_of(change: Change) -> tuple[str, ...]:
         elif old != new:
             fields.append(part)
     return tuple(sorted(fields))
+
+
+def _details_of(path: str, old: Any, new: Any) -> Iterator[str]:
+    """Yield the paths at which nested maps differ; see `ObjectEvent.details`."""
+    if isinstance(new, dict) and isinstance(old or {}, dict):
+        for key in sorted({**(old or {}), **new}):
+            if key not in _BOOKKEEPING:
+                yield from _details_of(f"{path}.{key}", (old or {}).get(key), new.get(key))
+    elif (old or None) != (new or None):
+        yield f"{'' if old else '+'}{path[1:]}"
 
 
 def _lease_seconds(lock: Object) -> float:

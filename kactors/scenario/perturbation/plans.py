@@ -4,10 +4,11 @@ Source: Sieve (OSDI 2022), sections 3 and 4: unobserved states, stale states, in
 and informers of different kinds that are not in step, as in kubernetes#88097.
 """
 
+import re
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from enum import IntEnum
-from itertools import pairwise, zip_longest
+from itertools import pairwise
 from math import ceil
 from typing import Final
 
@@ -25,10 +26,11 @@ from kactors.scenario.perturbation.observation import ObjectEvent, Observed, Wri
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.aimed_faults import conflicts, late_caches, late_watches, written
 
-PATTERNS: Final = ("crash", "stale", "unseen", "reordered", "late", "conflict", "leaders")
+PATTERNS: Final = ("crash", "stale", "unseen", "reordered", "late", "slow", "conflict", "leaders")
 """A crash after a write; a new life that reads old caches; changes that it does not see; lists of
-one kind that come later than those of others; watches that are late from a write on; objects that
-another client has changed before each update; and a write of a replica that leads no more."""
+one kind that come later than those of others; watches that are late from a write on; a pause after
+a deletion; objects that another client has changed before each update; and a write of a replica
+that leads no more."""
 
 _AWAY_S: Final = 4.0
 #: So long that the apiservers have forgotten what a broken watch would have to go on from.
@@ -44,6 +46,7 @@ _STEP_S: Final = 0.5
 _RETURN_S: Final = 30.0
 #: Of equal writes, so many are perturbed: the first ones, and the last.
 _FIRST: Final = 2
+_DELETIONS: Final = ("deleted", "gone")
 
 
 class Rank(IntEnum):
@@ -78,12 +81,21 @@ class Perturbed:
 
 @attrs.frozen
 class _Moment:
-    """A write with its effect, and the effect of the next write of the same attempt."""
+    """A write with its effect, and the effects of the writes around it in the same attempt.
+
+    Attributes:
+        repeated: whether an equal write comes earlier, here or in another workload.
+        dismantling: whether the user has just deleted a resource.
+        usual_words: the words that all names of created objects have.
+    """
 
     write: Written
     event: ObjectEvent
+    former: ObjectEvent | None
     following: ObjectEvent | None
     repeated: bool
+    dismantling: bool
+    usual_words: frozenset[str]
 
     @property
     def rank(self) -> Rank:
@@ -91,11 +103,34 @@ class _Moment:
         event, following = self.event, self.following
         if following is None or self.repeated:
             return Rank.UNLIKELY if self.repeated else Rank.POSSIBLE
-        creations = event.effect == following.effect == "created"
-        # One check often guards several objects of a kind; a deletion removes what is checked.
-        if event.resource == following.resource if creations else event.effect == "deleted":
-            return Rank.LIKELIEST
-        return Rank.POSSIBLE if event.is_custom and following.is_custom else Rank.LIKELY
+        if event.effect == following.effect == "created":
+            # One check often guards several objects with similar names.
+            common = _words_of(event.family) & _words_of(following.family) - self.usual_words
+            likeliest = event.resource == following.resource and bool(common)
+        elif event.effect == "deleted":
+            # A deletion removes what is checked; but a finalizer repeats its work until the end.
+            likeliest = not self.dismantling
+        elif event.is_custom and following.is_custom:
+            # The second of two records of one action is often not written again.
+            fills = any(path.startswith("+status") for path in following.details)
+            acted = self.former is not None and not self.former.is_custom
+            return Rank.LIKELIEST if acted and fills else Rank.POSSIBLE
+        else:
+            # After a change, the next attempt finds nothing to do, and so nothing to record.
+            likeliest = event.effect == "changed" and following.is_custom
+        return Rank.LIKELIEST if likeliest else Rank.LIKELY
+
+
+def _words_of(name: str) -> frozenset[str]:
+    return frozenset(re.findall(r"[a-z]+", name))
+
+
+def _usual_words(events: Sequence[ObjectEvent]) -> frozenset[str]:
+    """Return the words that are in more than half of the names of created objects."""
+    names = [_words_of(event.family) for event in events if event.effect == "created"]
+    return frozenset(
+        word for name in names for word in name if 2 * sum(word in n for n in names) > len(names)
+    )
 
 
 @attrs.frozen
@@ -104,24 +139,29 @@ class Planner:
 
     Attributes:
         since_s: earlier moments are not perturbed, because another scenario has them, too.
+        known: the resources and names of objects whose creation another scenario has, too.
     """
 
     scenario: Scenario
     component: Component
     seen: Observed
     since_s: float = 0.0
+    known: frozenset[tuple[str, str]] = frozenset()
 
     def plans(self) -> list[Perturbed]:
         """Return the plans for one replica, the likeliest first."""
         moments = self._moments()
         firsts = [moment for moment in moments if not moment.repeated]
+        deletions = [moment for moment in firsts if moment.event.effect in _DELETIONS]
         updated = dict.fromkeys(
             moment.write.resource for moment in moments if moment.write.verb == "update"
         )
         plans = [
             *self._reverted_state_plans(moments),
             *self._unseen_steps(),
+            *map(self._pause_plan, deletions if self.component.sort != "built-in" else ()),
             *map(self._crash_plan, moments),
+            *self._unseen_pods(),
             *self._unseen_objects(),
             *map(self._stale_cache_plan, firsts),
             *map(self._reordered_list_plan, self.seen.resources if not self.since_s else ()),
@@ -144,6 +184,11 @@ class Planner:
         return sorted({*upgrades, *(step.at_s for step in self.scenario.script)})
 
     @property
+    def _change_times(self) -> list[float]:
+        """The times of the steps after the first objects have been applied."""
+        return self._step_times[0 if self.scenario.setup else 1 :]
+
+    @property
     def _back_s(self) -> float:
         """The time from a restart until the component is at work again."""
         return self.seen.lease_s + _START_S
@@ -152,28 +197,34 @@ class Planner:
         """Return the writes that differ in object, fields or step; of equal ones only a few."""
         steps = self._step_times
         writes = [pair for pair in self.seen.writes if pair[0].at_s >= self.since_s]
-        created_before = {
-            (event.resource, event.family)
-            for write, event in self.seen.writes
-            if write.at_s < self.since_s and event.effect == "created"
+        usual_words = _usual_words([event for _, event in writes])
+        dismantling = {
+            bisect_right(steps, event.at_s)
+            for event in self.seen.events
+            if event.is_custom and event.effect == "deleted" and event.write is None
         }
         if self.component.sort == "built-in":
             writes = [pair for pair in writes if pair[0].at_s < self.scenario.chaos_s]
         equal: dict[tuple[object, ...], list[_Moment]] = {}
-        for (write, event), later in zip_longest(writes, (pair[1] for pair in writes[1:])):
+        events = [None, *(event for _, event in writes), None]
+        for number, (write, event) in enumerate(writes):
             step = bisect_right(steps, write.at_s)
-            same_attempt = (
-                later is not None
-                and later.at_s - event.at_s <= _ATTEMPT_S
-                and bisect_right(steps, later.at_s) == step
+            former, following = (
+                other
+                if other
+                and abs(other.at_s - event.at_s) <= _ATTEMPT_S
+                and bisect_right(steps, other.at_s) == step
+                else None
+                for other in (events[number], events[number + 2])
             )
             key: tuple[object, ...] = (write.verb, write.resource)
             if self.component.sort != "built-in":
-                key += (event.family, event.fields, step)
+                key += (event.family, event.details, step, following and following.details)
             group = equal.setdefault(key, [])
-            again = event.effect == "created" and (event.resource, event.family) in created_before
+            again = event.effect == "created" and (event.resource, event.family) in self.known
             repeated = (again or bool(group)) and self.component.sort != "built-in"
-            group.append(_Moment(write, event, later if same_attempt else None, repeated))
+            context = (repeated, step in dismantling, usual_words)
+            group.append(_Moment(write, event, former, following, *context))
         chosen = [
             moment for group in equal.values() for moment in (*group[:_FIRST], *group[_FIRST:][-1:])
         ]
@@ -231,7 +282,7 @@ class Planner:
                     f"before {write}", rank, self._write_trigger(write), again[-1]
                 ):
                     yield attrs.evolve(plan, between=(event,))
-        for step_s in self._step_times[1:]:
+        for step_s in self._change_times:
             if step_s >= self.since_s:
                 start = At(round(max(0.0, step_s - 0.01), 3))
                 yield from self._old_cache_plans(
@@ -250,7 +301,7 @@ class Planner:
         wishes = dict.fromkeys(
             event.resource
             for event in self.seen.events
-            for step_s in self._step_times[1:]
+            for step_s in self._change_times
             if event.write is None and 0 <= event.at_s - step_s <= _STEP_S and event.is_custom
         )
         for resource in (*wishes, "*"):
@@ -271,6 +322,22 @@ class Planner:
                 )
                 away = self.component.away(At(start_s), round(end_s - start_s, 3))
                 yield self._plan("unseen", text, Rank.LIKELIEST, (start_s, end_s), away)
+
+    def _unseen_pods(self) -> Iterator[Perturbed]:
+        """Yield plans in which the next step comes before the component has seen new pods ready."""
+        if self.component.sort == "built-in":
+            return
+        for first_s, second_s in pairwise(self._step_times):
+            events = [event for event in self.seen.events if first_s <= event.at_s < second_s]
+            pods = [event for event in events if event.resource == "pods" and not event.write]
+            new = {event.title for event in events if event.effect == "created"}
+            last = {pod.title: pod.at_s for pod in pods if pod.title in new}
+            start_s = round(max(last.values(), default=0.0) - 0.5, 3)
+            noticed = any(event.write and event.at_s > start_s for event in events)
+            if start_s > first_s >= self.since_s and noticed:
+                text = f"does not see its last pod get ready before the step at {second_s:g} s"
+                away = self.component.away(At(start_s), round(second_s + 1 - start_s, 3))
+                yield self._plan("unseen", text, Rank.LIKELIEST, (start_s, second_s + 1), away)
 
     def _unseen_objects(self) -> Iterator[Perturbed]:
         """Yield plans in which the component misses a creation or deletion."""
@@ -316,6 +383,15 @@ class Planner:
         span = (write.at_s, write.at_s + _AWAY_S)
         plan = self._plan("late", f"watches are late after {write}", rank, span, late)
         return attrs.evolve(plan, between=(moment.event,))
+
+    def _pause_plan(self, moment: _Moment) -> Perturbed:
+        """Return the plan in which an attempt goes on when a deletion has had all its effects."""
+        write, event = moment.write, moment.event
+        pause = Pause(self.component.host, start=self._write_trigger(write), end=For(_AWAY_S))
+        rank = Rank.LIKELIEST if event.is_custom and event.effect == "gone" else Rank.UNLIKELY
+        span = (write.at_s, write.at_s + _AWAY_S)
+        plan = self._plan("slow", f"stands still after {write}", rank, span, pause)
+        return attrs.evolve(plan, between=(event,))
 
     def _conflict_plan(self, resource: str) -> Perturbed:
         text = f"another client changes {resource} right before each update"

@@ -1,7 +1,8 @@
 """Workloads that do to an operator's sample resources what its users do.
 
 Each workload is the text of a scenario file, so that a replay file can begin with it. Each ends
-with every part switched on, because a part that is off may rightly leave objects behind.
+with every part switched on, because a part that is off may rightly leave objects behind. Those
+that change a sample have its creation before time 0, so that their runs share it.
 """
 
 import re
@@ -15,10 +16,11 @@ import attrs
 
 from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object
+from kactors.cluster.cert_manager import GROUP
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario, load
 from kactors.scenario.perturbation.campaign import Workload
-from kactors.scenario.perturbation.installation import Installation, leaves_of
+from kactors.scenario.perturbation.installation import Installation, leaves_of, texts_in
 from kactors.scenario.perturbation.observation import Observed
 from kactors.scenario.script.steps import Apply, Delete, Patch, Step
 
@@ -34,12 +36,25 @@ _VOLUME: Final = re.compile(r"storage|size|capacity|(storage|volume|disk|data)(S
 #: A size as a plain number, whose unit is in the name.
 _VOLUME_UNITS: Final = re.compile(r"(size|storage|volume|disk)(Size|Request)?(Bytes|[MG]i?[Bb]?)")
 _QUANTITY: Final = re.compile(r"(\d+)([MGT]i?)")
+_DISRUPTIONS: Final = re.compile(r"max(Pods?)?Unavailable")
+_SETTINGS: Final = re.compile(r"(conf|configs?|configuration|properties|settings)$", re.IGNORECASE)
+#: A line of a configuration file that sets a number.
+_NUMBER_SETTING: Final = re.compile(
+    r"^[ \t]*[\w.-]+[ \t]*[=: ][ \t]*(\d{1,9})[ \t]*$", re.MULTILINE
+)
+#: The workloads that show more bugs come first.
+_ORDER: Final = (
+    "larger", "off-and-on", "down-and-up", "changed", "up-and-down", "down-up-and-down",
+    "down-to-zero", "on-off-and-on", "mirrored",
+)  # fmt: skip
 #: Parts of pods and claims that a resource passes on; their fields are not the operator's own.
 _PASSED_ON: Final = ("affinity", "containers", "emptyDir", "initContainers", "limits", "override")
 #: Names of fields that do not help to tell workloads apart.
 _FILLERS: Final = (0, "enabled", "persistentVolumeClaim", "requests", "resources", "spec")
+_CERTIFIED: Final = "cert-manager"
+_UPGRADE: Final = "upgrade"
 _COUNT_MAX: Final = 9
-_CREATE_S: Final = 1
+_FIRST_S: Final = 1
 #: The time between steps is that which the creation took, plus this, within the bounds.
 _MARGIN_S: Final = 6
 _GAP_S: Final = (10, 90)
@@ -59,7 +74,7 @@ SCENARIO = Scenario(
     workload=OPERATOR.objects,
     controllers=OPERATOR.controllers,
     programs=(OPERATOR.program({upgrade}),),
-    script=(
+{setup}    script=(
 {script}
     ),
     chaos_s={chaos_s},
@@ -119,10 +134,13 @@ class Samples:
         return [self._creation_workload(sample) for sample in self.installation.samples]
 
     def _creation_workload(self, sample: Object) -> Workload:
-        workload = self._workload(sample, "create", "is created", ())
+        workload = self._workload(sample, "create", "is created")
 
         def further(seen: Observed) -> list[Workload]:
-            return list(filter(self._is_wanted, self._follow_up_workloads(sample, seen)))
+            created = (event for _, event in seen.writes if event.effect == "created")
+            known = frozenset((event.resource, event.family) for event in created)
+            wanted = filter(self._is_wanted, self._follow_up_workloads(sample, seen))
+            return [attrs.evolve(later, known=known) for later in wanted]
 
         since_s = 0.0 if self._is_wanted(workload) else inf  # the others need its run in any case
         return Workload(workload.scenario, since_s, further, needs_writes=True)
@@ -131,17 +149,20 @@ class Samples:
         return not self.wanted or any(text in workload.scenario.name for text in self.wanted)
 
     def _follow_up_workloads(self, sample: Object, seen: Observed) -> Iterator[Workload]:
-        gap_s = min(max(ceil(seen.quiet_s) - _CREATE_S + _MARGIN_S, _GAP_S[0]), _GAP_S[1])
-        times = [_CREATE_S + gap_s * number for number in (1, 2, 3)]
+        if self._may_use_cert_manager():
+            yield self._workload(sample, _CERTIFIED, "is created where cert-manager is installed")
+        gap_s = min(max(ceil(seen.quiet_s) - _FIRST_S + _MARGIN_S, _GAP_S[0]), _GAP_S[1])
+        times = [_FIRST_S + gap_s * number for number in range(3)]
         kind = self.installation.resource_of(sample)
         target: dict[str, Any] = {"kind": kind, "namespace": namespace_of(sample)}
         again = (Delete(name_of(sample), at_s=times[0], **target), Apply(sample, at_s=times[1]))
-        yield self._workload(sample, "recreate", "is deleted and created again", again)
+        yield self._workload(sample, "recreate", "is deleted and created again", again, gap_s)
         if self.earlier:
-            upgrade = self._workload(sample, "upgrade", "outlives an upgrade", (), times[0])
-            yield attrs.evolve(upgrade, since_s=times[0])
+            yield self._workload(sample, _UPGRADE, "outlives an upgrade", (), gap_s)
         stored = next((obj for obj in seen.custom if _identity(obj) == _identity(sample)), sample)
-        for change in changes_of(stored):  # with the defaults of its definition
+        written = {path for path, _ in leaves_of(sample)}
+        # The defaults of the definition come last: many have no effect in this sample.
+        for change in sorted(changes_of(stored), key=lambda change: change.path not in written):
             pointer = "".join(f"/{_escape_pointer(key)}" for key in change.path)
             steps = [
                 Patch(
@@ -156,16 +177,26 @@ class Samples:
             field = ".".join(map(str, change.path))
             words = [str(key) for key in change.path[1:] if key not in _FILLERS]
             name = f"{'.'.join(words)}-{change.name}"
-            yield self._workload(sample, name, f"gets other values of {field}", steps)
+            yield self._workload(sample, name, f"gets other values of {field}", steps, gap_s)
+
+    def _may_use_cert_manager(self) -> bool:
+        """Return whether the operator has rights for cert-manager, which is not installed."""
+        rules = [obj.get("rules") for obj in self.installation.objects]
+        return not self.installation.controllers and GROUP in texts_in(rules)
 
     def _workload(
-        self, sample: Object, name: str, does: str, steps: Sequence[Step], upgrade_at_s: int = 0
+        self, sample: Object, name: str, does: str, steps: Sequence[Step] = (), setup_s: int = 0
     ) -> Workload:
-        """Return a workload that creates a sample with those it names, and takes further steps."""
+        """Return a workload that creates a sample with those it names, and takes further steps.
+
+        Args:
+            setup_s: the time that the creation gets before time 0; 0 if it is the first step.
+        """
+        cert_manager, upgrades = self.cert_manager or name == _CERTIFIED, name == _UPGRADE
         name = stem = f"{name_of(sample)}-{name}"
         while name in self.loaded:  # samples often have the same name
             name = f"{stem}-{sum(other.startswith(stem) for other in self.loaded) + 1}"
-        script = [f"Apply(SAMPLES, at_s={_CREATE_S})"]
+        script = [] if setup_s else [f"Apply(SAMPLES, at_s={_FIRST_S})"]
         script += [
             f"Apply(SAMPLES[-1], at_s={step.at_s})" if isinstance(step, Apply) else repr(step)
             for step in steps
@@ -173,16 +204,17 @@ class Samples:
         installation = [repr(self.command), repr(self.paths), repr(self.deployment)]
         source = _SOURCE.format(
             summary=f"{kind_of(sample)} {name_of(sample)} {does}.",
-            installation=", ".join(installation) + (", cert_manager=True" * self.cert_manager),
+            installation=", ".join(installation) + (", cert_manager=True" * cert_manager),
             samples=pformat(self.installation.with_named(sample), sort_dicts=False, width=100),
             name=name,
             topology=self._topology(),
-            upgrade=f"{self.earlier!r}, upgrade_at_s={upgrade_at_s}" if upgrade_at_s else "",
+            upgrade=f"{self.earlier!r}, upgrade_at_s={_FIRST_S}" if upgrades else "",
+            setup=f"    setup=SAMPLES,\n    setup_s={setup_s},\n" if setup_s else "",
             script="\n".join(f"        {line}," for line in script),
-            chaos_s=max(_CREATE_S, upgrade_at_s, *(step.at_s for step in steps)) + 1,
+            chaos_s=max((step.at_s for step in steps), default=_FIRST_S) + 1,
         )
         self.loaded[name] = load(Path(f"{name}.py"), self.images, source)
-        return Workload(self.loaded[name].scenario, steps[0].at_s if steps else 0.0)
+        return Workload(self.loaded[name].scenario, _FIRST_S if setup_s else 0.0)
 
     def _topology(self) -> str:
         """Return the topology's arguments: the same for all, so that they share their start."""
@@ -200,7 +232,7 @@ class Samples:
 
 def changes_of(resource: Object) -> list[_Change]:
     """Return the changes that users make to a resource, judging by the names of its fields."""
-    volumes, switches, counts, images = (list[_Change]() for _ in range(4))
+    changes: list[_Change] = []
     off: list[FieldPath] = []
     for path, value in leaves_of(resource.get("spec"), ("spec",)):
         key = str(path[-1])
@@ -211,31 +243,40 @@ def changes_of(resource: Object) -> list[_Change]:
         parts_off = [part for part in off if path[: len(part)] == part]
         if isinstance(value, bool) and _SWITCH.fullmatch(key) and parts_off in ([], [path[:-1]]):
             on = not key.startswith("disable")
-            if key == "enabled" or not parts_off:
-                values = (not on, on) if value == on else (on, not on, on)
-                switches.append(_Change("off-and-on", path, values))
-        elif parts_off:
-            continue
-        elif _is_count(path, value):
-            counts.append(_Change("up-and-down", path, (value + 2, value + 1)))
-            if value > 1:
-                counts.append(_Change("down-and-up", path, (value - 1, value)))
-        elif isinstance(value, list) and key in _MEMBERS and len(value) > 1:
-            counts.append(_Change("down-and-up", path, (value[:-1], value)))
-        elif (
-            isinstance(value, str)
-            and _VOLUME.fullmatch(key)
-            and (size := _QUANTITY.fullmatch(value))
-        ):
-            volumes.append(_Change("larger", path, (f"{2 * int(size[1])}{size[2]}",)))
-        elif type(value) is int and value > 0 and _VOLUME_UNITS.fullmatch(key):
-            volumes.append(_Change("larger", path, (2 * value,)))
-        elif isinstance(value, str) and value and key.lower().endswith("image") and len(path) == 2:
-            # Another registry, because operators read versions from tags.
-            images.append(
-                _Change("changed", path, (f"mirror.example.com/{value.rpartition('/')[2]}",))
-            )
-    return [*volumes, *switches, *counts, *images]
+            if value == on and (key == "enabled" or not parts_off):
+                changes.append(_Change("off-and-on", path, (not on, on)))
+            elif key == "enabled" or not parts_off:
+                changes.append(_Change("on-off-and-on", path, (on, not on, on)))
+        elif not parts_off:
+            changes += (_Change(name, path, values) for name, values in _other_values(path, value))
+    return sorted(changes, key=lambda change: _ORDER.index(change.name))
+
+
+def _other_values(path: FieldPath, value: Any) -> Iterator[tuple[str, tuple[Any, ...]]]:
+    """Yield the name and the values of each workload for a field that is no switch."""
+    key = str(path[-1])
+    if _is_count(path, value):
+        yield "up-and-down", (value + 2, value + 1)
+        if value > 1:
+            yield "down-and-up", (value - 1, value)
+            yield "down-to-zero", (value - 1, 0)
+    elif isinstance(value, list) and key in _MEMBERS and len(value) > 1:
+        yield "down-and-up", (value[:-1], value)
+        yield "down-up-and-down", (value[:-1], value, value[:-1])
+    elif type(value) is int and _DISRUPTIONS.fullmatch(key):
+        yield "changed", (value + 1,)
+    elif type(value) is int and value > 0 and _VOLUME_UNITS.fullmatch(key):
+        yield "larger", (2 * value,)
+    elif not (isinstance(value, str) and value):
+        return
+    elif _VOLUME.fullmatch(key) and (size := _QUANTITY.fullmatch(value)):
+        yield "larger", (f"{2 * int(size[1])}{size[2]}",)
+    elif key.lower().endswith("image") and len(path) == 2:
+        # Another registry, because operators read versions from tags.
+        yield "mirrored", (f"mirror.example.com/{value.rpartition('/')[2]}",)
+    elif _SETTINGS.search(key) and (setting := _NUMBER_SETTING.search(value)):
+        start, end = setting.span(1)
+        yield "changed", (f"{value[:start]}{int(setting[1]) + 1}{value[end:]}",)
 
 
 def _is_count(path: FieldPath, value: object) -> bool:

@@ -62,9 +62,6 @@ class Stage:
             references: the ends without faults; None if this run is the first of them.
         """
         environment = self.environment
-        if not environment.suits(scenario, self.seed):
-            with started(scenario, self.name, self.seed) as stage:
-                return stage.run(scenario, references)
         oracle = environment.oracles[-1]
         assert isinstance(oracle, SameEnd), oracle
         oracle.references = references

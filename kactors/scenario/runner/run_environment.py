@@ -50,6 +50,7 @@ from kactors.scenario.runner.timeline import HostSpans, Sampler, Timeline
 from kactors.scenario.runner.view import ScenarioClock, View
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.administrator import Administrator
+from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.connections import FailedConnections
 from kactors.scenario.why.overload import REMEDIES, overload_causes
 from kactors.scenario.why.pods import Explanation, explain, pods_named
@@ -242,7 +243,9 @@ class RunEnvironment:
             for change in records.history("pods", namespace, name)
             for container in (all_containers(change.after) if change.after else ())
         }
-        return tuple(sorted(name for name in names if images.find(name) is not None))
+        return tuple(
+            sorted(name for name in names if (image := images.find(name)) and not image.stand_in)
+        )
 
     def target(self) -> FaultTarget:
         """Return the world as the target of faults."""
@@ -259,6 +262,7 @@ class RunEnvironment:
             beginning_of(seed) == self.beginning
             and scenario.topology == mine.topology
             and scenario.workload == mine.workload
+            and (scenario.setup, scenario.setup_s) == (mine.setup, mine.setup_s)
             and scenario.controllers == mine.controllers
             and scenario.plugins == mine.plugins
             and scenario.programs == mine.programs
@@ -279,8 +283,8 @@ class RunEnvironment:
     def _come_up(self) -> None:
         """Apply the workload when all nodes are ready, so that pods are distributed."""
         scenario = self.scenario
-        held, waiting = 0, list[Awaited]()
-        for _ in range(round(scenario.come_up_s)):
+        held, waiting, setup, begins_s = 0, list[Awaited](), scenario.setup, 0.0
+        for _ in range(round(scenario.come_up_s + scenario.setup_s * bool(setup))):
             view = self.second()
             if scenario.topology.replaced:
                 self.cluster.check_programs()
@@ -299,7 +303,10 @@ class RunEnvironment:
             ]
             waiting += [Awaited("programs", text) for text in self.programs.waiting]
             held = held + 1 if not waiting and not self.admin.pending else 0
-            if held >= _UP_HELD_S:
+            if held >= _UP_HELD_S and setup:
+                self.admin.start([Apply(setup, at_s=0.0)])
+                held, setup, begins_s = 0, (), self.world.time + scenario.setup_s
+            elif held >= _UP_HELD_S and self.world.time >= begins_s:
                 self._begin_scenario_time()
                 self.is_up = True
                 return

@@ -2,6 +2,7 @@
 
 * ``by-name``: the finalizer deletes the Secret by its name alone.
 * ``one-check``: it makes five Secrets, and one check guards the third and the fourth.
+* ``goes-on``: after the finalizer, it makes the Secret again if that has gone with its owner.
 * ``elect``: it works only while it holds a Lease.
 * ``old``: the version before the label ``version``.
 """
@@ -67,16 +68,22 @@ def reconcile(database: Any) -> None:
     """Give a Database its Secrets and its ConfigMap."""
     metadata = database["metadata"]
     name = metadata["name"]
+    owner = {"apiVersion": "example.com/v1", "kind": "Database", "name": name}
+    owned = {"name": name, "ownerReferences": [{**owner, "uid": metadata["uid"]}]}
     if "deletionTimestamp" in metadata:
+        began_s = time.monotonic()
         if "by-name" in sys.argv:
             print("deleting the password of", name)
             call("DELETE", f"{CORE}/secrets/{name}")
         change = {"resourceVersion": metadata["resourceVersion"], "finalizers": None}
         call("PATCH", f"{DATABASES}/{name}", {"metadata": change})
+        if "goes-on" in sys.argv and time.monotonic() - began_s > 1:  # until then it is cached
+            ensure("secrets", name, metadata=owned)
         return
     if "finalizers" not in metadata:
         call("PATCH", f"{DATABASES}/{name}", {"metadata": {"finalizers": ["example.com/data"]}})
-    secret = ensure("secrets", name, stringData={"password": secrets.token_hex()})
+    more = {"metadata": owned} if "goes-on" in sys.argv else {}
+    secret = ensure("secrets", name, stringData={"password": secrets.token_hex()}, **more)
     if "one-check" in sys.argv:
         ensure("secrets", f"{name}-users")
         if not call("GET", f"{CORE}/secrets/{name}-tls"):

@@ -61,6 +61,15 @@ def test_the_past_comes_back_to_an_operator_that_runs_as_its_deployment_says() -
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("deploy")
+def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
+    _, result = perturbed("goes-on", "--pattern=slow", "--workload=recreate")
+
+    (failure,) = result["failures"]
+    assert "Secret db was made again after the last finalizer" in failure["text"]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("deploy")
 def test_a_second_replica_takes_over_from_a_leader_that_stands_still() -> None:
     done, result = perturbed("elect", "--pattern=leaders", "--workload=db-create")
 

@@ -23,6 +23,8 @@ def test_changes_follow_from_the_names_of_fields() -> None:
         "resources": {"limits": {"storage": "1Gi"}},
         "nodes": [{"id": 1}, {"id": 2}],
         "port": 3,
+        "maxUnavailable": 1,
+        "extraConfig": "name = db\nthreads = 9\n",
     }
     changes = [(".".join(map(str, one.path[1:])), one.values) for one in changes_of({"spec": spec})]
 
@@ -30,11 +32,15 @@ def test_changes_follow_from_the_names_of_fields() -> None:
         ("volume.storage", ("6Gi",)),
         ("volume.sizeGb", (10,)),
         ("volume.storageRequestBytes", (200,)),
-        ("replsets.0.arbiter.enabled", (True, False, True)),
         ("sharding.enabled", (False, True)),
-        ("replsets.0.size", (5, 4)),
         ("replsets.0.size", (2, 3)),
         ("nodes", ([{"id": 1}], [{"id": 1}, {"id": 2}])),
+        ("maxUnavailable", (2,)),
+        ("extraConfig", ("name = db\nthreads = 10\n",)),
+        ("replsets.0.size", (5, 4)),
+        ("nodes", ([{"id": 1}], [{"id": 1}, {"id": 2}], [{"id": 1}])),
+        ("replsets.0.size", (2, 0)),
+        ("replsets.0.arbiter.enabled", (True, False, True)),
         ("image", ("mirror.example.com/db:4.4",)),
     ]
 
