@@ -6,15 +6,8 @@ Source: kubernetes pkg/apis/certificates/helpers.go (ParseCSR).
 import base64
 import binascii
 import re
-from base64 import b64decode
 from collections.abc import Callable, Sequence
-from typing import Final
-
-from cryptography import x509
-from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
-from cryptography.hazmat.primitives.asymmetric import ec, rsa
-from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
-from cryptography.hazmat.primitives.hashes import SHA1
+from typing import TYPE_CHECKING, Final
 
 from kactors.api.field_errors import (
     NULL,
@@ -32,6 +25,9 @@ from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import LABEL_SELECTOR, validate_label_selector
 from kactors.errors import KactorsError
+
+if TYPE_CHECKING:
+    from cryptography import x509
 
 _GROUP = "rbac.authorization.k8s.io"
 
@@ -241,6 +237,8 @@ def _certificate_fault(certificate: str) -> str:
     """Return the error in an issued certificate; empty if there is none."""
     if not certificate:
         return ""
+    from cryptography import x509
+
     blocks = _BLOCK.findall(base64.b64decode(certificate).decode("latin-1"))
     if not blocks:
         return "must contain at least one CERTIFICATE PEM block"
@@ -312,14 +310,17 @@ class MalformedCertificateRequest(KactorsError, ValueError):
     """``spec.request`` is not a certificate request signed with its own key."""
 
 
-def parse_certificate_request(signing: Object) -> x509.CertificateSigningRequest:
+def parse_certificate_request(signing: Object) -> "x509.CertificateSigningRequest":
     """Return the request in a CertificateSigningRequest.
 
     Raises:
         MalformedCertificateRequest: the request is malformed, or was signed with another key.
     """
+    from cryptography import x509  # its import takes longer than that of all validation
+    from cryptography.exceptions import UnsupportedAlgorithm
+
     try:
-        text = b64decode(field(signing, "spec", "request", default=""))
+        text = base64.b64decode(field(signing, "spec", "request", default=""))
     except (binascii.Error, ValueError):
         text = b""
     if not text.lstrip().startswith(_BEGIN):
@@ -336,8 +337,13 @@ def parse_certificate_request(signing: Object) -> x509.CertificateSigningRequest
     return request
 
 
-def _is_signature_valid(request: x509.CertificateSigningRequest) -> bool:
+def _is_signature_valid(request: "x509.CertificateSigningRequest") -> bool:
     """Return whether a request is signed with its own key; SHA-1 is allowed, as in Go."""
+    from cryptography.exceptions import InvalidSignature
+    from cryptography.hazmat.primitives.asymmetric import ec, rsa
+    from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
+    from cryptography.hazmat.primitives.hashes import SHA1
+
     key = request.public_key()
     if not isinstance(request.signature_hash_algorithm, SHA1):
         return request.is_signature_valid
