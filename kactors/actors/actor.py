@@ -50,11 +50,11 @@ class Actor:
 
     @property
     def host(self) -> Host:
-        """The host on which it lives: clock, disk, chance."""
+        """The actor's host, with its clock, disk and random streams."""
         return self.life.system.host
 
     def random(self, *key: str | int) -> Random:
-        """Return this life's stream of chance under ``key``, from its beginning."""
+        """Return a new random stream for ``key``, specific to this life of the actor."""
         return self.host.random("actor", self.name, self.life.number, *key)
 
     # -- to be overridden ---------------------------------------------------------------
@@ -142,7 +142,7 @@ class Actor:
         return self.life.after(seconds, function, *args)
 
     def stop(self) -> None:
-        """End this life in order: no message after the present one is handled.
+        """Stop the actor gracefully: no message after the present one is handled.
 
         The supervisor decides whether the actor is restarted.
         """
@@ -162,11 +162,11 @@ class Actor:
         return self.life.spawn(factory, name, policy=policy)
 
     def stop_child(self, name: str) -> bool:
-        """End a child in order and for good; return whether it was there."""
+        """Stop a child gracefully and permanently; return whether it existed."""
         return self.life.system.stop(f"{self.name}/{name}")
 
     def watch(self, target: Address) -> None:
-        """Have `on_down` called once when ``target`` ends or becomes unreachable."""
+        """Arrange one call of `on_down` when ``target`` ends or becomes unreachable."""
         self.life.watch(target)
 
     def unwatch(self, target: Address) -> None:

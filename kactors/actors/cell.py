@@ -36,7 +36,7 @@ class CellState(Enum):
 
 
 class Cell:
-    """Runs the lives of one actor.
+    """Runs one actor, and restarts it according to its policy.
 
     Attributes:
         handlers: the handlers of the present life by message type; None while it does not run.
@@ -74,13 +74,13 @@ class Cell:
 
     @property
     def actor(self) -> Actor | None:
-        """The instance of the present life."""
+        """The actor's present instance."""
         return None if self.life is None else self.life.actor
 
     # -- life after life ----------------------------------------------------------------
 
     async def supervise(self) -> None:
-        """Run life after life, according to the restart policy.
+        """Run the actor, and restart it according to the restart policy.
 
         Raises:
             GaveUpError: the actor failed more often than its policy tolerates.
@@ -113,7 +113,7 @@ class Cell:
         return not self._dismissed and self.policy.restart.after(failed=failed)
 
     async def _live(self) -> Exception | None:
-        """Run one life; return what it failed with, or None if it has stopped."""
+        """Run the actor once; return its exception, or None if it has stopped."""
         self.lives += 1
         self.system.life_begins(self)
         reason = "stopped"
@@ -147,7 +147,7 @@ class Cell:
         return f"failed: {self.last_failure}"
 
     def begin_running(self) -> None:
-        """Take messages: `Actor.on_start` has returned."""
+        """Start accepting messages, after `Actor.on_start` has returned."""
         life = self.life
         assert life is not None, f"{self!r} runs without a life"
         if life.mailbox.closed:
@@ -159,12 +159,12 @@ class Cell:
             self.system.receiver.deliver_early(envelope, since_ns)
 
     def end_running(self) -> None:
-        """Take no further messages."""
+        """Stop accepting messages."""
         self.handlers = None
         self.state = CellState.ENDING
 
     def dismiss(self) -> None:
-        """End the present life in order, without a restart, whatever the policy."""
+        """Stop the actor gracefully and without a restart, whatever the policy."""
         self._dismissed = True
         if self._backoff is not None:
             self._backoff.cancel()
@@ -172,7 +172,7 @@ class Cell:
             self.life.dismiss()
 
     def kill(self, reason: str) -> bool:
-        """Make the present life fail at once, as if it had raised; return whether there is one."""
+        """Make the actor fail at once, as if it had raised; return whether it was running."""
         if self.life is None:
             return False
         self.life.fail(KilledError(reason))
@@ -181,7 +181,7 @@ class Cell:
     # -- messages that come too soon ----------------------------------------------------
 
     def postpone(self, envelope: Envelope) -> str:
-        """Keep what arrives while the actor starts; return why it cannot be kept."""
+        """Buffer a message that arrives while the actor starts; return why that is impossible."""
         if self.state is not CellState.STARTING:
             return str(self.state.value)
         if len(self._early) >= EARLY_MAX:
@@ -197,7 +197,7 @@ class Cell:
     # -- callbacks for the end of a life ------------------------------------------------
 
     def on_end_of_life(self, watcher: Callable[[str], object]) -> None:
-        """Call ``told(reason)`` once when the present life ends."""
+        """Call ``watcher(reason)`` once when the actor's present life ends."""
         self._watchers[watcher] = None
 
     def forget_watcher(self, watcher: Callable[[str], object]) -> None:

@@ -73,7 +73,7 @@ class BoundHandler(ABC):
 
     @abstractmethod
     def take(self, message: object, envelope: Envelope, peer: Peer | None, /) -> None:
-        """Take a message that has arrived; never waits, never raises.
+        """Accept a message that has arrived; never waits, never raises.
 
         Args:
             message: the decoded message.
@@ -125,7 +125,7 @@ class PlainRequests(BoundHandler):
     __slots__ = ()
 
     def take(self, message: object, envelope: Envelope, _peer: Peer | None, /) -> None:
-        """Call the handler, and answer with its result or with what it raises."""
+        """Call the handler, and reply with its result or its exception."""
         life = self._life
         call = life.call
         if self._admit is not None and not self.admitted(message, envelope):

@@ -11,7 +11,7 @@ TEXT_MAX: Final = 1000
 
 
 class ActorError(KactorsError):
-    """Base of what the actor layer raises; never raised itself."""
+    """Base of the errors of actors; never raised itself."""
 
 
 class HandlerError(ActorError):

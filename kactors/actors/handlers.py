@@ -34,7 +34,7 @@ class HandlerKind(Enum):
 
     @property
     def answers_with(self) -> "HandlerKind":
-        """The kind as seen from outside, where an answer that comes later is one like others."""
+        """The handler's kind for callers, to whom a deferred reply is an ordinary one."""
         return HandlerKind.SERVES if self is HandlerKind.SERVES_LATER else self
 
 

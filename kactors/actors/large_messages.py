@@ -75,13 +75,13 @@ class EventPart:
 
 
 def parts_of(payload: bytes) -> Iterator[bytes]:
-    """Cut what is too large into pieces."""
+    """Split an oversized payload into parts."""
     for start in range(0, len(payload), PART_BYTES):
         yield payload[start : start + PART_BYTES]
 
 
 class LargeAnswers:
-    """The large answers of one life of a host that wait to be fetched.
+    """The large replies of a host that wait to be fetched.
 
     Args:
         start_soon: runs a task as long as the host's actors live.
@@ -131,7 +131,7 @@ class LargeAnswers:
         self._payloads.pop(key, None)
 
     def take(self, host: str, incarnation: int, number: int) -> bytes:
-        """Hand over the answer to a request, once.
+        """Remove and return the stored reply to a request.
 
         Raises:
             AnswerGoneError: the answer was discarded, or never existed.

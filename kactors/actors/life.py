@@ -148,7 +148,7 @@ class Life:
             self.nursery.cancel_scope.cancel("the actor was stopped while it started")
 
     def fail(self, error: Exception) -> None:
-        """End with ``error``, as if a task of this life had raised it; the first one counts."""
+        """Fail with ``error``, as if a task of the actor had raised it; the first error counts."""
 
         async def raise_it() -> None:
             raise error
@@ -162,7 +162,7 @@ class Life:
     # -- incoming messages --------------------------------------------------------------
 
     def take_answer(self, take: Callable[[Any], None], answer: object) -> None:
-        """Give an answer to a function of the actor; thrown away once this life has ended."""
+        """Pass a reply to a callback of the actor; drop it if this life has ended."""
         if self._nursery is None:
             return
         try:
@@ -171,7 +171,7 @@ class Life:
             self.fail(error)
 
     def queue(self, bound: Message, message: object, envelope: Envelope) -> None:
-        """Let a one-way message wait for its turn."""
+        """Append a one-way message to the mailbox."""
         dropped = self.mailbox.put((bound, message, envelope.source))
         if dropped is not None:
             tag = tag_of(type(dropped[1]))
@@ -249,11 +249,11 @@ class Life:
         return reason
 
     def received(self) -> dict[str, int]:
-        """Count the messages that this life was given, by tag."""
+        """Return the numbers of messages that this life has received, by tag."""
         return {tag_of(kind): bound.received for kind, bound in self.bound.items()}
 
     def waiting_at(self) -> tuple[str, ...]:
-        """Return the places where the tasks of this life wait, one line each."""
+        """Return the source lines at which this life's tasks are suspended."""
         return () if self._nursery is None else self.runtime.waiting(self._nursery)
 
 

@@ -89,7 +89,7 @@ class Mailbox(Generic[T]):
         return dropped
 
     def close(self) -> None:
-        """Let `take` return None from now on, whatever still waits."""
+        """Make `take` return None from now on, even if messages are queued."""
         self.closed = True
         self._wake_reader()
 

@@ -47,10 +47,10 @@ _FAILURE: Final = Kind.FAILURE  # looked up once: it costs more than comparing
 
 
 class _Waiting(Protocol):
-    """Takes the envelope with an answer; a `Waiter` is one."""
+    """A receiver of the envelope with a reply, such as a `Waiter`."""
 
     def wake(self, value: Envelope | None, /) -> bool:
-        """Take the envelope; return whether an answer was still expected."""
+        """Accept the envelope; return whether a reply was still expected."""
         ...
 
 
@@ -218,7 +218,7 @@ class Outgoing:
         message: Request[AnswerT],
         take: Callable[[AnswerT | Exception], None],
     ) -> int:
-        """Do as `request_later`, but pass the message unencoded if ``target`` is on this host.
+        """Work like `request_later`, but pass the message unencoded if ``target`` is local.
 
         Then nothing is encoded. If that is not possible, the request is sent as usual.
         """
@@ -252,7 +252,7 @@ class Outgoing:
     def open_stream(
         self, source: Address, target: Address, message: StreamRequest[EventT]
     ) -> StreamReader[EventT]:
-        """Make the reading end of a stream; the stream is requested when it is entered.
+        """Create the reading end of a stream; the stream is requested when it is entered.
 
         Raises:
             MessageTooLargeError: the request does not fit into an envelope.
@@ -265,7 +265,7 @@ class Outgoing:
             raise _too_large_error(target, type(message), problem) from problem
 
     def on_life_over(self, host: str, waiting: Set[int]) -> None:
-        """Fail the requests to a host whose life is over, but for those that still wait to leave.
+        """Fail the requests to a host that has gone down, except those not sent yet.
 
         Otherwise they would wait until their deadlines.
         """
@@ -276,7 +276,7 @@ class Outgoing:
 
 
 class _Later:
-    """Gives an answer to a function, once; a large one when ``fetch`` has it."""
+    """Passes a reply to a callback, once; a large reply after it was fetched."""
 
     __slots__ = ("_fetch", "_number", "_pending", "_take")
 

@@ -7,7 +7,7 @@ from kactors.runtime import CancelScope
 
 
 class Peer:
-    """One life of another host.
+    """One incarnation of another host.
 
     Attributes:
         seen: the numbers of its requests.
@@ -26,7 +26,7 @@ class Peer:
 
 
 class Peers:
-    """The present lives of the known hosts; earlier ones are forgotten.
+    """The present incarnations of the known hosts; earlier ones are forgotten.
 
     Args:
         on_new_life: called with the host and the incarnation at the first message after a restart.
@@ -45,7 +45,7 @@ class Peers:
         return sum(len(peer.serving) + len(peer.early) for peer in self._peers.values())
 
     def find(self, host: str, incarnation: int) -> Peer | None:
-        """Return a host's life; None if a later one is known.
+        """Return an incarnation of a host; None if a later one is known.
 
         The first message of a new life of a host cancels the work for its earlier life, whose
         requesters no longer exist.
@@ -66,7 +66,7 @@ GENERATION: Final = 4096
 
 
 class Deduplicator:
-    """The numbers seen lately from one life of one host.
+    """The recent message numbers of one incarnation of one host.
 
     The numbers of one sender's life rise, but the network may reorder them. The latest few thousand
     are remembered, in two generations: when the new one is full, the old one is forgotten, and

@@ -22,7 +22,7 @@ AnswerT = TypeVar("AnswerT")
 
 
 class PendingReply(Generic[AnswerT]):
-    """Takes the answer to one request; see `kactors.actors.handlers.serves_later`.
+    """The handle for a deferred reply; see `kactors.actors.handlers.serves_later`.
 
     Only the first answer or refusal counts; later ones are ignored, and so is one after the end of
     the actor's life. If that life ends first, the request fails. The answer to a cancelled request,
@@ -76,7 +76,7 @@ class PendingReply(Generic[AnswerT]):
                 life.fail(error)
 
     def stop(self) -> None:
-        """Answer with the error that the actor's life has ended."""
+        """Reply with the error that the actor has stopped."""
         self._send_failure(encode_stopped(self._life.address))
 
     def _send_failure(self, payload: bytes) -> None:
@@ -89,7 +89,7 @@ class PendingReply(Generic[AnswerT]):
 
 
 class DirectReply(PendingReply[Any]):
-    """Takes the answer to a request that was not encoded; see `PendingReply`.
+    """The handle for the reply to an unencoded request; see `PendingReply`.
 
     It is also the object on which the requester waits for that answer.
 
@@ -130,7 +130,7 @@ class DirectReply(PendingReply[Any]):
         """None, because the request was not encoded."""
 
     def answer(self, answer: object) -> None:
-        """Give the answer to the requester, without encoding it."""
+        """Pass the reply to the requester, without encoding it."""
         life = self._life
         if life.owed.pop(self, self) is None:
             life.serving -= 1
@@ -138,7 +138,7 @@ class DirectReply(PendingReply[Any]):
                 self._take(answer)
 
     def refuse(self, error: Exception) -> None:
-        """Hand over an error; one that was not made to travel is a failure of the actor as well."""
+        """Reply with an error; an undeclared error also makes the actor fail."""
         life = self._life
         if self not in life.owed:
             return
@@ -149,18 +149,18 @@ class DirectReply(PendingReply[Any]):
             life.fail(error)
 
     def stop(self) -> None:
-        """Answer with the error that the actor's life has ended."""
+        """Reply with the error that the actor has stopped."""
         self.answer(ActorStoppedError(str(self._life.address)))
 
     def wake(self, answer: Envelope | None, /) -> bool:
-        """Take an error that did not come from the serving actor."""
+        """Accept an error that did not come from the serving actor."""
         if answer is not None:
             self.answer(decode(answer[8]))
         return answer is not None
 
 
 def encode_failure(address: Address, error: Exception) -> tuple[bytes, bool]:
-    """Encode an error of a handler of ``address``; return also whether it was made to travel."""
+    """Encode a handler's error; also return whether it is declared for the wire."""
     if travels(error):
         try:
             return encode(error), True
@@ -170,5 +170,5 @@ def encode_failure(address: Address, error: Exception) -> tuple[bytes, bool]:
 
 
 def encode_stopped(address: Address) -> bytes:
-    """Encode the answer to requests that the end of a life has interrupted."""
+    """Encode the reply to requests that were interrupted because the actor stopped."""
     return encode(ActorStoppedError(str(address)))

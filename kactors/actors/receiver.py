@@ -36,7 +36,7 @@ _HANDLES, _SERVES, _LEAVE = HandlerKind.HANDLES, HandlerKind.SERVES, Kind.STREAM
 
 
 class Receiver:
-    """Takes the envelopes of the transport, for the actors of one system.
+    """Dispatches the transport's envelopes to the actors of one system.
 
     Attributes:
         peers: the requests of other hosts.
@@ -61,7 +61,7 @@ class Receiver:
         }
 
     def deliver(self, envelope: Envelope) -> None:
-        """Take one envelope; never waits, never raises."""
+        """Dispatch one envelope; never waits, never raises."""
         meant = envelope[4]
         if meant and meant != self._incarnation:
             self._dead_letters.add_envelope("for an earlier life", envelope)

@@ -35,7 +35,7 @@ class HostRequester:
         return self._system.ref(target).open_stream(message)
 
     def random(self, *key: str | int) -> Random:
-        """Return the stream of chance under ``key``, from its beginning."""
+        """Return a new random stream for ``key``."""
         return self._system.host.random("asker", self._name, *key)
 
 
@@ -53,5 +53,5 @@ class Requester(Protocol):
         ...
 
     def random(self, *key: str | int) -> Random:
-        """Return a stream of chance of its own."""
+        """Return a random stream that is specific to this requester."""
         ...

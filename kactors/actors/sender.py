@@ -31,7 +31,7 @@ _new = tuple.__new__
 
 
 class Sender:
-    """Gives envelopes to the transport, or to the host itself.
+    """Passes envelopes to the transport, or delivers them locally.
 
     Args:
         host: the host's name.
@@ -69,12 +69,12 @@ class Sender:
         self._deliver: Deliver | None = None
 
     def silence(self) -> None:
-        """End all sending: this life of the host is over."""
+        """Stop all sending, because the host has gone down."""
         self.silent = True
         self.put = _discard
 
     def drop(self, reason: str, target: Address, tag: str) -> None:
-        """Note a message that cannot be sent."""
+        """Record a message that cannot be sent."""
         self._dead_letters.add(reason, target, tag)
 
     def send(self, source: Address, target: Address, payload: bytes) -> None:
@@ -126,11 +126,11 @@ class Sender:
         self._send_reply(_REPLY, request, self.encode_answer(request, answer))
 
     def reply_encoded(self, request: Envelope, payload: bytes) -> None:
-        """Answer a request with what is encoded already."""
+        """Reply to a request with an encoded payload."""
         self._send_reply(_REPLY, request, payload)
 
     def fail(self, request: Envelope, payload: bytes) -> None:
-        """Answer a request, or the asking for a stream, with an encoded error."""
+        """Reply to a request, or to the opening of a stream, with an encoded error."""
         self._send_reply(_FAILURE if request[0] == _REQUEST else _STREAM_BREAK, request, payload)
 
     def _send_reply(self, kind: Kind, request: Envelope, payload: bytes) -> None:
@@ -199,7 +199,7 @@ KEPT: Final = 100
 
 
 class DeadLetters:
-    """Counts what could not be handed over on one host.
+    """Counts the undeliverable messages of one host.
 
     Attributes:
         counts: the number of dead letters by reason.
@@ -222,7 +222,7 @@ class DeadLetters:
             )
 
     def add_envelope(self, reason: str, envelope: Envelope) -> None:
-        """Note a message as it has arrived."""
+        """Record an undeliverable envelope."""
         self.add(reason, envelope.target, _describe_message(envelope))
 
 

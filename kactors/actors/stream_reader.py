@@ -149,7 +149,7 @@ class StreamReader(Generic[EventT]):
         return self._take_event()
 
     def move_deadline(self, seconds: float) -> None:
-        """Let a running `receive_within` end after ``seconds`` from now."""
+        """Move the deadline of a running `receive_within` to ``seconds`` from now."""
         if self._waiting is not None:
             self._waiting.move_deadline(seconds)
 
@@ -217,7 +217,7 @@ class StreamReader(Generic[EventT]):
     # -- messages of the server ---------------------------------------------------------
 
     def on_envelope(self, envelope: Envelope) -> None:
-        """Take a message of the server."""
+        """Handle a message of the server."""
         kind, _, incarnation, _, _, _, number, _, payload = envelope
         pinged = self._on_answer is not None
         self._note_writer_alive(incarnation)
@@ -237,7 +237,7 @@ class StreamReader(Generic[EventT]):
             self._on_progress()
 
     def on_heartbeat(self, incarnation: int, number: int) -> int | None:
-        """Take a heartbeat for several streams; return the grant that answers it, if one does."""
+        """Handle a heartbeat for several streams; return the grant that answers it, if any."""
         self._note_writer_alive(incarnation)
         return self._next_grant() if self._announce(number) else None
 
@@ -254,7 +254,7 @@ class StreamReader(Generic[EventT]):
             on_answer()
 
     def _announce(self, number: int) -> bool:
-        """Take the number of events that were sent; return whether all of them are here."""
+        """Record the number of events that were sent; return whether all have arrived."""
         self._announced = max(self._announced, number)
         if self._received < self._announced:
             self._ask_again()
@@ -262,7 +262,7 @@ class StreamReader(Generic[EventT]):
         return True
 
     def on_life_over(self, host: str, last: int, what: str) -> None:
-        """Break the stream if ``host`` served it in a life that is over."""
+        """Break the stream if an ended incarnation of ``host`` served it."""
         if host == self.target.host and 0 < self._incarnation <= last:
             self._fail_as_broken(f"the server's host {what}")
 

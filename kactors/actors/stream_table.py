@@ -38,7 +38,7 @@ _MOMENT: Final = 1e-6
 
 
 class StreamTable:
-    """Routes what arrives to the ends of streams, and keeps their timers going.
+    """Routes envelopes to the ends of streams, and runs their timers.
 
     Args:
         emit: sends (kind, source, target, target's incarnation, id, number, payload).
@@ -80,7 +80,7 @@ class StreamTable:
     def stream_reader(
         self, number: int, source: Address, target: Address, request: StreamRequest[Any]
     ) -> StreamReader[Any]:
-        """Make the reading end of a stream."""
+        """Create the reading end of a stream."""
         return StreamReader(self, number, source, target, request)
 
     def stream_writer(
@@ -127,7 +127,7 @@ class StreamTable:
     # -- incoming messages --------------------------------------------------------------
 
     def deliver(self, envelope: Envelope) -> None:
-        """Hand an envelope of a stream to its end."""
+        """Pass an envelope of a stream to its reader or writer."""
         kind, source, _, _, _, stream, _, _, _ = envelope
         if kind not in FROM_SERVER:
             self._on_reader_envelope(envelope)
@@ -142,7 +142,7 @@ class StreamTable:
             self.refuse(envelope)
 
     def _on_heartbeats(self, envelope: Envelope) -> None:
-        """Take the heartbeats of several streams, and answer them with one message."""
+        """Handle the heartbeats of several streams, and answer them with one message."""
         grants = []
         for number, sent in numbers_in(envelope):
             stream_reader = self._readers.get(number)
@@ -179,7 +179,7 @@ class StreamTable:
             stream_writer.on_break("the reader has left")
 
     def _on_credits(self, envelope: Envelope) -> None:
-        """Take the grants of several streams."""
+        """Handle the grants of several streams."""
         host, incarnation = envelope.source.host, envelope.source_incarnation
         for stream, granted in numbers_in(envelope):
             stream_writer = self._writers.get((host, incarnation, stream))
@@ -200,7 +200,7 @@ class StreamTable:
                 self._send_reply(Kind.STREAM_BREAK, envelope)
 
     def refuse_for_earlier_life(self, envelope: Envelope) -> None:
-        """Reply that the stream has ended, because its life on this host is over.
+        """Reply that the stream has ended, because this host has restarted.
 
         Each life of a reader numbers its streams and requests from the beginning, so an answer with
         the number of an earlier life's stream could be mistaken for that of a present one. So the
@@ -220,11 +220,11 @@ class StreamTable:
         )
 
     def on_new_life(self, host: str, incarnation: int) -> None:
-        """Break the streams to and from a host's earlier lives, after a message of a later one."""
+        """Break the streams of a host's earlier incarnations, after a message of a later one."""
         self._end_streams_of_host(host, incarnation - 1, "has restarted")
 
     def on_life_over(self, host: str, incarnation: int) -> None:
-        """Break the streams to and from a life of a host, and earlier ones: it is over."""
+        """Break the streams of an ended incarnation of a host, and of earlier ones."""
         self._end_streams_of_host(host, incarnation, "is gone")
 
     def _end_streams_of_host(self, host: str, last: int, change: str) -> None:
@@ -268,7 +268,7 @@ class StreamTable:
             self._timer.move_deadline(min(self._retry_at, self._round_at) - now)
 
     def _round(self, now: float) -> None:
-        """Look after all ends once, and send the heartbeats that are due.
+        """Check all readers and writers once, and send the heartbeats that are due.
 
         One heartbeat contains those of all streams between the same two actors, which keeps them in
         step.

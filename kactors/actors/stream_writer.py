@@ -80,7 +80,7 @@ class StreamTiming:
 
 
 class StreamKey(NamedTuple):
-    """The key of a stream on its serving host: the reader's host, its life, the stream's number."""
+    """A stream's key on its serving host: the reader's host and incarnation, and a number."""
 
     host: str
     incarnation: int
@@ -88,7 +88,7 @@ class StreamKey(NamedTuple):
 
 
 class StreamWriter(Generic[EventT]):
-    """Takes the events of one stream; given to the handler that serves it.
+    """The sending end of one stream, passed to the handler that serves it.
 
     Attributes:
         reader: the address of the actor that requested it.
@@ -267,7 +267,7 @@ class StreamWriter(Generic[EventT]):
     # -- messages of the reader ---------------------------------------------------------
 
     def on_credit(self, granted: int) -> None:
-        """Take a grant, which also confirms all events that are more than a window older."""
+        """Handle a grant, which also confirms all events that are more than a window older."""
         consumed = granted - self._window
         confirmed = consumed - self._sent + len(self._unconfirmed_events)
         if confirmed > 0:

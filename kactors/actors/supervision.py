@@ -51,7 +51,7 @@ DOUBLINGS_MAX: Final = 60
 
 
 class Restart(Enum):
-    """After which ends of its life an actor is started again."""
+    """The conditions under which an actor is restarted."""
 
     PERMANENT = "permanent"
     """After every end, also when it has stopped by itself."""
@@ -63,7 +63,7 @@ class Restart(Enum):
     """Never; its failure is noted and goes no further."""
 
     def after(self, *, failed: bool) -> bool:
-        """Return whether a life that ended so is followed by another."""
+        """Return whether an actor that has ended in this way is restarted."""
         return self is Restart.PERMANENT or (self is Restart.TRANSIENT and failed)
 
 
@@ -92,7 +92,7 @@ class RestartPolicy:
 
 
 class RestartHistory:
-    """The recent restarts of one actor, and what they allow."""
+    """The recent restarts of one actor, which decide its next back-off."""
 
     def __init__(self, policy: RestartPolicy, random: Random) -> None:
         self._policy = policy
@@ -100,7 +100,7 @@ class RestartHistory:
         self._times: list[float] = []  # at most as many as the policy allows
 
     def note(self, now: float) -> float | None:
-        """Note an end at ``now``; return the pause before the restart, or None to give up.
+        """Record an end at ``now``; return the pause before the restart, or None to give up.
 
         Args:
             now: seconds of the host's monotonic clock.

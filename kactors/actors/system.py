@@ -111,7 +111,7 @@ class System:
 
     @property
     def silent(self) -> bool:
-        """True if sending has ended: this life of the host is over."""
+        """True if sending has stopped, because the host has gone down."""
         return self.sender.silent
 
     def now(self) -> float:
@@ -151,7 +151,7 @@ class System:
             self.streams.close("this host's actors were stopped")
 
     def _life_is_over(self, host: str, incarnation: int, waiting: Set[int]) -> None:
-        """End the requests to a life of another host that the transport has found to be over."""
+        """Fail the requests to an incarnation of another host that has ended."""
         self.streams.on_life_over(host, incarnation)
         self.outgoing.on_life_over(host, waiting)
 
@@ -173,7 +173,7 @@ class System:
             self._nursery = None
 
     def silence(self) -> None:
-        """End all sending: this life of the host is over."""
+        """Stop all sending, because the host has gone down."""
         self.sender.silence()
 
     def start(
@@ -212,7 +212,7 @@ class System:
             self._nursery.start_soon(async_fn, *args, name=name)
 
     def _find_server(self, target: Address, kind: type) -> LaterRequests | None:
-        """Return what takes requests of a type without their bytes, if such an actor runs here."""
+        """Return the local handler for unencoded requests of a type, if its actor is running."""
         if not self.sender.is_direct(target):
             return None
         cell = self.cells.get(target[1])
@@ -222,26 +222,26 @@ class System:
         return bound if type(bound) is LaterRequests else None
 
     def stop(self, name: str) -> bool:
-        """End an actor in order and for good; return whether it was there."""
+        """Stop an actor gracefully and permanently; return whether it existed."""
         cell = self.cells.get(name)
         if cell is not None:
             cell.dismiss()
         return cell is not None
 
     def kill(self, name: str, reason: str) -> bool:
-        """Make an actor fail; return whether it was there, and alive."""
+        """Make an actor fail; return whether it was running."""
         cell = self.cells.get(name)
         return cell is not None and cell.kill(reason)
 
     def forget(self, cell: Cell) -> None:
-        """Record that an actor will have no further life."""
+        """Remove an actor that will not be restarted."""
         name = cell.address.name
         if self.cells.get(name) is cell:
             del self.cells[name]
             self._lives[name] = cell.lives
 
     def note(self, cell: Cell, what: str, reason: str = "") -> None:
-        """Record an event in an actor's life."""
+        """Record an event of an actor in the trace."""
         if self._recorder is not None:
             name = cell.address.name
             self._recorder.record(self.host, name, what, life=cell.lives, reason=reason)
@@ -269,7 +269,7 @@ class System:
         return statistics["sent"] + statistics["received"]
 
     def counts(self) -> tuple[dict[str, int], dict[str, int]]:
-        """Return how many messages were sent and received, by tag."""
+        """Return the numbers of sent and received messages, by tag."""
         sent = {tag_of(kind): count for kind, count in self.outgoing.sent.items()}
         received = self._received.copy()
         for cell in self.cells.values():
@@ -278,13 +278,13 @@ class System:
         return sent, dict(received)
 
     def life_begins(self, cell: Cell) -> None:
-        """Take note of a life's beginning."""
+        """Record that an actor has started."""
         self.note(cell, "start")
         if self._on_life is not None:
             self._on_life("start", cell.address)
 
     def life_ends(self, cell: Cell, life: Life | None, reason: str) -> None:
-        """Take note of a life's end; after a crash of the host there is no such call."""
+        """Record that an actor has ended; not called after a crash of the host."""
         if self.silent:
             return
         if life is not None:
@@ -338,7 +338,7 @@ async def _end_of_life(cell: Cell) -> str:
 
 
 def report(system: System) -> SystemReport:
-    """Describe a system: what its actors wait for, its queues, its counts."""
+    """Describe a system: its actors' suspension points, its queues and its counters."""
     sent, received = system.counts()
     return SystemReport(
         host=system.host.name,

@@ -30,7 +30,7 @@ class Injectable(Protocol[InjectorT_co]):
     """Faults that can happen to a world."""
 
     def injected_into(self, world: World, /) -> InjectorT_co:
-        """Begin; return what applies and counts them."""
+        """Start the faults; return their injector."""
         ...
 
 
@@ -132,7 +132,7 @@ class World:
         return self.simulation.seed
 
     def reseed(self, seed: int) -> None:
-        """Let everything from now on follow from another seed.
+        """Change the seed for everything from now on.
 
         So several runs can share a beginning, which is executed once, and differ from here on.
         Links, disks, the order of simultaneous events and all later lives of actors use the random
@@ -190,7 +190,7 @@ class World:
         self.close()
 
     def inject(self, faults: Injectable[InjectorT_co]) -> InjectorT_co:
-        """Let faults happen, at times that count from now; return what applies and counts them.
+        """Inject faults, with times relative to now; return their injector.
 
         Args:
             faults: a `kactors.faults.FaultPlan`, or one fault.
@@ -198,7 +198,7 @@ class World:
         return faults.injected_into(self)
 
     def run_for(self, seconds: float) -> None:
-        """Let ``seconds`` of true time pass."""
+        """Run for ``seconds`` of true time."""
         with probing(self.probes):
             self.simulation.run_for(seconds)
 

@@ -43,7 +43,7 @@ class Machine(Host, Protocol):
         ...
 
     def crash(self) -> None:
-        """Lose all memory, and what the disk has not synced."""
+        """Crash the host: discard its memory and its unsynced writes."""
         ...
 
     def restart(self) -> None:
@@ -55,17 +55,17 @@ class Machine(Host, Protocol):
         ...
 
     def resume(self) -> None:
-        """Let the host go on."""
+        """Resume the paused host."""
         ...
 
     def set_drift(self, drift_ppm: int) -> None:
-        """Let the clock run fast or slow from now on."""
+        """Set the drift of the host's clock."""
         ...
 
 
 @attrs.frozen
 class Deployment:
-    """An actor that each life of a host begins with."""
+    """An actor that is started whenever its host starts."""
 
     factory: Callable[[], Actor]
     name: str
@@ -111,13 +111,13 @@ class WorldHost:
     def deploy(
         self, factory: Callable[[], Actor], name: str, *, policy: RestartPolicy | None = None
     ) -> None:
-        """Run an actor from now on, and again in each later life of the host."""
+        """Start an actor now, and again after each restart of the host."""
         self._deployments.append(Deployment(factory, name, policy))
         if self.machine.up and self.system.running:
             self.system.start(factory, name, policy=policy)
 
     def undeploy(self, name: str) -> None:
-        """Stop an actor in order, and do not start it in later lives of the host."""
+        """Stop an actor gracefully, and do not start it after restarts of the host."""
         self._deployments = [other for other in self._deployments if other.name != name]
         if self.machine.up:
             self.system.stop(name)
@@ -155,7 +155,7 @@ PROGRAM_POLICY: Final = RestartPolicy(intensity=1_000_000, backoff_max=10.0)
 
 
 class ProgramActor(Actor):
-    """Runs a program as long as it lives; killing the actor kills the program."""
+    """An actor that runs a program; killing the actor kills the program."""
 
     def __init__(self, program: Program | NativeProgram) -> None:
         self._program = program

@@ -121,7 +121,7 @@ def decode_request(body: bytes) -> Object:
 
 
 def decode_patch(body: bytes, limits: Limits = DEFAULT_LIMITS) -> Any:
-    """Return what a client sent as a patch: an object, or a list of operations.
+    """Decode a client's patch: an object, or a list of operations.
 
     Raises:
         BadRequest: the bytes are no value, or too many, or too deep.

@@ -141,7 +141,7 @@ class NotFound(_OfResource):
 
 
 class AlreadyExists(_OfResource):
-    """409: an object of this name is there already."""
+    """409: an object of this name exists already."""
 
     code, reason = 409, "AlreadyExists"
 

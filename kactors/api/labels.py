@@ -269,7 +269,7 @@ class Requirement:
         return number > bound if self.operator == "gt" else number < bound
 
     def faults(self, path: str = "") -> list[FieldError]:
-        """Return what is wrong with the requirement itself.
+        """Return the errors in the requirement itself.
 
         Source: ``NewRequirement``.
         """

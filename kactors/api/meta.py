@@ -39,7 +39,7 @@ def namespace_of(obj: Object) -> str:
 
 
 def key_of(obj: Object) -> str:
-    """Return ``namespace/name``, or ``name`` without a namespace: what work queues hold."""
+    """Return ``namespace/name``, or ``name`` without a namespace, as work queues use it."""
     metadata = obj.get("metadata") or _NOTHING
     namespace = metadata.get("namespace")
     name: str = metadata.get("name") or ""

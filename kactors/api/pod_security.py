@@ -58,7 +58,7 @@ class _Pod(NamedTuple):
         ]
 
     def setters(self, is_bad: Callable[[Object], bool]) -> str:
-        """Return who has a forbidden security context: ``pod and container "a"``; empty if none."""
+        """Name the parts with a forbidden security context, such as ``pod and container "a"``."""
         setters = ["pod"] if is_bad(_security_context(self.spec)) else []
         if names := self.holders(is_bad):
             setters.append(_list("container", names))

@@ -269,7 +269,7 @@ def set_scale(obj: Object, scale: Object, paths: Sequence[str] = ()) -> None:
 
 
 def validate_scale(scale: Object) -> list[FieldError]:
-    """Return what is wrong with a ``Scale``."""
+    """Return the errors in a ``Scale``."""
     replicas = field(scale, "spec", "replicas", default=0)
     if replicas >= 0:
         return []

@@ -126,7 +126,7 @@ class Strategy:
             drop_disabled_fields(field(obj, *self.pod_spec, default={}), None)
 
     def validate(self, obj: Object) -> list[FieldError]:
-        """Return what is wrong with a new object, metadata included."""
+        """Return the errors in a new object, metadata included."""
         unchecked = self.rules.name is None
         errors = [*([] if unchecked else self._validate_meta(obj)), *self.validate_object(obj)]
         if errors:
@@ -137,7 +137,7 @@ class Strategy:
         return [invalid("metadata.name", name, fault) for fault in is_path_segment_name(name)]
 
     def validate_object(self, obj: Object) -> list[FieldError]:
-        """Return what is wrong with an object beside its metadata."""
+        """Return the errors in an object beside its metadata."""
         return self.rules.create(obj)
 
     def early_warnings(self, obj: Object) -> list[str]:
@@ -178,12 +178,12 @@ class Strategy:
         new.setdefault("metadata", {})["generation"] = before + 1 if changed else before
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        """Return what is wrong with a change of an object."""
+        """Return the errors in a change of an object."""
         errors = self.validate_meta_update(new, old, self.rules.rechecked)
         return errors + self.validate_object_update(new, old)
 
     def validate_object_update(self, new: Object, old: Object) -> list[FieldError]:
-        """Return what is wrong with a change beside that of the metadata."""
+        """Return the errors in a change beside that of the metadata."""
         update = self.rules.update
         return self.validate_object(new) if update is None else update(new, old)
 
@@ -197,12 +197,12 @@ class Strategy:
                 _take(new.setdefault("metadata", {}), old.get("metadata") or {}, name)
 
     def validate_status_update(self, new: Object, old: Object) -> list[FieldError]:
-        """Return what is wrong with a change of the status."""
+        """Return the errors in a change of the status."""
         errors = self.validate_meta_update(new, old, self.rules.status_rechecked)
         return errors + self.validate_status(new, old)
 
     def validate_status(self, new: Object, old: Object) -> list[FieldError]:
-        """Return what is wrong with the status itself, or with its change."""
+        """Return the errors in the status itself, or with its change."""
         status = self.rules.status
         return [] if status is None else status(new, old)
 
@@ -211,7 +211,7 @@ class Strategy:
         raise NotImplementedError(f"{type(self).__name__} has no rules for {name}")
 
     def validate_subresource_update(self, name: str, new: Object, old: Object) -> list[FieldError]:
-        """Return what is wrong with a change by a subresource."""
+        """Return the errors in a change by a subresource."""
         raise NotImplementedError(f"{type(self).__name__} has no rules for {name}")
 
     def set_times(self, new: Object, old: Object, now: str) -> None:
@@ -244,7 +244,7 @@ class Strategy:
     def validate_meta_update(
         self, new: Object, old: Object, rechecked: tuple[str, ...]
     ) -> list[FieldError]:
-        """Return what is wrong with changed metadata; some errors are repeated, as upstream's."""
+        """Return the errors in changed metadata; some errors are repeated, as upstream's."""
         changed = validate_object_meta_update(new, old)
         errors = [*self._common_meta(new), *changed]
         for part in rechecked:
@@ -259,7 +259,7 @@ class Strategy:
         return validate_standard_finalizers(meta, "metadata")
 
     def _common_meta(self, obj: Object) -> list[FieldError]:
-        """Return what is wrong with the metadata of an existing object."""
+        """Return the errors in the metadata of an existing object."""
         return validate_object_meta(obj, is_path_segment_name, namespaced=self.namespaced)
 
 

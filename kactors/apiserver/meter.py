@@ -51,7 +51,7 @@ class _Totals(NamedTuple):
 
 
 class Meter:
-    """Charges the requests, watches and caches of one life of a replica.
+    """Charges the CPU time and memory of one replica's requests, watches and caches.
 
     Args:
         process: the replica's process.
@@ -85,7 +85,7 @@ class Meter:
     # -- the life of the process -----------------------------------------------------------
 
     async def start(self) -> None:
-        """Take the time of a restart, if the previous life was killed for lack of memory.
+        """Charge the time of a restart, if the replica was killed for lack of memory.
 
         Other starts take no time: faults of hosts say themselves how long a server is down.
         """
@@ -97,7 +97,7 @@ class Meter:
             await self.process.work(costs.START, "the API server's start")
 
     async def fill_caches(self) -> None:
-        """Take the time and the memory to fill the watch caches."""
+        """Charge the time and the memory for filling the watch caches."""
         if self.process.limited:
             pods = self._measure_caches() / costs.CACHED_POD_BYTES
             await self.process.work(pods * costs.SCAN_QUORUM, "the API server's start")
@@ -137,14 +137,14 @@ class Meter:
         return client in self._connected or not self.process.limited
 
     async def connect(self, client: Address) -> None:
-        """Take the time of a client's TLS handshake."""
+        """Charge the time of a client's TLS handshake."""
         await self.process.work(costs.HANDSHAKE, "TLS handshakes")
         self._connected.add(client)
 
     async def receive(
         self, user: User, resource: Resource, request: ApiRequest, count: int = 1
     ) -> None:
-        """Take the time to decode, admit and store ``count`` requests; not that of lists."""
+        """Charge the time to decode, admit and store ``count`` requests, except lists."""
         verb = request.verb
         if verb == "list" or not self.process.limited:
             return
@@ -158,7 +158,7 @@ class Meter:
     async def respond(
         self, user: User, resource: Resource, request: ApiRequest, response: ApiResponse
     ) -> ApiResponse:
-        """Take the further time that a large object costs; return the response."""
+        """Charge the additional time for a large object; return the response."""
         excess = len(response.body) - _LARGE_BYTES
         if excess > 0 and self.process.limited:
             per_byte = costs.WRITE_BYTE if resource.structure is None else costs.WRITE_CUSTOM_BYTE

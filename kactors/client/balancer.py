@@ -83,7 +83,7 @@ class Listener(Protocol):
         ...
 
     def wake(self) -> None:
-        """Read `ReplicaLiveness.deadline` anew."""
+        """Read `ReplicaLiveness.deadline` again, because it has changed."""
         ...
 
     def cut(self) -> None:
@@ -141,7 +141,7 @@ class ReplicaLiveness:
             self._send_probe()
 
     def answered(self, now: float) -> None:
-        """Note the answer to a ping, which spares the `look` at the end of its time."""
+        """Record the reply to a ping, so that no `look` is needed at its deadline."""
         if self._listeners:
             self._asked_at, self._deadline = None, now + self._ping
 
@@ -237,14 +237,14 @@ class Attempt:
         return self._replica.silent_in(current_time(), self._silence)
 
     def answered(self) -> None:
-        """Note that the replica has answered, with success or not."""
+        """Record that the replica has replied, successfully or not."""
         replica = self._replica
         replica.pending.pop(self.number, None)
         replica.heard()
         replica.failures = 0
 
     def failed(self) -> None:
-        """Note that the replica cannot serve, or has not answered: use others from now on."""
+        """Record that the replica has failed or not replied, so that others are used."""
         self.abandoned()
         replica = self._replica
         if replica.suspect_since is None or self.sent_at > replica.suspect_since:
@@ -253,14 +253,14 @@ class Attempt:
         replica.liveness.doubt()
 
     def given_up(self) -> None:
-        """Note that the request was cancelled; if that took too long the replica has failed."""
+        """Record that the request was cancelled; a long wait counts as a failure."""
         if self.silent_in <= MOMENT:
             self.failed()
         else:
             self.abandoned()
 
     def abandoned(self) -> None:
-        """Note that the answer is not needed: neither a success nor a failure."""
+        """Record that the reply is not needed: neither a success nor a failure."""
         self._replica.pending.pop(self.number, None)
 
 
@@ -277,7 +277,7 @@ class Probe:
 
 
 class Balancer:
-    """Keeps the health of each replica; see the module for how it chooses.
+    """Tracks the health of replicas, and chooses one; see the module.
 
     Args:
         replicas: the addresses of the replicas, at least one.

@@ -87,7 +87,7 @@ class Binder:
 
 
 def _judged(refusal: ApiError | None, binding: Object) -> _Problem:
-    """Return what a refusal among others means, as `kactors.client.session` does for one alone."""
+    """Convert the refusal of one binding in a batch, as `kactors.client.session` would."""
     if refusal is None:
         return None
     message = f"the binding of {namespace_of(binding)}/{name_of(binding)}: {refusal}"

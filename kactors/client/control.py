@@ -79,11 +79,11 @@ class ControllerExpectations:
         self._expectations[key] = _Expectation(additions, deletions, current_time())
 
     def expect_creations(self, key: str, count: int) -> None:
-        """Expect so many creations, whatever was expected before."""
+        """Set the number of expected creations, replacing earlier expectations."""
         self.set_expectations(key, count, 0)
 
     def expect_deletions(self, key: str, count: int) -> None:
-        """Expect so many deletions, whatever was expected before."""
+        """Set the number of expected deletions, replacing earlier expectations."""
         self.set_expectations(key, 0, count)
 
     def raise_expectations(self, key: str, additions: int, deletions: int) -> None:
@@ -288,7 +288,7 @@ class PodControl:
         raise unknown
 
     async def delete_pod(self, pod: Object, owner: Object) -> bool:
-        """Delete one pod by its uid; return whether it was there. Raises: as `create_pod`."""
+        """Delete one pod by its uid; return whether it existed. Raises: as `create_pod`."""
         name, namespace = name_of(pod), namespace_of(pod)
         options = {"preconditions": {"uid": uid_of(pod)}}
         for number in range(1, TRIES_MAX + 1):

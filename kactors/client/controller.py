@@ -220,7 +220,7 @@ class Controller(Actor):
     def follows(
         self, resource: GroupVersionResource | str, handler: ResourceEventHandler
     ) -> SharedInformer:
-        """Give each change of a resource to an event handler, and wait for the resource's cache."""
+        """Pass each change of a resource to an event handler, and wait for its cache."""
         informer = self.informers.informer(resource)
         self._observed.append(informer)
         self.listen(informer, handler)

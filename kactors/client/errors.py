@@ -7,7 +7,7 @@ from kactors.errors import KactorsError
 
 
 class ClientError(KactorsError):
-    """Base of what the client layer raises; never raised itself."""
+    """Base of the errors of clients; never raised itself."""
 
 
 class OutcomeUnknown(ClientError):

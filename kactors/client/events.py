@@ -92,7 +92,7 @@ class EventCorrelator:
         self._spam: _LruCache[tuple[Any, ...], BucketRateLimiter] = _LruCache(CACHE_ENTRIES)
 
     def correlate(self, event: Object) -> Correlated | None:
-        """Return what to write for an event; ``None`` if it is to be dropped."""
+        """Return the event or patch to write; None if the event is to be dropped."""
         subject = _subject(event)
         event, key = self._aggregate(event, subject)
         result = self._observe(event, key)
@@ -246,7 +246,7 @@ class EventRecorder:
                 self.unwritten -= count
 
     def _next(self, waiting: deque[Object]) -> list[Correlated]:
-        """Take the events that can be written together: new ones of one namespace, or any one."""
+        """Remove the next batch of events: new ones of one namespace, or a single other one."""
         batch: list[Correlated] = []
         namespace = namespace_of(waiting[0])
         while waiting and len(batch) < TOGETHER_MAX and namespace_of(waiting[0]) == namespace:
@@ -282,7 +282,7 @@ class EventRecorder:
         }
 
     async def _write_together(self, events: list[Correlated]) -> list[Correlated]:
-        """Write the new ones among events by one request; return what is left to be written."""
+        """Create the new events with one request; return those that remain to be written."""
         new = [queued for queued in events if queued.patch is None]
         try:
             refusals = await self._events.create_all([queued.event for queued in new])

@@ -61,7 +61,7 @@ class Indexer:
         return key in self._objects
 
     def __iter__(self) -> Iterator[str]:
-        """Iterate over the keys as they are now, whatever happens meanwhile."""
+        """Iterate over a snapshot of the keys."""
         return iter(tuple(self._objects))
 
     def add_index(self, name: str, function: IndexFunction) -> None:

@@ -181,7 +181,7 @@ class SharedInformer:
             self._registrations.remove(registration)
 
     async def run(self) -> NoReturn:
-        """Keep the copy up to date until cancelled."""
+        """Keep the cache up to date until cancelled."""
         async with open_nursery() as nursery:
             nursery.start_soon(self._resync, name="resync")
             await self._reflector.run()
@@ -224,7 +224,7 @@ class SharedInformer:
             registration.handler.on_add(obj, is_in_initial_list=initial)
 
     def _remove(self, key: str, final: Object | None = None) -> None:
-        """Remove an object, if it is there.
+        """Remove an object, if it exists.
 
         Args:
             final: the last state; ``None`` if the deletion was not observed.
@@ -270,7 +270,7 @@ class StartTask(Protocol):
 
 
 class SharedInformerFactory:
-    """Makes informers, starts them, and hands out those that are there already.
+    """Creates and starts informers, and shares existing ones.
 
     Args:
         client: reads and watches the objects.

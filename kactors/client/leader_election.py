@@ -296,7 +296,7 @@ class LeaderElector:
         }
 
     def _observe(self, lease: Object) -> None:
-        """Take note of the Lease, and of the time if it has changed."""
+        """Store the Lease, with the present time if it has changed."""
         before = self._observed
         if before is None or before.get("spec") != lease.get("spec"):
             self._observed_at = current_time()

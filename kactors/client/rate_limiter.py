@@ -15,10 +15,10 @@ AnyItemT_contra = TypeVar("AnyItemT_contra", bound=Hashable, contravariant=True)
 
 
 class RateLimiter(Protocol[AnyItemT_contra]):
-    """Says when an item may be worked on once more."""
+    """Decides when an item may be retried."""
 
     def when(self, item: AnyItemT_contra) -> float:
-        """Return how many seconds the item has to wait; counts as one more failure."""
+        """Return the seconds that the item has to wait, and count a failure."""
         ...
 
     def forget(self, item: AnyItemT_contra) -> None:
@@ -81,14 +81,14 @@ class BucketRateLimiter:
         self._last = now
 
     def when(self, item: object) -> float:
-        """Take a token, also one that is yet to come; return the seconds until it is there."""
+        """Reserve a token; return the seconds until it is available."""
         del item
         self._refill_tokens()
         self._tokens -= 1.0
         return max(0.0, -self._tokens / self._qps)
 
     def try_accept(self) -> bool:
-        """Take a token if one is there; return whether it was."""
+        """Take a token if one is available; return whether it was."""
         self._refill_tokens()
         if self._tokens < 1.0:
             return False
@@ -141,7 +141,7 @@ def default_controller_rate_limiter(
 
 @attrs.define
 class Backoff:
-    """Doubles from ``first`` to ``longest`` seconds; each pause is stretched by chance.
+    """A pause that doubles from ``first`` to ``longest`` seconds, with random jitter.
 
     Args:
         random: a stream of chance of its own.
@@ -172,5 +172,5 @@ class Backoff:
         return pause * (1.0 + self.jitter * self.random.random())
 
     def reset(self) -> None:
-        """Begin anew: something has succeeded."""
+        """Reset the pause after a success."""
         self._next = 0.0

@@ -88,7 +88,7 @@ class Client:
         return Client(self.session.impatient(seconds), self.revisions, self.guard)
 
     async def call(self, request: ApiRequest) -> ApiResponse:
-        """Send a request as it is; see `Session.call` for what is raised."""
+        """Send a request unchanged; see `Session.call` for the errors."""
         return await self.session.call(request, self.guard)
 
 
@@ -100,7 +100,7 @@ PAUSE_FIRST: Final = 0.01
 
 
 async def retry_on_conflict(work: Callable[[], Awaitable[ResultT]]) -> ResultT:
-    """Call ``work``, which reads and writes, again as long as its write meets a conflict.
+    """Call ``work``, which reads and writes, again while its write fails with a conflict.
 
     Source: client-go ``util/retry``, controller-runtime ``controllerutil.CreateOrUpdate``.
 

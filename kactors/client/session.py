@@ -277,7 +277,7 @@ class Session:
 
 
 class _Again(Exception):  # control flow within this module; never seen outside
-    """Nothing was carried out, or nothing that could be: the request may be sent again."""
+    """The request had no effect, so it may be sent again."""
 
     def __init__(self, problem: Exception, *, pause: float = 0.0) -> None:
         super().__init__(problem)

@@ -143,7 +143,7 @@ class WorkQueue(Generic[ItemT]):
     # -- out ---------------------------------------------------------------------------------
 
     async def get(self) -> ItemT:
-        """Take the next item, waiting until there is one; call `done` when it is worked on.
+        """Wait for the next item and return it; call `done` after processing it.
 
         Raises:
             ShutDown: the queue is shut down and empty.

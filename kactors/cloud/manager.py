@@ -65,7 +65,7 @@ class CloudControllerManager(Actor):
         self._terms = 0
 
     async def on_start(self) -> None:
-        """Begin to stand for election."""
+        """Start the leader election."""
         client = Client.connect(self, self._config.client)
         self.informers = SharedInformerFactory(client, self.start_soon)
         for resource in ("nodes", "services"):

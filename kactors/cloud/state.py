@@ -334,16 +334,16 @@ class CloudTroubles:
         return met
 
     def begin_fault(self, owner: str, fault: Any) -> None:
-        """Let a fault count from now on."""
+        """Activate a fault."""
         self._troubles[owner] = _Trouble(fault)
 
     def end_fault(self, owner: str) -> None:
-        """Let a fault count no more; nothing if it does not."""
+        """End a fault; no error if it is not active."""
         if self.felt(owner):
             self._felt[owner] = None
         self._troubles.pop(owner, None)
 
     def felt(self, owner: str) -> bool:
-        """Return whether a call has met a fault."""
+        """Return whether a fault has affected a call."""
         trouble = self._troubles.get(owner)
         return owner in self._felt if trouble is None else trouble.felt

@@ -7,7 +7,7 @@ from kactors.errors import KactorsError
 
 
 class ControllerError(KactorsError):
-    """Base of what controllers raise; never raised itself."""
+    """Base of the errors of controllers; never raised itself."""
 
 
 class MalformedPercentage(ControllerError, ValueError):

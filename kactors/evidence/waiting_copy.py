@@ -132,14 +132,14 @@ class CopyServer:
         copy.end()
 
     def forget(self) -> None:
-        """Close what a fork of this process has inherited, and does not need."""
+        """Close the descriptors that a fork of this process has inherited and does not need."""
         self._socket.close()
         for copy in self.copies:
             copy.forget()
 
 
 def leave_copy(address: str, about: Any, function: Callable[[Any], Any]) -> None:
-    """Leave a copy of this process that waits at this instant; return at once in the original.
+    """Fork a copy of this process that waits at this instant; return at once in the original.
 
     Args:
         address: of a `CopyServer`.

@@ -99,19 +99,19 @@ class FaultTarget(Protocol):
         ...
 
     def incarnation(self, host: str) -> int:
-        """Return which life a host is in."""
+        """Return the number of a host's present incarnation."""
         ...
 
     def activity(self, host: str) -> int:
-        """Count what the tasks of a host have done in this life: a number that only grows."""
+        """Return a counter of the work of a host's tasks in this incarnation."""
         ...
 
     def crash(self, host: str, *, power: bool) -> None:
-        """End a host's life; without power also what its disk has not synced."""
+        """Crash a host; a power failure also discards what its disk has not synced."""
         ...
 
     def restart(self, host: str) -> None:
-        """Begin the next life of a host that is down."""
+        """Restart a host that is down."""
         ...
 
     def pause(self, host: str) -> None:
@@ -123,7 +123,7 @@ class FaultTarget(Protocol):
         ...
 
     def kill_actor(self, address: Address) -> bool:
-        """End an actor as if it had failed; return whether it was there."""
+        """End an actor as if it had failed; return whether it existed."""
         ...
 
     def service_of(self, fault: Any) -> Any:
@@ -135,7 +135,7 @@ class FaultTarget(Protocol):
         ...
 
     def set_drift(self, host: str, drift_ppm: int) -> None:
-        """Let a host's clock run fast or slow from now on, its timers included."""
+        """Set the drift of a host's clock, which also affects its timers."""
         ...
 
     def disk(self, host: str) -> FaultyDisk | None:
@@ -170,10 +170,10 @@ class Effect(Generic[FaultT]):
         raise NotImplementedError
 
     def end(self) -> None:
-        """Undo what the fault does while it lasts; nothing if it happens at one instant."""
+        """Undo the effect of a lasting fault; do nothing for an instantaneous one."""
 
     def heal(self, core: Collection[str] | None) -> None:
-        """Undo what is left of a fault that has begun, also of one that happens at one instant.
+        """Undo all remaining effects of a fault that has begun, even an instantaneous one.
 
         Args:
             core: the hosts to heal; effects on other hosts stay. None means every host.
@@ -309,7 +309,7 @@ class Fault:
 
     @property
     def key(self) -> str:
-        """Names the fault in a plan and keys its chance.
+        """The fault's name in a plan, and the key of its random stream.
 
         The end is not part of it, so that shortening a fault does not change its random numbers.
         """
@@ -327,7 +327,7 @@ class Fault:
         return tuple(dict.fromkeys(names))
 
     def injected_into(self, world: "World") -> "Injector":
-        """Let the fault happen to a simulated world; see `World.inject`."""
+        """Inject the fault into a simulated world; see `World.inject`."""
         from kactors.faults.plan import FaultPlan
 
         return FaultPlan((self,)).injected_into(world)

@@ -235,7 +235,7 @@ class _WrongClock(Effect["ClockJump | ClockDrift"]):
         return self._felt
 
     def _progress(self) -> tuple[int, int]:
-        """Return which life the host is in, and how much its tasks have done in it."""
+        """Return the host's incarnation and its activity counter."""
         host = self._fault.host
         return self._target.incarnation(host), self._target.activity(host)
 
@@ -252,7 +252,7 @@ class _Jumped(_WrongClock):
 
 
 class _Drifting(_WrongClock):
-    """Lets a host's clocks run fast or slow; the drifts of several faults add up."""
+    """The effect of a clock drift; the drifts of several faults add up."""
 
     def __init__(
         self, target: FaultTarget, fault: "ClockDrift", owner: str, overlaps: Overlaps

@@ -200,7 +200,7 @@ class Injector:
                 self._wait(course, start, _THEN_STARTS)
 
     def replace_unarmed(self, plan: FaultPlan) -> None:
-        """Go on with another plan, which has the same faults as far as they are armed."""
+        """Replace the plan by another one that has the same armed faults."""
         armed = {course.owner: course for course in self._courses if course.armed}
         courses = self._courses_of(plan)
         self.plan = plan
@@ -278,7 +278,7 @@ class Injector:
         )
 
     def counts(self) -> dict[str, Counts]:
-        """Return what has become of each kind of fault in the plan, sorted by kind."""
+        """Return the counters for each kind of fault in the plan, sorted by kind."""
         counts: dict[str, Counts] = {}
         for kind in sorted({course.fault.kind for course in self._courses}):
             mine = [course for course in self._courses if course.fault.kind == kind]
@@ -288,7 +288,7 @@ class Injector:
         return counts
 
     def spans(self) -> tuple[FiredFault, ...]:
-        """Return what has fired, in the order of the plan."""
+        """Return the periods of the faults that have fired, in the order of the plan."""
         return tuple(
             FiredFault(course.fired, course.began_ns, course.ended_ns, course.effect.felt())
             for course in self._courses
@@ -340,7 +340,7 @@ class Injector:
         self._schedule.add(at_ns, (_ENDS_FIRST, course.order), partial(self._end_fault, course))
 
     def _wait(self, course: _Course, when: When, phase: int) -> None:
-        """Begin or end a fault when its trigger has fired, and a while later."""
+        """Begin or end a fault when its trigger has fired and its delay has passed."""
         step = self._end_fault if phase == _ENDS_FIRST else self._begin_fault
 
         def fired() -> None:
@@ -373,7 +373,7 @@ class Injector:
 
 
 def _owners(plan: FaultPlan) -> list[str]:
-    """Name each fault so that its chance does not depend on the others of the plan."""
+    """Name each fault so that its random stream does not depend on the plan's other faults."""
     seen: Counter[str] = Counter()
     owners = []
     for fault in plan.faults:

@@ -56,7 +56,7 @@ class _Rules(Effect["NetworkFault"]):
             self.end()
 
     def felt(self) -> bool:
-        """Return whether a message met one of the rules."""
+        """Return whether one of the rules has affected a message."""
         return self._target.rules.felt(self._owner) > 0
 
 

@@ -29,7 +29,7 @@ _LATER = 1 << 62
 
 
 def sort_key(fault: Fault) -> tuple[int, str]:
-    """Sort by start; what waits for a trigger comes last."""
+    """Return a key that sorts faults by start time, triggered ones last."""
     return (fault.start.ns if isinstance(fault.start, At) else _LATER, repr(fault))
 
 
@@ -73,7 +73,7 @@ class FaultPlan:
         return tuple(dict.fromkeys(name for fault in self.faults for name in fault.hosts()))
 
     def injected_into(self, world: "World") -> "Injector":
-        """Let the faults happen to a simulated world, at times that count from now.
+        """Inject the faults into a simulated world, with times relative to now.
 
         Equivalent to `World.inject`, which is easier to read.
 
@@ -122,7 +122,7 @@ class FaultPlan:
                 yield self.replaced(index, shorter)
 
     def check(self, hosts: Iterable[str]) -> None:
-        """Make sure that a world with these hosts has every host that the plan names.
+        """Raise an error if the plan names a host that is not among these hosts.
 
         Names such as ``@leader`` are resolved by the world.
 

@@ -34,7 +34,7 @@ class FaultyService(Protocol):
 
 
 class _ServiceFails(Effect["ServiceFault"]):
-    """Tells a service to fail for as long as the fault lasts."""
+    """The effect of a fault of a service."""
 
     def __init__(
         self, target: FaultTarget, fault: "ServiceFault", owner: str, overlaps: Overlaps
@@ -43,14 +43,14 @@ class _ServiceFails(Effect["ServiceFault"]):
         self._service: FaultyService | None = target.service_of(fault)
 
     def begin(self) -> bool:
-        """Let the service fail; return False if the world has no such service."""
+        """Make the service fail; return False if the world has no such service."""
         if self._service is None:
             return False
         self._service.begin_fault(self._owner, self._fault)
         return True
 
     def end(self) -> None:
-        """Let the service work again."""
+        """Restore the service."""
         if self._service is not None:
             self._service.end_fault(self._owner)
 
@@ -60,7 +60,7 @@ class _ServiceFails(Effect["ServiceFault"]):
         self.end()
 
     def felt(self) -> bool:
-        """Return whether a call has met the fault."""
+        """Return whether the fault has affected a call."""
         return self._service is not None and self._service.felt(self._owner)
 
 

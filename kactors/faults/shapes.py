@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class Chance(Protocol):
-    """The source of chance; `kactors.runtime.random.Random` is one."""
+    """A source of random numbers, such as `kactors.runtime.random.Random`."""
 
     def below(self, bound: int) -> int:
         """Draw an integer in ``[0, bound)``."""
@@ -24,7 +24,7 @@ class Chance(Protocol):
 
 
 def shuffled(chance: Chance, items: Sequence[T]) -> tuple[T, ...]:
-    """Return the items in an order drawn from chance."""
+    """Return the items in random order."""
     left = list(items)
     return tuple(left.pop(chance.below(len(left))) for _ in range(len(left)))
 
@@ -70,7 +70,7 @@ def rolling_bounce(
 def flapping_link(
     source: str, target: str, *, at: float, times: int, down: float, up: float
 ) -> tuple[Fault, ...]:
-    """Cut a link and mend it, again and again: quicker than a component can react."""
+    """Cut and restore a link repeatedly, faster than a component can react."""
     return tuple(
         Cut(source, target, start=At(_ms(begin)), end=Until(_ms(begin + down)))
         for time in range(times)

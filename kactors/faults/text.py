@@ -85,7 +85,7 @@ def _json_value(value: Any) -> Any:
 
 
 def _build(value: Any, path: str) -> Any:
-    """Return what a plain value describes: an object of a known kind, a tuple, or itself."""
+    """Convert a plain value to an object of a known kind or a tuple; return others unchanged."""
     if isinstance(value, list):
         return tuple(_build(item, f"{path}[{index}]") for index, item in enumerate(value))
     if not isinstance(value, Mapping):

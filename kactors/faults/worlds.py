@@ -42,19 +42,19 @@ class WorldTarget(ABC):
         return self._hosts[host].machine.up
 
     def incarnation(self, host: str) -> int:
-        """Return which life a host is in."""
+        """Return the number of a host's present incarnation."""
         return self._hosts[host].machine.incarnation
 
     def activity(self, host: str) -> int:
-        """Count the messages that this life of a host has sent and received."""
+        """Return the number of messages that a host has sent and received in this incarnation."""
         return self._hosts[host].system.activity
 
     @abstractmethod
     def crash(self, host: str, *, power: bool) -> None:
-        """End a host's life; without power also what its disk has not synced."""
+        """Crash a host; a power failure also discards what its disk has not synced."""
 
     def restart(self, host: str) -> None:
-        """Begin the next life of a host that is down."""
+        """Restart a host that is down."""
         if not self.up(host):
             self._hosts[host].machine.restart()
 
@@ -67,7 +67,7 @@ class WorldTarget(ABC):
         self._hosts[host].machine.resume()
 
     def kill_actor(self, address: Address) -> bool:
-        """End an actor's present life as if it had failed; return whether it was there."""
+        """End an actor as if it had failed; return whether it existed."""
         host = self._hosts.get(address.host)
         cell = None if host is None else host.system.cells.get(address.name)
         if cell is None or cell.actor is None:
@@ -84,7 +84,7 @@ class WorldTarget(ABC):
         return self._hosts[host].machine.clock
 
     def set_drift(self, host: str, drift_ppm: int) -> None:
-        """Let a host's clock run fast or slow from now on."""
+        """Set the drift of a host's clock."""
         self._hosts[host].machine.set_drift(drift_ppm)
 
     def disk(self, host: str) -> FaultyDisk | None:
@@ -123,11 +123,11 @@ class SimTarget(WorldTarget):
         return self._world.simulation.kernel.call_at(true_ns, callback, argument)
 
     def activity(self, host: str) -> int:
-        """Count the messages of this life of a host, and the segments that it has ever received."""
+        """Count a host's messages in this incarnation, and all segments that it has received."""
         return super().activity(host) + self._world.network.tcp.stack(host).segments
 
     def crash(self, host: str, *, power: bool) -> None:
-        """End a host's life; without power also what its disk has not synced."""
+        """Crash a host; a power failure also discards what its disk has not synced."""
         self._world.crash(host, power=power)
 
 
@@ -170,6 +170,6 @@ class LiveTarget(WorldTarget):
         return later
 
     def crash(self, host: str, *, power: bool) -> None:
-        """End a host's life in this process."""
+        """Crash a host of this process."""
         del power
         self._hosts[host].machine.crash()

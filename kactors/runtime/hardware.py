@@ -9,7 +9,7 @@ from typing import Final
 
 
 class Process:
-    """One life of a program, which uses the processor and the memory of its host.
+    """One run of a program, which uses the processor and the memory of its host.
 
     Every cost has a *purpose*, a phrase such as ``list pods by agent`` that reports show.
 

@@ -226,7 +226,7 @@ class Scheduler(Actor):
         self._turns = Turns()
 
     async def on_start(self) -> None:
-        """Put everything together and begin; nothing is awaited."""
+        """Assemble the scheduler and start its tasks, without waiting."""
         context = self._context
         self._process = self.host.hardware.start_process(self.name)
         self._process.resize(costs.SCHEDULER_BYTES, "the program")
@@ -377,7 +377,7 @@ class Scheduler(Actor):
                     await self._wait(woken)
 
     async def _charge(self, attempts: int) -> None:
-        """Take the CPU time of some attempts, and the memory of the cache."""
+        """Charge the CPU time of some attempts, and the memory of the cache."""
         cache = self.core.cache
         scored = feasible_wanted(
             cache.node_count, self._context.scheduler.percentage_of_nodes_to_score

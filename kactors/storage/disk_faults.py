@@ -122,7 +122,7 @@ _NS_PER_S = 1_000_000_000
 
 
 class Chance(Protocol):
-    """The source of chance of a simulated disk: a stream, or a test that tries every answer."""
+    """The random source of a simulated disk: a stream, or a test that tries every answer."""
 
     def below(self, bound: int) -> int:
         """Draw an integer in ``[0, bound)``."""

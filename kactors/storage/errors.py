@@ -4,7 +4,7 @@ from kactors.errors import KactorsError
 
 
 class StorageError(KactorsError):
-    """Base of what the storage layer raises; never raised itself."""
+    """Base of the errors of storage; never raised itself."""
 
 
 class DiskPathError(StorageError, ValueError):
@@ -16,7 +16,7 @@ class DiskInUseError(StorageError):
 
 
 class WalError(StorageError):
-    """Base of what a write-ahead log raises; never raised itself."""
+    """Base of the errors of write-ahead logs; never raised itself."""
 
 
 class WalMissingError(WalError):
@@ -36,7 +36,7 @@ class RecordTooLargeError(WalError, ValueError):
 
 
 class WalCorruptError(WalError):
-    """Bytes that were once written and synced are not what they were.
+    """Bytes that were written and synced have changed.
 
     No crash can cause this, so the log is neither truncated nor skipped. The member must be
     restored from others or from a backup.
@@ -61,7 +61,7 @@ class WalCorruptError(WalError):
 
 
 class SnapshotError(StorageError):
-    """Base of what snapshot files raise; never raised itself."""
+    """Base of the errors of snapshot files; never raised itself."""
 
 
 class SnapshotMissingError(SnapshotError):
@@ -69,7 +69,7 @@ class SnapshotMissingError(SnapshotError):
 
 
 class SnapshotCorruptError(SnapshotError):
-    """A snapshot file is not what was written.
+    """A snapshot file is corrupt.
 
     Attributes:
         file: its path on the disk.

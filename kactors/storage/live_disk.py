@@ -97,12 +97,12 @@ class LiveDisk:
         return await _in_thread(lambda: os.path.lexists(path))
 
     async def make_directory(self, name: str) -> None:
-        """Create a directory and those above it; not an error if it is there."""
+        """Create a directory and its parents; no error if it exists."""
         path = self._path(check_directory(name))
         await _in_thread(lambda: path.mkdir(parents=True, exist_ok=True))
 
     async def rename(self, old: str, new: str) -> None:
-        """Put the file ``old`` in the place of ``new`` atomically, replacing it."""
+        """Rename the file ``old`` to ``new`` atomically, replacing an existing file."""
         source, target = self._path(check_path(old)), self._path(check_path(new))
 
         def rename() -> None:
@@ -131,7 +131,7 @@ class LiveDisk:
         await _in_thread(sync)
 
     def _path(self, name: str) -> Path:
-        """Return where ``name`` is, if symbolic links do not lead out of the root.
+        """Return the real path of ``name``, unless symbolic links lead out of the root.
 
         Raises:
             DiskPathError: the path leads out of the directory, or is the lock file.
@@ -163,7 +163,7 @@ class LiveFile:
 
     @property
     def size(self) -> int:
-        """Its length in bytes, unsynced writes included."""
+        """The file's length in bytes, including unsynced writes."""
         return self._size
 
     async def append(self, data: bytes) -> int:
@@ -270,7 +270,7 @@ async def _in_thread(function: Callable[[], T]) -> T:
 
 
 def _lock(root: Path) -> int:
-    """Take the directory's lock and write down the holder; return the lock's descriptor."""
+    """Lock the directory and record the holder; return the lock's descriptor."""
     descriptor = os.open(root / LOCK_NAME, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -286,7 +286,7 @@ def _lock(root: Path) -> int:
 
 
 def _sync(descriptor: int) -> float:
-    """Wait until what was written is durable; return how many seconds that has taken."""
+    """Wait until all writes are durable; return the duration in seconds."""
     began = time.perf_counter()
     os.fdatasync(descriptor)
     return time.perf_counter() - began

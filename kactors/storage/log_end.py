@@ -50,7 +50,7 @@ class SegmentSupply:
                 await self._disk.delete(join(self._directory, name))
 
     async def prepare(self) -> None:
-        """Have a file ready, so that the next `take` is quick.
+        """Prepare a file, so that the next `take` is quick.
 
         Raises:
             OSError: the disk failed; no segment is ready.
@@ -73,7 +73,7 @@ class SegmentSupply:
             await self._taken.wait()
 
     async def take(self, header: SegmentHeader) -> tuple[File, int]:
-        """Put a segment with this header in place; return it, open, and its frames' seed.
+        """Install a segment with this header; return the open file, and the seed of its frames.
 
         When this returns, the file, its header and its name are durable.
 
@@ -162,7 +162,7 @@ class LogEnd:
         *,
         ahead_bytes: int = 0,
     ) -> Self:
-        """Put a log's first segment in place.
+        """Create the first segment of a log.
 
         Raises:
             OSError: the disk failed.
@@ -238,7 +238,7 @@ class LogEnd:
             self._note_written(records)
 
     async def sync(self) -> None:
-        """Make what was written durable."""
+        """Make all writes durable."""
         if self.durable < self.written:
             await self._file.sync()
             self._note_synced()
@@ -255,7 +255,7 @@ class LogEnd:
         self._note_synced()
 
     def _framed(self, records: Sequence[Record]) -> tuple[int, bytes]:
-        """Return where records go, and their frames; zeros behind them where the file ends."""
+        """Return the offset and the frames of records, with zeros after them at the file's end."""
         framer = self._framer
         offset, self._proven_end = framer.end, framer.durable
         data = framer.frame(records)
@@ -317,7 +317,7 @@ class LogEnd:
 
 
 async def _mend_tail(file: File, log: FoundLog) -> None:
-    """Write again what no frame proves durable, and zeros over the debris behind it.
+    """Rewrite the frames that are not proven durable, and zero the debris after them.
 
     After a failed sync, the page cache contains data that no further sync would write, so records
     that may not be durable are written again. While the rest is overwritten with zeros, a note
@@ -363,12 +363,12 @@ class Turn:
             await self._over.wait()
 
     def begin(self) -> None:
-        """Take the turn, which no task has; `end` must follow."""
+        """Acquire the turn, which must be free; `end` must follow."""
         assert not self._busy, "one task at a time: wait until the turn is over"
         self._busy = True
 
     def end(self) -> None:
-        """Let the next task have the turn."""
+        """Pass the turn to the next task."""
         self._busy = False
         over, self._over = self._over, None
         if over is not None:

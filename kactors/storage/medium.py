@@ -204,7 +204,7 @@ class Content:
         return b"".join(map(decompress, blocks))[begin - start : end - start]
 
     def _medium(self) -> bytearray:
-        """Return what the medium holds behind the blocks."""
+        """Return the bytes on the medium, as opposed to those in the cache."""
         if self._apart is not None:
             return self._apart
         if not self.pending:
@@ -222,7 +222,7 @@ class Content:
             self._replaced.clear()
 
     def pending_bytes(self) -> int:
-        """Return how much a sync would have to transfer."""
+        """Return the number of bytes that a sync would have to transfer."""
         return sum([len(op.data) for op in self.pending if type(op) is PendingWrite])
 
     def settle(self, number: int) -> None:
@@ -261,7 +261,7 @@ class Content:
         return was_torn
 
     def rot(self, offset: int, bit: int) -> None:
-        """Flip one bit, on the medium and in what reads see."""
+        """Flip one bit, both on the medium and in the cache."""
         if offset < self._base:
             self._unpack()
         self._part()
@@ -334,7 +334,7 @@ class Content:
 
 
 def sector_count(size: int) -> int:
-    """Return how many sectors ``size`` bytes take."""
+    """Return the number of sectors for ``size`` bytes."""
     return -(-size // SECTOR_BYTES)
 
 

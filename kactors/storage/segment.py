@@ -144,7 +144,7 @@ class Framer:
 
 
 def framed_bytes(payload_bytes: int) -> int:
-    """Return how much room a record with so large a payload takes."""
+    """Return the size on disk of a record with a payload of this size."""
     return HEADER_BYTES + payload_bytes + -payload_bytes % UNIT_BYTES
 
 

@@ -84,7 +84,7 @@ class SimDisk:
         return sum(content.size for content in self._names.contents())
 
     def crash(self, *, power: bool = True) -> None:
-        """Break every open file, and forget what was not synced as a power failure does.
+        """Invalidate all open files, and discard unsynced data as a power failure does.
 
         Args:
             power: False if only the host's processes died and its cache lives on: then
@@ -99,13 +99,13 @@ class SimDisk:
         self._names.crash(self._random_for("crash"))
 
     def wipe(self) -> None:
-        """Lose everything: the disk was replaced by an empty one. Breaks every open file."""
+        """Replace the disk by an empty one, which invalidates all open files."""
         self._life += 1
         self.wipes += 1
         self._names = Names()
 
     def rot(self, name: str, offset: int | None = None, *, bit: int | None = None) -> int:
-        """Flip one bit of a file for good; what is not given is drawn. Returns the offset.
+        """Flip one bit of a file permanently, at random unless given; return the offset.
 
         Raises:
             ValueError: the file is empty, or ends before ``offset``.
@@ -126,7 +126,7 @@ class SimDisk:
         return tuple(sorted(name for name, node in seen.items() if node is not None))
 
     def content(self, name: str) -> bytes:
-        """Return what a file holds as reads see it; asks nothing of the disk."""
+        """Return a file's contents as reads see them, without latency or faults."""
         return self._content(name).cache
 
     async def open(self, name: str, *, create: bool = False) -> "SimFile":
@@ -158,7 +158,7 @@ class SimDisk:
         return name in self._names.seen
 
     async def make_directory(self, name: str) -> None:
-        """Create a directory and those above it; not an error if it is there."""
+        """Create a directory and its parents; no error if it exists."""
         check_directory(name)
         await self._metadata(DiskOperation.MAKE_DIRECTORY, name, "write_error")
         for path in (*ancestors_of(name), name):
@@ -169,7 +169,7 @@ class SimDisk:
                 raise _os_error(errno.EEXIST if path == name else errno.ENOTDIR, path)
 
     async def rename(self, old: str, new: str) -> None:
-        """Put the file ``old`` in the place of ``new`` atomically, replacing it."""
+        """Rename the file ``old`` to ``new`` atomically, replacing an existing file."""
         check_path(old)
         check_path(new)
         await self._metadata(DiskOperation.RENAME, old, "write_error")
@@ -202,7 +202,7 @@ class SimDisk:
         self._names.settle(name, number)
 
     async def _metadata(self, operation: DiskOperation, name: str, kind: str) -> None:
-        """Do what all operations on names have in common, before they take effect."""
+        """Apply the checks and delays that all operations on names have in common."""
         await self._begin(operation, name)
         await self._take_time(operation, 0)
         rate: int = getattr(self.faults, f"{kind}_per_million")
@@ -307,7 +307,7 @@ class SimFile:
 
     @property
     def size(self) -> int:
-        """Its length in bytes, unsynced writes included."""
+        """The file's length in bytes, including unsynced writes."""
         return self._content.size
 
     async def append(self, data: bytes) -> int:
@@ -430,7 +430,7 @@ class SimFile:
         self._put(offset, data)
 
     def _check_space(self, end: int, offset: int, data: bytes = b"") -> None:
-        """Write what fits and raise ``ENOSPC`` if the file cannot grow up to ``end``."""
+        """Write the part that fits, and raise ENOSPC, if the file cannot grow up to ``end``."""
         disk = self._disk
         growth = end - self.size
         if growth <= 0 or disk.faults.capacity_bytes is None or growth <= disk._free_bytes():

@@ -61,7 +61,7 @@ class SnapshotWriter:
 
     @property
     def size(self) -> int:
-        """The number of bytes of data so far: a transfer goes on from here."""
+        """The number of bytes of data so far, from which a transfer continues."""
         return self._blocks * self._header.block_bytes + len(self._rest)
 
     async def write(self, data: bytes) -> None:
@@ -79,7 +79,7 @@ class SnapshotWriter:
         await self._add([data[begin : begin + size] for begin in range(0, whole, size)])
 
     async def commit(self) -> Snapshot:
-        """Make the snapshot durable, then put it in place, then make its name durable.
+        """Sync the snapshot, rename it to its final name, and sync the directory.
 
         Raises:
             OSError: the disk failed. The file is discarded, because its content is unknown after a
@@ -117,7 +117,7 @@ class SnapshotWriter:
         await self._disk.delete(self._temporary)
 
     async def close(self) -> None:
-        """Stop here, keeping what is there for `SnapshotStore.resume`; once is enough."""
+        """Close the file, keeping its data for `SnapshotStore.resume`; may be called again."""
         if not self._closed:
             self._closed = True
             self._done()
@@ -211,7 +211,7 @@ class SnapshotStore:
         return cls(disk, directory, keep=keep, block_bytes=block_bytes)
 
     async def create(self, index: int, metadata: bytes = b"") -> SnapshotWriter:
-        """Begin to write a snapshot; forget an interrupted attempt at the same one.
+        """Start writing a snapshot; discard an interrupted attempt at the same one.
 
         Raises:
             SnapshotBusyError: the snapshot is being written.
@@ -221,7 +221,7 @@ class SnapshotStore:
         return await self._open_writer(index, metadata, resume=False)
 
     async def resume(self, index: int, metadata: bytes = b"") -> SnapshotWriter:
-        """Go on with an interrupted attempt, from the end of its last whole block.
+        """Continue an interrupted attempt from the end of its last complete block.
 
         `SnapshotWriter.size` is the offset at which to continue; it is 0 if there was no earlier
         attempt with the same metadata.
@@ -248,7 +248,7 @@ class SnapshotStore:
         return tuple(index for index, suffix in await self._files() if suffix == WHOLE)
 
     async def newest(self) -> tuple[Snapshot | None, tuple[SnapshotCorruptError, ...]]:
-        """Return the newest snapshot that is good, and what was wrong with newer ones.
+        """Return the newest valid snapshot, and the errors of newer ones.
 
         Every byte is checked. Corrupt snapshots are renamed, with the suffix ``.corrupt``. A caller
         that uses an older snapshot must ensure that the log still begins early enough.
@@ -329,7 +329,7 @@ class SnapshotStore:
             raise
 
     async def _make_writer(self, header: SnapshotHeader, *, resume: bool) -> SnapshotWriter:
-        """Make a writer on a fresh file, and copy to it what is good of an older attempt."""
+        """Create a writer on a new file, with the valid part of an older attempt."""
         disk, index = self._disk, header.index
         partial, resumed = self._path_of(index, PARTIAL), self._path_of(index, RESUMED)
         if await disk.exists(partial):
@@ -355,7 +355,7 @@ class SnapshotStore:
         return writer
 
     async def _take_over(self, writer: SnapshotWriter, header: SnapshotHeader, path: str) -> None:
-        """Copy what an interrupted attempt has of the same snapshot."""
+        """Copy the blocks of the same snapshot from an interrupted attempt."""
         async with await self._disk.open(path) as old:
             try:
                 if await read_header(old) != header:

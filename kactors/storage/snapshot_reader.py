@@ -78,7 +78,7 @@ class SnapshotHeader:
         return self._packed_content() + _CRC.pack(self.seed)
 
     def block_offset(self, number: int) -> int:
-        """Return where block ``number`` begins, counted from 0."""
+        """Return the offset of block ``number``, counted from 0."""
         return self.size + number * (CRC_BYTES + self.block_bytes)
 
     def file_bytes(self, data_bytes: int) -> int:

@@ -99,12 +99,12 @@ class UnreliableDisk:
             return await self._inner.exists(name)
 
     async def make_directory(self, name: str) -> None:
-        """Create a directory and those above it; not an error if it is there."""
+        """Create a directory and its parents; no error if it exists."""
         async with self.operation("write", name, growth=1):
             await self._inner.make_directory(name)
 
     async def rename(self, old: str, new: str) -> None:
-        """Put ``old`` in the place of ``new`` atomically, replacing it."""
+        """Rename the file ``old`` to ``new`` atomically, replacing an existing file."""
         async with self.operation("write", old):
             await self._inner.rename(old, new)
 
@@ -130,12 +130,12 @@ class UnreliableFile:
 
     @property
     def name(self) -> str:
-        """Its path on the disk."""
+        """The file's path on the disk."""
         return self._inner.name
 
     @property
     def size(self) -> int:
-        """Its length in bytes, unsynced writes included."""
+        """The file's length in bytes, including unsynced writes."""
         return self._inner.size
 
     async def append(self, data: bytes) -> int:

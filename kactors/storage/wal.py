@@ -101,7 +101,7 @@ class Wal:
         preallocate: bool = False,
         ahead_bytes: int = 0,
     ) -> tuple[Self, Recovery]:
-        """Open the log in ``directory``; return it, and what it holds.
+        """Open the log in ``directory``; return it with its contents.
 
         Args:
             directory: holds the log and nothing else.
@@ -169,7 +169,7 @@ class Wal:
         return tuple(self._end.segments)
 
     def statistics(self) -> WalStatistics:
-        """Return what the log has done since it was opened."""
+        """Return the log's counters since it was opened."""
         return WalStatistics(
             appended=self._last - self._last_found,
             written_bytes=self._end.written_bytes,
@@ -178,7 +178,7 @@ class Wal:
         )
 
     def append(self, records: Sequence[Record]) -> int:
-        """Take records into memory; return the number of the last one. Never waits.
+        """Queue records in memory; return the number of the last one. Never waits.
 
         All records of one call are in the same segment. They are not atomic: a crash before `sync`
         returns may keep only the first of them.
@@ -228,7 +228,7 @@ class Wal:
         return self._last
 
     async def flush(self) -> None:
-        """Hand what was appended to the operating system: it survives the process only.
+        """Write the appended records without syncing: they survive only a crash of the process.
 
         Raises:
             WalBrokenError: the disk failed, now or before.
@@ -297,7 +297,7 @@ class Wal:
         await self._in_turn(delete, self._release_turn)
 
     async def keep_prepared(self) -> None:
-        """Make the next segment ahead of time, again and again; runs until cancelled.
+        """Keep a next segment prepared, until cancelled.
 
         Run it as a child task if segments are preallocated. Otherwise the first batch of each
         segment has to wait until the zeros are written.
@@ -305,7 +305,7 @@ class Wal:
         await self._supply.keep_prepared()
 
     async def close(self) -> None:
-        """Make everything durable, record that in the log, and close it; once is enough.
+        """Sync the log, mark it as cleanly closed, and close it; may be called again.
 
         After that, recovery can distinguish later damage from a torn write even in the last
         records.
@@ -338,7 +338,7 @@ class Wal:
             ) from self._failure
 
     async def _in_turn(self, work: Callable[[], Awaitable[None]], turn: Turn | None = None) -> None:
-        """Do work on the disk, alone and to its end; a failure breaks the log."""
+        """Run disk work exclusively and without cancellation; a failure breaks the log."""
         turn = turn or self._turn
         while turn.busy:
             await turn.wait_over()
@@ -365,7 +365,7 @@ class Wal:
         )
 
     async def _write(self) -> None:
-        """Write what is queued by now, beginning segments as needed."""
+        """Write the queued records, starting new segments as needed."""
         queue, end = self._queue, self._end
         # Counted once: a steady stream of appends would otherwise keep this write from its sync.
         waiting = len(queue)
@@ -380,7 +380,7 @@ class Wal:
             await end.write([record for batch in batches for record in batch.records])
 
     def _take_fitting(self) -> list[_Batch]:
-        """Take the first batch, and those behind it that fit into the segment as well."""
+        """Remove and return the first batch, and the following ones that fit into the segment."""
         room = self._segment_bytes - self._end.offset
         count = size = 0
         for batch in self._queue:
@@ -399,7 +399,7 @@ class Wal:
 
 
 def _framed_bytes(records: Sequence[Record]) -> int:
-    """Return how much room records take; raises as `Wal.append` if they cannot be taken."""
+    """Return the size of records on disk; raises as `Wal.append` if they are invalid."""
     size = 0
     for type_, payload in records:
         if not 1 <= type_ <= TYPE_MAX:

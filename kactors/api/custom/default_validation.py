@@ -31,7 +31,7 @@ def _wrap_as_item(around: Around) -> Around:
 
 
 def validate_defaults(schema: Object, path: str, *, pruned: bool = True) -> Iterator[FieldError]:
-    """Yield what is wrong with the defaults in the schema of a kind.
+    """Yield the errors in the defaults in the schema of a kind.
 
     Args:
         schema: the schema of whole objects.

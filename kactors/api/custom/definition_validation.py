@@ -33,7 +33,7 @@ _COMMON: Final = ("subresources", "schema", "additionalPrinterColumns", "selecta
 
 
 def validate_definition(obj: Object) -> list[FieldError]:
-    """Return what is wrong with a new definition."""
+    """Return the errors in a new definition."""
     return [
         *_name_errors(obj),
         *_spec_errors(obj, None),
@@ -43,7 +43,7 @@ def validate_definition(obj: Object) -> list[FieldError]:
 
 
 def validate_definition_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a definition."""
+    """Return the errors in a change of a definition."""
     errors = [*_spec_errors(new, old), *_identity_errors(new, old)]
     return [*errors, *_status_errors(new), *_approval_errors(new, old)]
 
@@ -63,7 +63,7 @@ def _identity_errors(new: Object, old: Object) -> list[FieldError]:
 
 
 def validate_beta_definition(new: Object, old: Object | None) -> list[FieldError]:
-    """Return what is wrong with a definition that is written in version ``v1beta1``.
+    """Return the errors in a definition that is written in version ``v1beta1``.
 
     That version accepted what today's accepts only if the definition had it before: unknown fields
     that are preserved, missing schemas, and protected groups without approval.
@@ -257,7 +257,7 @@ _REVIEWS: Final = ("v1", "v1beta1")
 
 
 def validate_conversion(conversion: Object, old: Object | None) -> list[FieldError]:
-    """Return what is wrong with ``spec.conversion``.
+    """Return the errors in ``spec.conversion``.
 
     Source: ``validateCustomResourceConversion`` in
     ``pkg/apis/apiextensions/validation/validation.go`` of k8s.io/apiextensions-apiserver.

@@ -281,7 +281,7 @@ class EmbeddedCheck(_Below):
         return bool(self.schema.get("x-kubernetes-embedded-resource"))
 
     def here(self, value: Any, path: str) -> Iterator[FieldError]:
-        """Yield what is wrong with the kind, the version and the metadata."""
+        """Yield the errors in the kind, the version and the metadata."""
         if not isinstance(value, dict):
             return
         for name in ("apiVersion", "kind"):

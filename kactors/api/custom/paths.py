@@ -34,7 +34,7 @@ class MalformedPath(KactorsError, ValueError):
 
 
 class _Unfit(Exception):
-    """A value does not have the step of a path that comes next, so that there is no result."""
+    """A value lacks the next step of a path, so that there is no result."""
 
 
 class JsonPath:

@@ -62,7 +62,7 @@ class Allowed:
 def validate_schema(
     schema: Object, path: str, *, has_status: bool, allowed: Allowed
 ) -> list[FieldError]:
-    """Return what is wrong with the schema of a kind.
+    """Return the errors in the schema of a kind.
 
     Args:
         schema: an ``openAPIV3Schema``.
@@ -309,7 +309,7 @@ def _list_and_map_errors(schema: Object, path: str, allowed: Allowed) -> Iterato
 
 
 def set_faults(schema: Object, path: str) -> Iterator[FieldError]:
-    """Yield what is wrong with the item schema of a list of type ``set``."""
+    """Yield the errors in the item schema of a list of type ``set``."""
     items = schema.get("items")
     if schema.get(_LIST_TYPE) != "set" or not isinstance(items, dict):
         return
@@ -322,7 +322,7 @@ def set_faults(schema: Object, path: str) -> Iterator[FieldError]:
 
 
 def _key_errors(schema: Object, path: str) -> Iterator[FieldError]:
-    """Yield what is wrong with the keys of a list of type ``map``."""
+    """Yield the errors in the keys of a list of type ``map``."""
     keys, items = schema.get(_MAP_KEYS) or (), schema.get("items")
     if not keys:
         detail = f"must not be empty if {_LIST_TYPE} is map"
@@ -379,7 +379,7 @@ def map_list_faults(schema: Object, path: str) -> Iterator[FieldError]:
 
 
 def _rule_text_errors(schema: Object, rule: Object, path: str) -> Iterator[FieldError]:
-    """Yield what is wrong with the message, reason or path of a rule."""
+    """Yield the errors in the message, reason or path of a rule."""
     text, message = rule.get("rule") or "", rule.get("message") or ""
     if not text.strip():
         yield required(f"{path}.rule", "rule is not specified")

@@ -76,7 +76,7 @@ class CustomStrategy(Strategy):
         return [text for name in finalizers_of(obj) for text in _finalizer_warnings(name)]
 
     def validate_object(self, obj: Object) -> list[FieldError]:
-        """Return what is wrong with a new object."""
+        """Return the errors in a new object."""
         checked = self._checked
         errors = checked.validator.errors(obj)
         errors += validate_replicas(obj, self._scale_paths)
@@ -85,7 +85,7 @@ class CustomStrategy(Strategy):
         return self._with_rules(errors, obj, None)
 
     def validate_object_update(self, new: Object, old: Object) -> list[FieldError]:
-        """Return what is wrong with an updated object."""
+        """Return the errors in an updated object."""
         checked = self._checked
         before = OldValue(checked.root, new, old)
         errors = checked.validator.errors(new, before)
@@ -95,7 +95,7 @@ class CustomStrategy(Strategy):
         return self._with_rules(errors, new, before)
 
     def validate_status(self, new: Object, old: Object) -> list[FieldError]:
-        """Return what is wrong with an updated status."""
+        """Return the errors in an updated status."""
         checked = self._checked
         before = OldValue(checked.root, new, old)
         errors: list[FieldError] = []

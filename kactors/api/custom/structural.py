@@ -131,7 +131,7 @@ def _type_errors(schema: Object, level: str, path: str) -> Iterator[FieldError]:
 
 
 def _metadata(schema: Object, level: str, path: str) -> Iterator[FieldError]:
-    """Yield what is wrong with the schemas of ``apiVersion``, ``kind`` and ``metadata``."""
+    """Yield the errors in the schemas of ``apiVersion``, ``kind`` and ``metadata``."""
     properties = schema.get("properties") or {}
     whole = level == "root" or bool(schema.get(_EMBEDDED))
     for name in ("kind", "apiVersion"):
@@ -161,7 +161,7 @@ def _metadata(schema: Object, level: str, path: str) -> Iterator[FieldError]:
 
 
 def _validations(schema: Object, path: str, *, root: bool) -> Iterator[FieldError]:
-    """Yield what is wrong with the value validations of a schema, and with nested schemas.
+    """Yield the errors in the value validations of a schema, and with nested schemas.
 
     Args:
         root: whether it is no schema for the values of another, where two types are an exception.

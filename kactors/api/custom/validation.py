@@ -131,7 +131,7 @@ class Validator:
         }  # fmt: skip
 
     def errors(self, value: Any, old: OldValue | None = None, prefix: str = "") -> list[FieldError]:
-        """Return what is wrong with a value.
+        """Return the errors in a value.
 
         Args:
             value: the new value.

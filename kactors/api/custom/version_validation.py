@@ -35,7 +35,7 @@ _UNSET: Final = "`version.schema.openAPIV3Schema` is not included"
 
 
 def deprecation_errors(version: Object, path: str) -> Iterator[FieldError]:
-    """Yield what is wrong with the deprecation warning of a version."""
+    """Yield the errors in the deprecation warning of a version."""
     warning = version.get("deprecationWarning")
     if warning is None:
         return
@@ -72,7 +72,7 @@ class VersionChecker:
         self._before = {version.get("name"): version for version in before.get("versions") or ()}
 
     def errors(self, version: Object, path: str, parts: set[str]) -> list[FieldError]:
-        """Return what is wrong with some fields of a version.
+        """Return the errors in some fields of a version.
 
         Args:
             path: the path of the part; ``spec`` for what all have.

@@ -248,7 +248,7 @@ def _columns_of(spec: Object) -> Iterator[Object]:
 
 
 def _as_unchanged(validate_update: Callable[[Object, Object], list[FieldError]]) -> dict[str, Any]:
-    """Return rules that accept in every write what today's accept only in existing objects.
+    """Return rules that accept in every write what the present ones only ratchet.
 
     Those exceptions exist for objects that were created through the beta version.
     """
@@ -285,13 +285,13 @@ class DefinitionBetaStrategy(CustomResourceDefinitionStrategy):
     """Rules that accept definitions without a structural schema, or without any."""
 
     def validate_object(self, obj: Object) -> list[FieldError]:
-        """Return what is wrong with names, versions and schemas."""
+        """Return the errors in names, versions and schemas."""
         from kactors.api.custom.definition_validation import validate_beta_definition
 
         return validate_beta_definition(obj, None)
 
     def validate_object_update(self, new: Object, old: Object) -> list[FieldError]:
-        """Return what is wrong with an updated definition."""
+        """Return the errors in an updated definition."""
         from kactors.api.custom.definition_validation import validate_beta_definition
 
         return validate_beta_definition(new, old)

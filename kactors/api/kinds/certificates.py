@@ -69,7 +69,7 @@ class CertificateSigningRequestStrategy(Strategy):
         spec.update({name: value for name, value in requester.items() if value})
 
     def validate_subresource_update(self, name: str, new: Object, old: Object) -> list[FieldError]:
-        """Return what is wrong with an approval."""
+        """Return the errors in an approval."""
         del name
         errors = self.validate_meta_update(new, old, self.rules.status_rechecked)
         return errors + validate_approval(new, old)

@@ -58,13 +58,13 @@ class CustomResourceDefinitionStrategy(Strategy):
         return [f'unrecognized format "{name}"' for name in unknown_formats(obj)]
 
     def validate_object(self, obj: Object) -> list[FieldError]:
-        """Return what is wrong with names, versions and schemas."""
+        """Return the errors in names, versions and schemas."""
         from kactors.api.custom.definition_validation import validate_definition
 
         return validate_definition(obj)
 
     def validate_object_update(self, new: Object, old: Object) -> list[FieldError]:
-        """Return what is wrong with an updated definition."""
+        """Return the errors in an updated definition."""
         from kactors.api.custom.definition_validation import validate_definition_update
 
         return validate_definition_update(new, old)

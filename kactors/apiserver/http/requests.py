@@ -73,7 +73,7 @@ def segments_of(path: str) -> tuple[str, ...]:
 
 
 def place_of(segments: Sequence[str]) -> Place | None:
-    """Return what a path below ``/api/VERSION`` or ``/apis/GROUP/VERSION`` refers to, or None."""
+    """Parse a path below ``/api/VERSION`` or ``/apis/GROUP/VERSION``; None if it is invalid."""
     first = 2 if segments[0] == "api" else 3
     if segments[0] not in {"api", "apis"} or len(segments) <= first:
         return None

@@ -218,7 +218,7 @@ class SigningController(_Certificates):
     authority: ClassVar[SigningAuthority | None] = None
 
     def setup(self) -> None:
-        """Look at requests."""
+        """Watch CertificateSigningRequests."""
         self.requests = self.reconciles(REQUESTS).lister
 
     async def reconcile(self, key: str) -> float | None:
@@ -277,7 +277,7 @@ class CleanerController(ObjectController):
     """Deletes old CertificateSigningRequests."""
 
     def setup(self) -> None:
-        """Look at requests."""
+        """Watch CertificateSigningRequests."""
         self.requests = self.reconciles(REQUESTS).lister
 
     async def reconcile(self, key: str) -> float | None:

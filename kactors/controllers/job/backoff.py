@@ -130,7 +130,7 @@ def failures_before(pod: Object) -> int:
 
 
 def is_index_failed(job: Object, pod: Object) -> bool:
-    """Return whether the failure of this pod makes its index fail for good."""
+    """Return whether the failure of this pod makes its index fail permanently."""
     if not is_failed(pod, job):
         return False
     verdict = match_pod_failure_policy(job, pod)

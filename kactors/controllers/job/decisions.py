@@ -137,7 +137,7 @@ class _Step:
             self._look_at_indexes()
 
     def _look_at_indexes(self) -> None:
-        """Find the indexes that have failed for good, and failed pods that need a replacement."""
+        """Find the permanently failed indexes, and failed pods that need a replacement."""
         known = parse_indexes(field(self.job, "status", "failedIndexes", default=""))
         most = self.completions or 0
         failing = {

@@ -106,5 +106,5 @@ class WatchResponse:
 
     @property
     def is_progress(self) -> bool:
-        """True if it is a progress response."""
+        """True for a progress notification."""
         return not (self.events or self.created or self.canceled)

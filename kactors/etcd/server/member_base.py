@@ -214,4 +214,4 @@ class MemberBase(Actor):
 
 
 def _ignore(_: object) -> None:
-    """Do nothing."""
+    """Ignore all arguments; a placeholder for a callback."""

@@ -105,7 +105,7 @@ class SimCancelScope:
             del remaining, exc  # they refer to this frame: let no cycle keep them
 
     def leave(self, exc: BaseException | None) -> BaseException | None:
-        """Close the scope; return what is left of ``exc`` without our own cancellation."""
+        """Close the scope; return ``exc`` without this scope's own cancellation."""
         task, parent = self.task, self.parent
         assert task is not None, "a cancel scope is left that was never entered"
         assert parent is not None

@@ -250,7 +250,7 @@ class SimHardware(Hardware):
         self._booted_ns = self.host.kernel.now_ns + 1
 
     def _end(self, process: SimProcess) -> None:
-        """Take away the jobs and the memory of a process."""
+        """Remove the jobs of a process, and free its memory."""
         self._advance()
         del self._processes[process.name]
         process.ended = True
@@ -292,7 +292,7 @@ class SimHardware(Hardware):
     def add_job(
         self, process: SimProcess, seconds: float, waiter: Waiter[None] | None = None
     ) -> _Job:
-        """Give a job to a process; ``waiter`` is woken at its end."""
+        """Add a job to a process; ``waiter`` is woken at its end."""
         self._advance()
         self._jobs_made += 1
         job = _Job(process.progress + seconds, self._jobs_made, seconds >= _SLICE_S, waiter)
@@ -304,7 +304,7 @@ class SimHardware(Hardware):
         return job
 
     def cancel_job(self, process: SimProcess, job: _Job) -> None:
-        """Take away a job that has a waiter, unless it has ended."""
+        """Cancel a job that has a waiter, unless it has ended."""
         self._advance()
         if job in process.jobs:
             process.jobs.remove(job)

@@ -114,5 +114,5 @@ class Task:
         return self.coroutine.throw(error)
 
     def where(self) -> str:
-        """Return where the task waits."""
+        """Return the source line at which the task is suspended."""
         return where(self.coroutine)

@@ -70,7 +70,7 @@ class NodeResourcesFit(FilterPlugin, ScorePlugin):
         return self._class_of is not None and bool(self._class_of(resource))
 
     def filter(self, _state: CycleState, pod: PodInfo, node: NodeInfo, /) -> Status | None:
-        """Reject the node if a resource is insufficient; for good, if it is on the empty node."""
+        """Reject the node if a resource is insufficient; as unresolvable if it always is."""
         allocatable = node.known.allocatable
         wanted = pod.needs.requests
         reasons: list[str] = []

@@ -59,7 +59,7 @@ class PrioritySort(QueueSortPlugin):
     name = "PrioritySort"
 
     def sort_key(self, queued: "QueuedPod", /) -> tuple[Any, ...]:
-        """Return what compares less for the pod that comes first."""
+        """Return a key that sorts pods by priority, then by their time in the queue."""
         return (-queued.pod.needs.priority, queued.timestamp_ns)
 
 

@@ -245,7 +245,7 @@ class VolumeClaims:
     writes: tuple[WriteObject, ...] = ()
 
     def clone(self) -> "VolumeClaims":
-        """Return this: pods that come and go change nothing in it."""
+        """Return this state itself, because added and removed pods do not change it."""
         return self
 
 

@@ -73,7 +73,7 @@ class VectorAlgorithm:
     def rank(
         self, framework: Framework, state: CycleState, pod: PodInfo, snapshot: ClusterSnapshot
     ) -> Ranking:
-        """Return feasible nodes with their scores; the scan goes on after them.
+        """Return feasible nodes with their scores; the next scan continues after them.
 
         Raises:
             FitError: no node is suitable.

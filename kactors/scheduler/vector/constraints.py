@@ -134,7 +134,7 @@ class Constraints:
         self.even = [] if spread is None else [*_spread_constraints(pod, spread, kinds)]
 
     def rest(self, rows: Rows, more: More) -> list[Floats]:
-        """Return what is free of each resource beside the pod; negative if it does not fit.
+        """Return each resource's free amount beside the pod; negative if it does not fit.
 
         Args:
             more: the amounts of what the changed pods take, or leave.

@@ -50,7 +50,7 @@ class BudgetTable:
         return len(self._numbers)
 
     def refresh(self) -> None:
-        """Take note of what has changed."""
+        """Apply the changes of budgets since the last call."""
         view = self._view
         if view.forgotten != self._forgotten:
             self._rebuild()
@@ -161,7 +161,7 @@ class PodArrays:
         self._budgets: BudgetTable | None = None
 
     def touch(self, row: int) -> None:
-        """Note that a pod came to a row, or left it."""
+        """Record that a pod was added to or removed from a row."""
         if self._occupants is not None:
             self._occupants.touch(row)
 

@@ -109,12 +109,12 @@ class RowShortcut:
         return result, ((_BesideNominated(self.framework), RowAnswers(answers)),)
 
     def spread_state(self, pod: PodInfo) -> Callable[[], FilterState] | None:
-        """Return what makes the state of PodTopologySpread; None without hard constraints."""
+        """Return a factory for the state of PodTopologySpread; None without hard constraints."""
         spread = self.spread(pod)
         return None if spread is None else spread.filter_state
 
     def affinity_state(self, pod: PodInfo) -> Callable[[], AffinityFilterState] | None:
-        """Return what makes the state of InterPodAffinity; None if no pod matters."""
+        """Return a factory for the state of InterPodAffinity; None if no pod matters."""
         around = self.around(pod)
         return around.filter_state if around is not None and around.matters() else None
 

@@ -91,7 +91,7 @@ class SpreadTopology:
         return other
 
     def change(self, pod: PodInfo, row: int, sign: int) -> None:
-        """Note that a pod came to a row, or left it."""
+        """Record that a pod was added to or removed from a row."""
         for matches in self._selectors.around(pod.namespace, pod.labels):
             matches.change(pod, row, sign)
 

@@ -159,7 +159,7 @@ class MatchCounts(RowCounts):
         )
 
     def change(self, pod: PodInfo, row: int, sign: int) -> None:
-        """Note that a pod came to a row, or left it."""
+        """Record that a pod was added to or removed from a row."""
         if pod.namespace == self.namespace and self._counts(pod):
             self.add(row, sign)
 

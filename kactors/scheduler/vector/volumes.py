@@ -129,7 +129,7 @@ class Attachments:
                 self._dirty[row] = None
 
     def touch(self, row: int) -> None:
-        """Note that a pod with volumes came to a row, or left it."""
+        """Record that a pod with volumes was added to or removed from a row."""
         self._dirty[row] = None
 
     def is_for(self, nodes: Sequence[NodeInfo]) -> bool:

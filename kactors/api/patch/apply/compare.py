@@ -55,7 +55,7 @@ class Comparison:
 
 
 def compare(shape: Shape, old: Object, new: Object) -> Comparison:
-    """Return what differs between two objects of a shape."""
+    """Return the fields that differ between two objects of a shape."""
     comparison = Comparison()
     _compare_values(shape, old, new, (), comparison)
     return comparison
