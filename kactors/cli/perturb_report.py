@@ -29,6 +29,7 @@ def as_json(
         "untried": result.untried,
         "workloads": list(result.workloads),
         "skipped": list(result.skipped),
+        "warnings": list(result.warnings),
         "lost": list(result.lost),
         "complete": result.complete,
         "failures": [_finding_json(*pair) for pair in zip(result.found, files, strict=True)],
@@ -88,7 +89,7 @@ def show(result: Perturbation, files: Sequence[Path | None]) -> None:
     )
     for finding, file in zip(result.found, files, strict=True):
         _show_finding(finding, file)
-    for text in (*result.lost, *result.skipped):
+    for text in (*result.lost, *result.skipped, *result.warnings):
         click.echo(f"  {text}")
     if result.complete and planned > result.untried and not result.found and not result.lost:
         click.echo("  all ended in the same state as the run without faults")
@@ -97,7 +98,8 @@ def show(result: Perturbation, files: Sequence[Path | None]) -> None:
 def _show_finding(finding: Found, file: Path | None) -> None:
     evidence, outcome = finding.evidence, finding.outcome
     faults = len(outcome.scenario.plan)
-    click.echo(f"\n  {outcome.signature}: {finding.count} runs, {faults} faults needed")
+    runs = f"{finding.count} run{'s' * (finding.count != 1)}"
+    click.echo(f"\n  {outcome.signature}: {runs}, {faults} fault{'s' * (faults != 1)} needed")
     click.echo(f"    {outcome.violations[0].text}")
     click.echo(f"    {outcome.scenario.name}: {finding.perturbed.text}")
     between = _between(finding)

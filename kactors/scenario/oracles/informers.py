@@ -8,6 +8,7 @@ from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, revision_of, split_key
 from kactors.api.objects import Object
+from kactors.api.resource import Resource
 from kactors.client.informer import SharedInformer
 from kactors.client.reflector import Selection
 from kactors.client.resources import GroupVersionResource
@@ -80,7 +81,10 @@ class Informers(Oracle):
         if not informer.has_synced():
             return f"it never got its first list of {resource.resource}: {informer.problem}"
         plural = resource.resource
-        stored = self._stored(plural, selection)
+        followed = {(kind.group, kind.plural): kind for kind in self.scene.truth.resources()}
+        if (resource.group, plural) not in followed:  # a kind of another group has its name
+            return ""
+        stored = self._stored(followed[resource.group, plural], selection)
         held = {key_of(obj): revision_of(obj) for obj in informer.indexer.list()}
         late_ns = self.scene.now_ns - _UNDER_WAY_NS
         for key in {**held, **stored}:
@@ -92,18 +96,16 @@ class Informers(Oracle):
                 return f"{cached}, though for more than {seconds:g} s {truth}"
         return ""
 
-    def _stored(self, plural: str, selection: Selection) -> dict[str, int]:
+    def _stored(self, resource: Resource, selection: Selection) -> dict[str, int]:
         """Return the revisions of the selected stored objects, by key."""
         labels = LabelSelector.parse(selection.label_selector)
         fields = FieldSelector.parse(selection.field_selector)
-        resources = self.scene.truth.resources()
-        getters = next(resource.field_labels for resource in resources if resource.plural == plural)
         return {
             key_of(obj): revision_of(obj)
-            for (namespace, _), obj in self.scene.truth.objects(plural).items()
+            for (namespace, _), obj in self.scene.truth.objects(resource.plural).items()
             if selection.namespace in {"", namespace}
             and labels.matches(labels_of(obj))
-            and fields.matches_object(obj, getters)
+            and fields.matches_object(obj, resource.field_labels)
         }
 
 

@@ -20,7 +20,13 @@ from kactors.faults.plan import FaultPlan
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.oracles.end_state import VARIANTS, References
 from kactors.scenario.perturbation.component import component_of
-from kactors.scenario.perturbation.findings import Found, Perturbation, evidence_of, readable
+from kactors.scenario.perturbation.findings import (
+    Found,
+    Perturbation,
+    evidence_of,
+    lasting_error,
+    readable,
+)
 from kactors.scenario.perturbation.observation import Observed
 from kactors.scenario.perturbation.plans import PATTERNS, Perturbed, Planner, Rank
 from kactors.scenario.perturbation.stage import Stage, Trial, second_replica, started
@@ -143,6 +149,7 @@ class _Campaign:
     findings: dict[tuple[str, ...], tuple[Found, _Prepared]] = attrs.Factory(dict)
     skipped: list[str] = attrs.Factory(list)
     lost: list[str] = attrs.Factory(list)
+    warnings: list[str] = attrs.Factory(list)
     done: int = 0
 
     @property
@@ -245,6 +252,12 @@ class _Campaign:
         writes = sum(write.at_s >= workload.since_s for write, _ in trial.observed.writes)
         if workload.since_s < inf:
             self.on_note(f"{scenario.name}: {writes} writes, {len(prepared.plans)} plans")
+        if error := lasting_error(trial.observed):
+            self.warnings.append(
+                f"{scenario.name}: {self.stage.name} repeats an error even without faults, so its "
+                f"later work may be untested: {error}"
+            )
+            self.on_note(self.warnings[-1])
         self.prepared.append(prepared)
         self.waiting += workload.further(trial.observed)
         return prepared
@@ -348,6 +361,7 @@ class _Campaign:
             plans.total() - self.done,
             tuple(dict.fromkeys(prepared.workload.scenario.name for prepared in self.prepared)),
             (*self.skipped, *no_time),
+            tuple(self.warnings),
         )
 
 

@@ -24,6 +24,10 @@ _LOG_BEFORE: Final = 4
 _LOG_AFTER: Final = 8
 _LOG_RECENT_S: Final = 5.0
 _LOG_FIELDS: Final = ("level", "log.level", "msg", "message", "error")
+#: Lines with the level of errors, in the formats of zap, logfmt and klog.
+_ERROR: Final = re.compile(r"^error: |\bERROR\b|level=error|^E\d{4} ")
+_REPEATS_MIN: Final = 3
+_ERROR_MAX: Final = 300
 
 
 @attrs.frozen
@@ -81,6 +85,7 @@ class Perturbation:
         untried: the number of plans for which no time was left.
         workloads: the names of the scenarios that were perturbed.
         skipped: the scenarios that were not, each with the reason.
+        warnings: the errors that the component never overcomes, even without faults.
     """
 
     component: str
@@ -91,6 +96,7 @@ class Perturbation:
     untried: int = 0
     workloads: tuple[str, ...] = ()
     skipped: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
 
 def evidence_of(perturbed: Perturbed, trial: Trial, faultless: Observed) -> Evidence:
@@ -148,6 +154,22 @@ def readable(log: Sequence[Line]) -> list[Line]:
         if " " in text and not text[0].isspace():
             lines.append((round(at_s, 3), text))
     return lines
+
+
+def lasting_error(observed: Observed) -> str:
+    """Return an error that a program logs again and again after its last write; empty if none.
+
+    Such a program has stopped halfway, so runs with faults never reach the rest of its work.
+    """
+    last_write_s = max((write.at_s for write, _ in observed.writes), default=0.0)
+    errors = [
+        text for at_s, text in readable(observed.log) if at_s > last_write_s and _ERROR.search(text)
+    ]
+    if len(errors) < _REPEATS_MIN:
+        return ""
+    half = _ERROR_MAX // 2  # the cause is usually at the end
+    last = errors[-1]
+    return last if len(last) <= _ERROR_MAX else f"{last[:half]} ... {last[-half:]}"
 
 
 def _around(log: Sequence[Line], at_s: float) -> tuple[Line, ...]:

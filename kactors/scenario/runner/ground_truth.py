@@ -214,8 +214,10 @@ class GroundTruth:
 
     def _define(self, definition: Object) -> None:
         """Include the objects of a custom resource."""
-        for resource in resources_of(definition):
-            if resource.stored and resource.plural not in self._objects:
+        for served in resources_of(definition):
+            # With a conversion webhook, even the stored version is served through a conversion.
+            resource = served if served.conversion is None else served.conversion.stored
+            if resource.plural not in self._objects:
                 self._prefixes[prefix_of(resource)] = resource
                 self._objects[resource.plural] = {}
                 self._changed[resource.plural] = 0

@@ -207,10 +207,13 @@ def test_a_missing_owner_or_finalizer_is_a_difference(metadata: Object, said: st
 
 
 def issuer(**conditions: str) -> tuple[Object, Object]:
-    """Return a custom resource with some conditions, after its definition."""
+    """Return a custom resource with some conditions, after a definition with a webhook."""
     status = {"conditions": [{"type": name, "status": value} for name, value in conditions.items()]}
     resource = {**made("Issuer", "ca", status=status), "apiVersion": "cert-manager.io/v1"}
-    return cert_manager_definitions()[1], resource
+    definition = cert_manager_definitions()[1]
+    webhook = {"clientConfig": {"url": "https://hooks"}, "conversionReviewVersions": ["v1"]}
+    definition["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
+    return definition, resource
 
 
 def test_the_same_conditions_of_a_custom_resource_have_to_be_true() -> None:

@@ -116,6 +116,18 @@ def test_a_program_that_ignores_the_sample_is_refused() -> None:
     assert "no such namespace" in done.stderr
 
 
+@pytest.mark.usefixtures("deploy")
+def test_an_error_that_lasts_without_faults_is_named() -> None:
+    source = Path("manager.py").read_text()
+    complaint = 'print("level=error msg=no binary"); time.sleep(2)'
+    Path("manager.py").write_text(source.replace("time.sleep(2)", complaint))
+    done, result = perturbed("", "--budget=0.001s")
+
+    (warning,) = result["warnings"]
+    assert warning.endswith("later work may be untested: level=error msg=no binary")
+    assert warning in done.stdout
+
+
 def test_missing_rights_are_named(deploy: Path) -> None:
     binding = {
         "apiVersion": "rbac.authorization.k8s.io/v1",
