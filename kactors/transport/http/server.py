@@ -87,12 +87,9 @@ class RequestParser:
             return  # nothing after it counts
         before = len(self.requests)
         try:
-            self._parser.feed_data(data)
-        except httptools.HttpParserUpgrade as upgrade:
-            self.rest = data[upgrade.args[0] :]
-            self._over = True
-            self.requests[-1].upgrade = True
-            return
+            unparsed = data
+            while unparsed:
+                unparsed = self._parse(unparsed)
         except httptools.HttpParserCallbackError as problem:
             if isinstance(problem.__context__, _TooLarge):
                 self._over = True
@@ -104,6 +101,25 @@ class RequestParser:
             self._size = len(data) + (self._size if len(self.requests) == before else 0)
             if self._size > self._limits.head_bytes:
                 raise MalformedMessage(431, "the head of the request is too large")
+
+    def _parse(self, data: bytes) -> bytes:
+        """Parse bytes up to a request for another protocol; return those to parse again."""
+        try:
+            self._parser.feed_data(data)
+        except httptools.HttpParserUpgrade as upgrade:
+            request, rest = self.requests[-1], data[upgrade.args[0] :]
+            if request.header(b"upgrade").lower() != "h2c":
+                self.rest, self._over, request.upgrade = rest, True, True
+                return b""
+            # Java's client offers HTTP/2 with every request, which Go's server ignores. httptools
+            # skips the body of such a request, so a new parser reads it without the offer.
+            self.requests.pop()
+            version = self._parser.get_http_version().encode()
+            lines = [b"%b %b HTTP/%b" % (request.method.encode(), self._url, version)]
+            lines += [b"%b: %b" % header for header in self._headers if header[0] != b"upgrade"]
+            self._parser = httptools.HttpRequestParser(self)
+            return b"\r\n".join((*lines, b"", rest))
+        return b""
 
     # -- called by httptools -------------------------------------------------------------
 

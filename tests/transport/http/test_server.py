@@ -32,6 +32,23 @@ def test_requests_are_answered_in_order_on_one_connection(run: Run) -> None:
     run(main)
 
 
+def test_an_offer_of_http_2_is_ignored_and_the_body_is_read(run: Run) -> None:
+    """Java's client makes the offer with every request in the clear."""
+    offer = b"Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAEA\r\n"
+
+    async def main(two: Two) -> None:
+        async with served(two, echo) as server:
+            answer = await server.say(
+                b"POST /a HTTP/1.1\r\n%bcontent-length: 2\r\n\r\nxy"
+                b"PUT /b HTTP/1.1\r\n%btransfer-encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n"
+                b"GET /c HTTP/1.1\r\n%bconnection: close\r\n\r\n" % (offer, offer, offer)
+            )
+            bodies = [part.partition(b"\r\n\r\n")[2] for part in answer.split(b"HTTP/1.1 ")[1:]]
+            assert bodies == [b"POST /a 2", b"PUT /b 1", b"GET /c 0"]
+
+    run(main)
+
+
 def test_a_client_keeps_its_connection(run: Run) -> None:
     async def main(two: Two) -> None:
         peers = []
