@@ -133,10 +133,12 @@ class History:
     def _is_needed(self, obj: Object) -> bool:
         """Return whether an object belongs to a living resource.
 
-        Volume claims usually name no owner: any living custom resource may be theirs.
+        Volume claims usually name no owner: they are those of their namespace's owner, if it has
+        one, and else any living custom resource may be theirs.
         """
-        if owners := field(obj, "metadata", "ownerReferences"):
-            return any(owner.get("uid") in self._living for owner in owners)
+        for holder in (obj, self._truth.get("namespaces", "", namespace_of(obj)) or {}):
+            if owners := field(holder, "metadata", "ownerReferences"):
+                return any(owner.get("uid") in self._living for owner in owners)
         custom = [kind.plural for kind in self._truth.resources() if kind.plural not in _BUILT_IN]
         return not any(map(self._truth.changed, custom)) or any(
             not is_being_deleted(resource)

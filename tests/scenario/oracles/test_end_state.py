@@ -251,6 +251,16 @@ def test_data_of_a_deleted_owner_may_be_deleted() -> None:
     assert after_making_again(secret, made("ConfigMap", "owner")) != []
 
 
+def test_data_in_the_namespace_of_a_deleted_owner_may_be_deleted() -> None:
+    owned = {"namespace": "", "ownerReferences": [{"uid": "owner"}]}
+    claim, namespace = (
+        made("PersistentVolumeClaim", "db"),
+        made("Namespace", "default", metadata=owned),
+    )
+    assert after_making_again(claim, namespace) == []
+    assert after_making_again(claim, namespace, made("ConfigMap", "owner")) != []
+
+
 def test_a_claim_that_only_a_passing_state_has_needed_may_be_missing() -> None:
     claim = made("PersistentVolumeClaim", "data-2")
     user = pod("db-2")
