@@ -147,6 +147,6 @@ def _renamed(former: Object, affinity: Object | None) -> Object | None:
         for part in ("matchExpressions", "matchFields"):
             pairs = zip(term.get(part) or (), other.get(part) or (), strict=False)
             for expression, now in pairs:
-                if _OF_GA.get(expression.get("key")) == now.get("key"):
+                if "key" in now and _OF_GA.get(expression.get("key")) == now["key"]:
                     expression["key"] = now["key"]
     return renamed

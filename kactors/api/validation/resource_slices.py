@@ -217,6 +217,8 @@ def _range(scope: Object, default: str, whole: str, path: str) -> list[FieldErro
               for broken, name, shown, detail in rules if broken]  # fmt: skip
     if step is None:
         return errors
+    if not value(step):  # upstream divides by zero here
+        return [*errors, invalid(f"{path}.step", step, "must be greater than zero")]
     added = value(least) + value(step)
     if added > value(whole):
         detail = f"one step {added} is larger than capacity value: {whole}"

@@ -17,9 +17,10 @@ Example:
     ports[0].weight: Invalid value: -1: must be greater than or equal to 0
 """
 
+import operator
 import re
 from collections.abc import Callable, Iterable, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any, Final, TypeAlias
 
 from kactors.api import field_errors, names
@@ -308,18 +309,22 @@ def enum(*values: str, detail: str = "") -> Rule:
 
 def minimum(limit: int, detail: str = "") -> Rule:
     """Refuse a smaller number (``+k8s:minimum``)."""
-    return satisfies(limit.__le__, detail or f"must be greater than or equal to {limit}")
+    return satisfies(
+        partial(operator.le, limit), detail or f"must be greater than or equal to {limit}"
+    )
 
 
 def maximum(limit: int, detail: str = "") -> Rule:
     """Refuse a larger number (``+k8s:maximum``)."""
-    return satisfies(limit.__ge__, detail or f"must be less than or equal to {limit}")
+    return satisfies(
+        partial(operator.ge, limit), detail or f"must be less than or equal to {limit}"
+    )
 
 
 def between(low: int, high: int, detail: str = "") -> Rule:
     """Refuse a number outside of a range that includes both ends."""
     detail = detail or f"must be between {low} and {high}, inclusive"
-    return satisfies(range(low, high + 1).__contains__, detail)
+    return satisfies(lambda value: low <= value <= high, detail)
 
 
 def max_length(limit: int, detail: str = "") -> Rule:

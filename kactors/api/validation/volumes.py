@@ -145,7 +145,10 @@ _SOURCES: Final[Mapping[str, k8s.Check]] = {
     "image": k8s.required("pullPolicy", PULL_POLICY),
 }
 """The sources of a pod's volumes, in upstream's order."""
-_LENIENT: Final = {**_SOURCES, "projected": partial(validate_projected, any_token_path=True)}
+_LENIENT: Final[Mapping[str, k8s.Check]] = {
+    **_SOURCES,
+    "projected": partial(validate_projected, any_token_path=True),
+}
 
 
 def _without_recursive_conflicts(mount: Object, path: str) -> list[FieldError]:
