@@ -49,11 +49,11 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let hunts do their jobs in this process, where a mutant may be planted."""
     from kactors.cli import hunting
-    from kactors.testing.engine.workers import Done
+    from kactors.testing.engine.workers import JobResult
 
-    def run_here(function: Any, series: Any, *_: Any) -> Generator[Done[Any], None, None]:
+    def run_here(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
         results = (each for arguments, _size in series for each in function(*arguments))
         for number, result in enumerate(results):
-            yield Done(number, result)
+            yield JobResult(number, result)
 
     monkeypatch.setattr(hunting, "run_series", run_here)

@@ -207,7 +207,7 @@ class Outgoing:
         def fetch(answer: Envelope, take: Callable[[Any], None]) -> None:
             self._start_soon(self._fetch_later, source, answer, take, name="large answer")
 
-        self.pending[number] = (_Later(self.pending, number, take, fetch), target)
+        self.pending[number] = (_ReplyCallback(self.pending, number, take, fetch), target)
         self._sender.ask_at_once(source, target, number, payload)
         return number
 
@@ -275,7 +275,7 @@ class Outgoing:
                 waiter.wake(Envelope(_FAILURE, target, 0, target, 0, number, 0, -1, error))
 
 
-class _Later:
+class _ReplyCallback:
     """Passes a reply to a callback, once; a large reply after it was fetched."""
 
     __slots__ = ("_fetch", "_number", "_pending", "_take")

@@ -154,6 +154,7 @@ class Receiver:
         bound.take(message, envelope, peer)
 
     def _postpone(self, envelope: Envelope, cell: Cell, peer: Peer | None) -> None:
+        """Buffer an envelope for an actor that is starting, or refuse it."""
         problem = cell.postpone(envelope)
         if problem:
             self._refuse(envelope, problem, NotRunningError(str(cell.address), problem))
@@ -191,6 +192,7 @@ class Receiver:
         return peer
 
     def _refuse(self, envelope: Envelope, reason: str, error: RequestError) -> None:
+        """Record an undeliverable envelope, and answer a request with ``error``."""
         self._dead_letters.add_envelope(reason, envelope)
         if envelope.kind == Kind.SEND:
             return

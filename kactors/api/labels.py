@@ -41,10 +41,10 @@ def parse_requirements(text: str) -> list[Parsed]:
     Raises:
         MalformedSelector: ``text`` is not of this grammar.
     """
-    return _Parser(text).selector()
+    return _SelectorParser(text).selector()
 
 
-class _Parser:
+class _SelectorParser:
     """A reader of tokens: special characters and words; an empty token marks the end."""
 
     def __init__(self, text: str) -> None:

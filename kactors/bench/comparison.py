@@ -22,7 +22,7 @@ ROUNDS_ENOUGH: Final = 4
 
 
 @attrs.frozen
-class Comparison:
+class RateComparison:
     """The throughput of earlier and of new runs.
 
     Attributes:

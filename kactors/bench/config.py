@@ -148,7 +148,7 @@ class LabelFilter:
 
 
 @attrs.frozen
-class Entry:
+class WorkloadEntry:
     """A workload in a configuration file, whose operations are not parsed yet.
 
     Attributes:
@@ -203,13 +203,13 @@ class Entry:
         )
 
 
-def read_entries(file: Path) -> list[Entry]:
+def read_entries(file: Path) -> list[WorkloadEntry]:
     """Return the workloads of all test cases, without parsing their operations.
 
     Raises:
         BrokenConfig: the file is not a list of test cases with workloads, or names are not unique.
     """
-    entries: list[Entry] = []
+    entries: list[WorkloadEntry] = []
     for case in _cases(file):
         name = case.text("name")
         workloads = case.parts("workloads")
@@ -226,7 +226,7 @@ def read_entries(file: Path) -> list[Entry]:
                 )
             seen[own] = workload.line
             labels = (*case.texts("labels"), *workload.texts("labels"))
-            entries.append(Entry(name, own, labels, case, workload))
+            entries.append(WorkloadEntry(name, own, labels, case, workload))
     return entries
 
 

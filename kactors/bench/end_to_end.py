@@ -22,7 +22,7 @@ from kactors.bench.churning import Ticks
 from kactors.bench.clock import cpu_ns, wall_ns
 from kactors.bench.cluster import CLIENT, BenchCluster, bench_world
 from kactors.bench.config import Workload
-from kactors.bench.errors import BenchError, Refused, Stuck
+from kactors.bench.errors import BenchError, Stuck, WorkloadRefused
 from kactors.bench.operations import (
     AllocateClaims,
     Barrier,
@@ -302,7 +302,9 @@ async def _create(client: Client, obj: Object) -> None:
         if obj["kind"] != "Namespace":
             raise
     except (ApiError, ClientError) as problem:
-        raise Refused(f"{obj['kind']} {key_of(obj)} cannot be created: {problem}") from problem
+        raise WorkloadRefused(
+            f"{obj['kind']} {key_of(obj)} cannot be created: {problem}"
+        ) from problem
 
 
 async def _delete_if_present(client: Client, obj: Object) -> None:

@@ -32,7 +32,7 @@ class NoWorkload(BenchError):
     """No workload matches the selection."""
 
 
-class Refused(BenchError):
+class WorkloadRefused(BenchError):
     """An API server rejects an object of a workload."""
 
 

@@ -7,7 +7,7 @@ from typing import Final
 
 import attrs
 
-from kactors.bench.comparison import Comparison
+from kactors.bench.comparison import RateComparison
 from kactors.bench.config import Workload
 from kactors.bench.data_items import DataItem
 from kactors.bench.errors import BenchError
@@ -55,12 +55,12 @@ class Rounds:
             else:
                 yield item
 
-    def compared(self, earlier: Earlier) -> Comparison | None:
+    def compared(self, earlier: Earlier) -> RateComparison | None:
         """Compare the runs with earlier ones; return None if there are none of this workload."""
         record = self.typical
         name = f"{self.workload.title}/{record.measured_namespace}"
         before = earlier.get((name, record.meter))
-        return Comparison(before, self.rates) if before and self.rates else None
+        return RateComparison(before, self.rates) if before and self.rates else None
 
 
 def read_earlier(file: Path) -> Earlier:

@@ -28,10 +28,10 @@ from kactors.checking.raft_specification_state import (
     LEADER,
     NOBODY,
     Durable,
-    Entry,
     Key,
-    Member,
     Refused,
+    SpecEntry,
+    SpecMember,
     need,
 )
 
@@ -85,11 +85,11 @@ class Specification:
 
     def __init__(self) -> None:
         self.steps = 0
-        self._members: dict[str, Member] = {}
+        self._members: dict[str, SpecMember] = {}
         #: The terms of the entries that were committed.
         self._decided: list[int] = []
         #: What was sent: its entries, and what its sender had written by then.
-        self._messages: dict[Key, tuple[tuple[Entry, ...], int]] = {}
+        self._messages: dict[Key, tuple[tuple[SpecEntry, ...], int]] = {}
 
     def step(self, event: Fields) -> None:
         """Execute one step.
@@ -104,7 +104,7 @@ class Specification:
         name = event["name"]
         member = self._members.get(event["nid"])
         if member is None:
-            member = self._members[event["nid"]] = Member(event["nid"])
+            member = self._members[event["nid"]] = SpecMember(event["nid"])
         try:
             if not member.begun and name in _BEGINNING:
                 self._begin(member, event)
@@ -115,35 +115,35 @@ class Specification:
         except Refused as why:
             raise Deviation(self.steps, event, str(why)) from None
 
-    def _transition_for(self, name: str) -> Callable[[Member, Fields], None]:
+    def _transition_for(self, name: str) -> Callable[[SpecMember, Fields], None]:
         if name.startswith("Receive"):
             return self._receive_message
-        step: Callable[[Member, Fields], None] | None = getattr(self, f"_{name}", None)
+        step: Callable[[SpecMember, Fields], None] | None = getattr(self, f"_{name}", None)
         need(step is not None, "there is no such step in the specification")
         assert step is not None
         return step
 
     # -- the beginning -------------------------------------------------------------------
 
-    def _begin(self, member: Member, event: Fields) -> None:
+    def _begin(self, member: SpecMember, event: Fields) -> None:
         """Initialize a member's state from the start of the trace."""
         state = event["state"]
         member.voters = frozenset(event["conf"][0])
         changes = event.get("prop", {}).get("cc", {})
         if event["name"] == "ApplyConfChange" and changes:
             member.voters = frozenset(changes["newconf"])
-        member.log = [Entry(1, member.voters)] * event["log"]
+        member.log = [SpecEntry(1, member.voters)] * event["log"]
         member.term, member.vote = state["term"], state["vote"]
         member.commit, member.role = state["commit"], event["role"]
         member.persist()
         self._decide_entries(member)
 
-    def _decide_entries(self, member: Member) -> None:
+    def _decide_entries(self, member: SpecMember) -> None:
         """Record the entries that a member has committed."""
         for index in range(len(self._decided) + 1, member.commit + 1):
             self._decided.append(member.term_at(index))
 
-    def _InitState(self, member: Member, event: Fields) -> None:  # noqa: N802 - as in the trace
+    def _InitState(self, member: SpecMember, event: Fields) -> None:  # noqa: N802 - as in the trace
         member.role = FOLLOWER
         member.responded, member.granted = set(), set()
         member.match, member.pending_change = {}, 0
@@ -166,7 +166,7 @@ class Specification:
         self._compare(member, event)
 
     @staticmethod
-    def _restore_durable_state(member: Member, durable: Durable) -> None:
+    def _restore_durable_state(member: SpecMember, durable: Durable) -> None:
         member.term, member.vote, member.commit = durable.term, durable.vote, durable.commit
         member.log = list(durable.log)
         member.voters, member.learners = durable.voters, durable.learners
@@ -174,7 +174,7 @@ class Specification:
 
     # -- steps without a message ---------------------------------------------------------
 
-    def _Ready(self, member: Member, event: Fields) -> None:  # noqa: N802 - as in the trace
+    def _Ready(self, member: SpecMember, event: Fields) -> None:  # noqa: N802 - as in the trace
         del event
         member.persist()
         for key, entries in member.unsent.items():
@@ -182,14 +182,14 @@ class Specification:
             self._messages.setdefault(key, (entries, member.written))
         member.unsent.clear()
 
-    def _BecomeFollower(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _BecomeFollower(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         if member.made_follower:  # by a message, which is being handled
             member.made_follower = False
             return
         member.follow(member.term)
         self._compare(member, event)
 
-    def _BecomeCandidate(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _BecomeCandidate(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         need(member.role != LEADER, "a leader does not campaign")
         need(
             member.name in member.voters, f"it is none of the voters {_members_text(member.voters)}"
@@ -199,7 +199,7 @@ class Specification:
         member.responded, member.granted = set(), set()
         self._compare(member, event, only_term=True)
 
-    def _BecomeLeader(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _BecomeLeader(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         need(member.role == CANDIDATE, "only a candidate becomes the leader")
         need(
             member.has_quorum(member.granted),
@@ -210,12 +210,12 @@ class Specification:
         member.match = {member.name: len(member.log)}
         self._compare(member, event)
 
-    def _Replicate(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _Replicate(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         del event
         need(member.role == LEADER, "only a leader appends an entry of its own")
-        member.log.append(Entry(member.term))
+        member.log.append(SpecEntry(member.term))
 
-    def _Commit(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _Commit(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         need(member.role == LEADER, "only a leader decides what is committed")
         held = sorted((member.match.get(voter, 0) for voter in member.voters), reverse=True)
         agreed = held[len(held) // 2]
@@ -224,26 +224,26 @@ class Specification:
         self._compare(member, event)
         self._decide_entries(member)
 
-    def _ChangeConf(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _ChangeConf(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         need(member.role == LEADER, "only a leader changes the configuration")
         changes = event["prop"]["cc"].get("changes", ())
         need(len(changes) == 1, "the specification has no joint configurations")
         action, other = changes[0]["action"], {changes[0]["nid"]}
         if member.pending_change:
-            member.log.append(Entry(member.term))
+            member.log.append(SpecEntry(member.term))
             return
         voters, learners = member.voters, member.learners
         match action:
             case "AddNewServer":
-                changed = Entry(member.term, voters | other, learners)
+                changed = SpecEntry(member.term, voters | other, learners)
             case "AddLearner":
-                changed = Entry(member.term, voters, learners | other)
+                changed = SpecEntry(member.term, voters, learners | other)
             case _:
-                changed = Entry(member.term, voters - other, learners - other)
+                changed = SpecEntry(member.term, voters - other, learners - other)
         member.log.append(changed)
         member.pending_change = len(member.log)
 
-    def _ApplyConfChange(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _ApplyConfChange(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         del event
         for index in range(member.commit, 0, -1):
             entry = member.log[index - 1]
@@ -254,12 +254,12 @@ class Specification:
                 return
         raise Refused("no change of the configuration is committed")
 
-    def _ReduceNextIndex(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _ReduceNextIndex(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         """Do nothing, because the specification has no next index."""
 
     # -- messages that are sent ----------------------------------------------------------
 
-    def _SendRequestVoteRequest(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _SendRequestVoteRequest(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         message = event["msg"]
         need(member.role == CANDIDATE, "only a candidate asks for votes")
         self._compare(member, event)
@@ -268,32 +268,32 @@ class Specification:
         need(own == claimed, f"it says that its log ends with {claimed}, and it ends with {own}")
         member.unsent[_key(message)] = ()
 
-    def _SendRequestVoteResponse(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _SendRequestVoteResponse(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         if event["msg"]["from"] == event["msg"]["to"]:
             need(member.role == CANDIDATE, "only a candidate votes for itself")
             member.unsent[_key(event["msg"])] = ()
             return
         self._check_answer(member, event)
 
-    def _SendAppendEntriesResponse(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _SendAppendEntriesResponse(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         if event["msg"]["from"] == event["msg"]["to"]:
             need(member.role == LEADER, "only a leader acknowledges its own entries")
             member.unsent[_key({**event["msg"], "index": len(member.log)})] = ()
             return
         self._check_answer(member, event)
 
-    def _check_answer(self, member: Member, event: Fields) -> None:
+    def _check_answer(self, member: SpecMember, event: Fields) -> None:
         key = _key(event["msg"])
         need(key in member.unsent or key in self._messages, "it owes nobody this answer")
 
-    def _SendAppendEntriesRequest(self, member: Member, event: Fields) -> None:  # noqa: N802
+    def _SendAppendEntriesRequest(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
         message = event["msg"]
         target = message["to"]
         need(member.role == LEADER, "only a leader replicates")
         known = member.voters | member.learners
         need(target in known, f"member {target} is none of {_members_text(known)}")
         self._compare(member, event)
-        entries: tuple[Entry, ...] = ()
+        entries: tuple[SpecEntry, ...] = ()
         if message["type"] == "MsgHeartbeat":
             least = min(member.commit, member.match.get(target, 0))
             self._check_number("commit index", message["commit"], least)
@@ -314,7 +314,7 @@ class Specification:
 
     # -- messages that arrive ------------------------------------------------------------
 
-    def _receive_message(self, member: Member, event: Fields) -> None:
+    def _receive_message(self, member: SpecMember, event: Fields) -> None:
         message = event["msg"]
         self._compare(member, event)
         key = _key(message)
@@ -346,7 +346,7 @@ class Specification:
         member.made_follower |= was_candidate and member.role == FOLLOWER
 
     @staticmethod
-    def _answer_vote(member: Member, message: Fields) -> None:
+    def _answer_vote(member: SpecMember, message: Fields) -> None:
         newer = (message["logTerm"], message["index"]) >= (member.last_term(), len(member.log))
         granted = (
             message["term"] == member.term and newer and member.vote in {NOBODY, message["from"]}
@@ -359,7 +359,7 @@ class Specification:
         _queue_response(member, message, "MsgVoteResp", reject=not granted)
 
     @staticmethod
-    def _handle_append(member: Member, message: Fields, entries: tuple[Entry, ...]) -> None:
+    def _handle_append(member: SpecMember, message: Fields, entries: tuple[SpecEntry, ...]) -> None:
         heartbeat = message["type"] == "MsgHeartbeat"
         before = message["index"] if message["type"] == "MsgApp" else 0
         if message["term"] < member.term:
@@ -386,7 +386,7 @@ class Specification:
         _take(member, message, entries)
 
     @staticmethod
-    def _decide(member: Member, event: Fields) -> None:
+    def _decide(member: SpecMember, event: Fields) -> None:
         """Vote, or accept the entries after the committed ones, if the next step implies it."""
         if member.undecided is None:
             return
@@ -407,7 +407,7 @@ class Specification:
 
     # -- comparing -----------------------------------------------------------------------
 
-    def _compare(self, member: Member, event: Fields, *, only_term: bool = False) -> None:
+    def _compare(self, member: SpecMember, event: Fields, *, only_term: bool = False) -> None:
         """Compare the state in a trace line with that of the specification."""
         state = event["state"]
         index = state["commit"]
@@ -433,7 +433,7 @@ class Specification:
                 raise Refused("its {} is {}, and should be {}".format(name, *shown))
 
 
-def _take(member: Member, message: Fields, entries: tuple[Entry, ...]) -> None:
+def _take(member: SpecMember, message: Fields, entries: tuple[SpecEntry, ...]) -> None:
     """Append entries, replacing existing ones that differ."""
     before = message["index"] if message["type"] == "MsgApp" else 0
     for index, entry in enumerate(entries, before + 1):
@@ -447,7 +447,7 @@ def _take(member: Member, message: Fields, entries: tuple[Entry, ...]) -> None:
 
 
 def _queue_response(
-    member: Member, message: Fields, kind: str, *, reject: bool = False, index: int = 0
+    member: SpecMember, message: Fields, kind: str, *, reject: bool = False, index: int = 0
 ) -> None:
     answer = {
         "type": kind,

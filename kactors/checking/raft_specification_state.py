@@ -18,7 +18,7 @@ class Refused(Exception):
 
 
 @attrs.frozen
-class Entry:
+class SpecEntry:
     """A log entry; ``voters`` and ``learners`` are set if it changes the configuration."""
 
     term: int
@@ -37,21 +37,21 @@ class Durable:
     number: int
     term: int
     vote: str
-    log: tuple[Entry, ...]
+    log: tuple[SpecEntry, ...]
     commit: int
     voters: frozenset[str]
     learners: frozenset[str]
 
 
 @attrs.define
-class Member:
+class SpecMember:
     """The variables of the specification that belong to one member."""
 
     name: str
     term: int = 0
     role: str = FOLLOWER
     vote: str = NOBODY
-    log: list[Entry] = attrs.field(factory=list)
+    log: list[SpecEntry] = attrs.field(factory=list)
     commit: int = 0
     voters: frozenset[str] = frozenset()
     learners: frozenset[str] = frozenset()
@@ -59,14 +59,14 @@ class Member:
     granted: set[str] = attrs.field(factory=set)
     match: dict[str, int] = attrs.field(factory=dict)
     pending_change: int = 0
-    unsent: dict[Key, tuple[Entry, ...]] = attrs.field(factory=dict)
+    unsent: dict[Key, tuple[SpecEntry, ...]] = attrs.field(factory=dict)
     durable: list[Durable] = attrs.field(factory=list)
     written: int = 0
     relied_on: int = 0
     begun: bool = False
     made_follower: bool = False
     led: bool = False
-    undecided: tuple[Mapping[str, Any], tuple[Entry, ...]] | None = None
+    undecided: tuple[Mapping[str, Any], tuple[SpecEntry, ...]] | None = None
 
     def persist(self) -> None:
         """Make the present state durable."""

@@ -29,7 +29,7 @@ class Guarantee(enum.StrEnum):
     FILTER = "only events of the watched keys and types are delivered"
 
 
-class Change(enum.StrEnum):
+class ChangeKind(enum.StrEnum):
     """The kind of a change of a key."""
 
     PUT = "put"
@@ -50,7 +50,7 @@ class Event:
 
     revision: int
     key: bytes
-    change: Change
+    change: ChangeKind
     value: bytes | None = None
     is_create: bool = False
     previous: bytes | None = None
@@ -105,7 +105,7 @@ class Watch:
 
     def wants(self, event: Event) -> bool:
         """Return whether the watch should report the event, regardless of its start revision."""
-        if (self.no_put, self.no_delete)[event.change is Change.DELETE]:
+        if (self.no_put, self.no_delete)[event.change is ChangeKind.DELETE]:
             return False
         if not self.range_end:
             return event.key == self.key
@@ -151,7 +151,7 @@ def true_events(changes: Iterable[tuple[int, bytes, bytes | None]]) -> list[Even
             Event(
                 revision=revision,
                 key=key,
-                change=Change.DELETE if value is None else Change.PUT,
+                change=ChangeKind.DELETE if value is None else ChangeKind.PUT,
                 value=value,
                 is_create=value is not None and previous is None,
                 previous=previous,

@@ -17,7 +17,7 @@ from kactors.cli.progress import Progress, progress, say_interrupted
 if TYPE_CHECKING:
     from rich.table import Table
 
-    from kactors.bench.config import Entry, Workload
+    from kactors.bench.config import Workload, WorkloadEntry
     from kactors.bench.rounds import Earlier, Rounds
     from kactors.bench.settings import Settings
 
@@ -30,7 +30,7 @@ _UPSTREAM_FILTER: Final = "performance"
 
 
 @attrs.define
-class _Session:
+class _BenchResults:
     """The results so far.
 
     Attributes:
@@ -198,7 +198,7 @@ def scheduler(
         raise click.UsageError(str(problem), context) from None
     _name_gates(chosen)
 
-    def keep(session: _Session) -> None:
+    def keep(session: _BenchResults) -> None:
         """Write the results so far, replacing earlier files."""
         if report is not None:
             write_text(draw_report(session.results, earlier, session.problems), report)
@@ -223,7 +223,7 @@ def scheduler(
     context.exit(0 if session.complete and not session.problems else 1)
 
 
-def _show(session: _Session, earlier: Earlier) -> None:
+def _show(session: _BenchResults, earlier: Earlier) -> None:
     """Print the tables."""
     from rich.console import Console
 
@@ -263,7 +263,9 @@ def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Wor
     return workload_on(case, objects, pods, where=dump.stem)
 
 
-def _choose(config: Path, name: str | None, labels: str | None, *, every: bool) -> list[Entry]:
+def _choose(
+    config: Path, name: str | None, labels: str | None, *, every: bool
+) -> list[WorkloadEntry]:
     """Return the selected workloads of a file.
 
     Raises:
@@ -289,7 +291,7 @@ def _choose(config: Path, name: str | None, labels: str | None, *, every: bool) 
     return chosen
 
 
-def _list(entries: Sequence[Entry]) -> None:
+def _list(entries: Sequence[WorkloadEntry]) -> None:
     """Print the workloads of a file."""
     from rich.console import Console
     from rich.table import Table
@@ -321,14 +323,14 @@ def _run(
     rounds: int,
     settings: Settings,
     *,
-    keep: Callable[[_Session], None] | None,
-) -> _Session:
+    keep: Callable[[_BenchResults], None] | None,
+) -> _BenchResults:
     """Run all workloads until an interrupt; ``keep`` is called after each."""
     from kactors.bench.record import Record
     from kactors.bench.rounds import Rounds
     from kactors.bench.run import run_workload
 
-    session = _Session()
+    session = _BenchResults()
     try:
         for workload in chosen:
             result = Rounds(workload)

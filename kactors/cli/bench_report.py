@@ -5,7 +5,7 @@ from html import escape
 from math import log10
 from typing import Final
 
-from kactors.bench.comparison import Comparison
+from kactors.bench.comparison import RateComparison
 from kactors.bench.histogram import PERCENTILES, Histogram
 from kactors.bench.plugin_times import PluginTimes
 from kactors.bench.rounds import Earlier, Rounds
@@ -115,7 +115,7 @@ def _log_scale_x(milliseconds: float) -> float:
     return WIDTH * (log10(max(milliseconds, 10.0**low)) - low) / (high - low)
 
 
-def _draw_comparison(comparison: Comparison) -> str:
+def _draw_comparison(comparison: RateComparison) -> str:
     most = max(*comparison.before, *comparison.now)
     shapes = [
         rect(WIDTH * 0.7 * rate / most - 3, WIDTH * 0.7 * rate / most + 3, top, top + 9, look)

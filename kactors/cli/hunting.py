@@ -26,7 +26,7 @@ from kactors.cli.options import (
 from kactors.cli.output import is_stdout, warns_unwritten, write_json, write_text
 from kactors.cli.progress import progress, say_interrupted
 from kactors.testing.engine.dask_workers import Workers
-from kactors.testing.engine.workers import Done, run_series
+from kactors.testing.engine.workers import JobResult, run_series
 
 if TYPE_CHECKING:
     from kactors.evidence.forked_process import Death
@@ -278,7 +278,7 @@ class _Runs(Generic[T]):
             if left:
                 yield (*group.arguments, tuple(left)), self._results * len(left)
 
-    def take(self, done: Done[T], then: str) -> int:
+    def take(self, done: JobResult[T], then: str) -> int:
         """Handle a result or the death of a worker.
 
         Return how many runs are done since the last time.

@@ -16,7 +16,7 @@ from kactors.cli.output import is_stdout, write_json
 from kactors.cli.scenarios import ScenarioFile, broken_files_end
 
 if TYPE_CHECKING:
-    from kactors.scenario.reference import Entry
+    from kactors.scenario.reference import ReferenceEntry
 
 #: Those of `kactors.scenario.reference`, which is loaded when the command runs.
 TOPICS: Final = (
@@ -124,7 +124,7 @@ def _show_topic(topic: str, names: Sequence[str], json_file: IO[str] | None) -> 
             click.echo(_wrap_text(phrase(parameter), 4))
 
 
-def _show_entry(topic: str, entry: Entry) -> None:
+def _show_entry(topic: str, entry: ReferenceEntry) -> None:
     from kactors.scenario.reference import own, phrase
 
     click.echo(_wrap_text(f"{entry.name}: {entry.text}", 0))

@@ -138,7 +138,7 @@ def start(
     from kactors.play.incidents import rehearsal
     from kactors.play.opening import opened, plain_cluster, with_images, with_release, with_storm
     from kactors.play.pace import IDLE
-    from kactors.play.world_process import Settings
+    from kactors.play.world_process import WorldSettings
 
     if source is not None and incident is not None:
         raise click.UsageError("--incident brings its own cluster: leave out the scenario")
@@ -159,7 +159,7 @@ def start(
     except (KactorsError, OSError) as problem:
         raise click.ClickException(str(problem)) from problem
     is_explicit = context.get_parameter_source("speed") is click.core.ParameterSource.COMMANDLINE
-    settings = Settings(
+    settings = WorldSettings(
         opening,
         seed,
         speed=speed if is_explicit or command is None else IDLE,

@@ -19,7 +19,7 @@ from kactors.play.errors import CannotPlay
 from kactors.play.pace import is_busy
 from kactors.play.server import Opened, PlayServer
 from kactors.play.start import play
-from kactors.play.world_process import Settings
+from kactors.play.world_process import WorldSettings
 
 _LOOK_S: Final = 0.05
 _UPDATE_S: Final = 0.5
@@ -35,7 +35,7 @@ class Session:
     """
 
     def __init__(
-        self, data: Path, settings: Settings, command: str | None, report: Path | None
+        self, data: Path, settings: WorldSettings, command: str | None, report: Path | None
     ) -> None:
         self._directory = PlayDirectory(data)
         self._settings = settings

@@ -26,6 +26,7 @@ def _source_of(factory: Callable[..., object]) -> str:
 
 
 def _account(instance: object, attribute: object, value: str) -> None:
+    """Require the form ``NAMESPACE/NAME`` for a service account."""
     del instance, attribute
     namespace, slash, name = value.partition("/")
     if value and not (namespace and slash and name):

@@ -36,7 +36,7 @@ _REVISION_HASH_LABEL: Final = "controller.kubernetes.io/hash"
 
 
 @attrs.frozen
-class History:
+class RevisionHistory:
     """The revisions of an owner.
 
     Attributes:
@@ -120,7 +120,7 @@ def superfluous(
 
 async def sync_history(
     client: ResourceClient, owner: Object, existing: Sequence[Object]
-) -> History:
+) -> RevisionHistory:
     """Store the owner's template as the latest revision, if it is not; return all revisions.
 
     Args:
@@ -140,14 +140,14 @@ async def sync_history(
     equal = [revision for revision in revisions if revision["data"] == data]
     newest = revisions[-1]["revision"] if revisions else 0
     if equal and equal[-1] is revisions[-1]:
-        return History(equal[-1], tuple(revisions))
+        return RevisionHistory(equal[-1], tuple(revisions))
     if equal:
         # The owner was rolled back: an old revision becomes the newest.
         renumbered = await client.update(replaced(equal[-1], newest + 1, "revision"))
         others = [revision for revision in revisions if revision is not equal[-1]]
-        return History(renumbered, (*others, renumbered))
+        return RevisionHistory(renumbered, (*others, renumbered))
     if revisions and same_template(template_of(revisions[-1]), owner["spec"]["template"]):
-        return History(revisions[-1], tuple(revisions))  # it was stored by another release
+        return RevisionHistory(revisions[-1], tuple(revisions))  # it was stored by another release
     collisions: int | None = field(owner, "status", "collisionCount")
     wanted = new_revision(owner, newest + 1, collisions)
     try:
@@ -158,7 +158,7 @@ async def sync_history(
         created = await client.get(name_of(wanted), namespace_of(wanted))
         if created["data"] != data:
             raise
-    return History(created, (*revisions, created))
+    return RevisionHistory(created, (*revisions, created))
 
 
 async def forget(client: ResourceClient, revisions: Sequence[Object]) -> None:

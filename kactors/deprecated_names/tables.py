@@ -36,6 +36,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "cluster.traffic": {"Outcome": "CallOutcome"},
     "client": {"SystemAsker": "HostRequester"},
     "runtime": {"RuntimeFaceError": "RuntimeInterfaceError"},
+    "scenario.campaigns.branches": {"Place": "BranchPoint"},
     "testing.engine": {"Outcome": "SubjectOutcome"},
     "testing.etcd": {"Outcome": "EtcdOutcome"},
     "testing.raft": {"Outcome": "RaftOutcome"},

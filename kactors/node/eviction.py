@@ -30,7 +30,7 @@ from kactors.node.pods.pressure import (
     rank,
     shortage_of,
 )
-from kactors.node.pods.status import Failure
+from kactors.node.pods.status import PodFailure
 from kactors.node.runtime.cri import VolumeDir
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.runtime import current_time
@@ -60,7 +60,7 @@ class EvictionManager:
         runtime: SimulatedRuntime,
         context: PodContext,
         active: Callable[[], Sequence[Object]],
-        evict: Callable[[Object, Failure, float], None],
+        evict: Callable[[Object, PodFailure, float], None],
         node: Callable[[], Object | None],
         volumes: Mapping[str, Mapping[str, VolumeDir]] | None = None,
     ) -> None:
@@ -107,7 +107,7 @@ class EvictionManager:
                 pod, self._usage_by_container(pod, DISK), on_disk(pod, written)
             )
             if message and not is_critical(pod):
-                self._evict(pod, Failure(EVICTED, message), GRACE_SECONDS)
+                self._evict(pod, PodFailure(EVICTED, message), GRACE_SECONDS)
                 evicted = True
         return evicted
 
@@ -151,7 +151,7 @@ class EvictionManager:
         ):
             if not is_critical(pod):
                 message = message_of(shortage, pod, self._usage_by_container(pod, resource))
-                self._evict(pod, Failure(EVICTED, message, disruption=True), GRACE_SECONDS)
+                self._evict(pod, PodFailure(EVICTED, message, disruption=True), GRACE_SECONDS)
                 return
 
     def _warn(self, reason: str, message: str) -> None:

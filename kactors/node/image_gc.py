@@ -24,7 +24,7 @@ _LOW_PERCENT: Final = 80
 _MIN_AGE_SECONDS: Final = 120.0
 
 
-class Disk(Protocol):
+class DiskUsageSource(Protocol):
     """The disk usage of a container runtime."""
 
     def containers(self) -> Sequence[ContainerStatus]:
@@ -44,7 +44,7 @@ class Disk(Protocol):
         ...
 
 
-def used_disk(runtime: Disk) -> int:
+def used_disk(runtime: DiskUsageSource) -> int:
     """Return the total size of containers and images in bytes."""
     written = sum(runtime.written(container.id) for container in runtime.containers())
     return written + sum(runtime.images().values())
@@ -65,7 +65,9 @@ class ImageGarbageCollector:
         tell: records a warning about the node, with a reason and a message.
     """
 
-    def __init__(self, runtime: Disk, capacity: int, tell: Callable[[str, str], None]) -> None:
+    def __init__(
+        self, runtime: DiskUsageSource, capacity: int, tell: Callable[[str, str], None]
+    ) -> None:
         self._runtime = runtime
         self._capacity = capacity
         self._tell = tell

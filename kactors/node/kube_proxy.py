@@ -18,7 +18,7 @@ from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer, S
 from kactors.client.rest import Client
 from kactors.node.machine import Life, NodeMachine
 from kactors.node.proxy.endpoint import service_key_of, slices_of_family
-from kactors.node.proxy.table import Rule, ServiceTable, service_ports
+from kactors.node.proxy.table import ServiceRule, ServiceTable, service_ports
 from kactors.runtime import current_time
 
 Handler = Callable[[Object], None]
@@ -206,13 +206,13 @@ class ServiceTracker:
         self._dirty = dict.fromkeys(self._services)
         self.sync(table)
 
-    def _rules_of_service(self, key: str) -> list[Rule]:
+    def _rules_of_service(self, key: str) -> list[ServiceRule]:
         service = self._services.get(key)
         if service is None:
             return []
         slices = self._sorted_by_key(self._slices.get(key, {}))
         return [
-            Rule(port, slices_of_family(slices, port.family), self.node, self.zone)
+            ServiceRule(port, slices_of_family(slices, port.family), self.node, self.zone)
             for port in service_ports(service)
         ]
 

@@ -47,8 +47,8 @@ from kactors.node.pod_context import PodContext
 from kactors.node.pod_worker import PodWorker
 from kactors.node.pods.admission import Rejection, admit, missing_for
 from kactors.node.pods.pressure import PREEMPTED, admit_under, is_critical, pods_to_preempt
-from kactors.node.pods.resize import Pending, pending_resize
-from kactors.node.pods.status import Failure
+from kactors.node.pods.resize import PendingResize, pending_resize
+from kactors.node.pods.status import PodFailure
 from kactors.node.runtime.behaviour import text_of
 from kactors.node.runtime.cri import ContainerStatus
 from kactors.node.server import KubeletServer
@@ -279,7 +279,7 @@ class Kubelet(Actor):
     def _active_pods(self) -> list[Object]:
         return [worker.pod for worker in self._running_workers() if worker.runs_on]
 
-    def _evict_pod(self, pod: Object, failure: Failure, grace: float) -> None:
+    def _evict_pod(self, pod: Object, failure: PodFailure, grace: float) -> None:
         self._context.tell(pod, WARNING, failure.reason, failure.message)
         self.workers[uid_of(pod)].fail(failure, grace)
 
@@ -408,7 +408,7 @@ class Kubelet(Actor):
             self._evict_pod(victim, PREEMPTED, float(grace))
         return bool(victims) or not missing
 
-    def _pending_resize_of(self, pod: Object) -> Pending | None:
+    def _pending_resize_of(self, pod: Object) -> PendingResize | None:
         return pending_resize(pod, self._others(pod), allocatable_of(self.config))
 
     def _container_ended(self, pod_uid: str) -> None:

@@ -12,7 +12,7 @@ from kactors.node.config import KubeletConfig
 from kactors.node.errors import VolumeNotAttached, VolumeNotReady
 from kactors.node.pods.admission import Rejection
 from kactors.node.pods.backoff import BackOff
-from kactors.node.pods.resize import Pending
+from kactors.node.pods.resize import PendingResize
 from kactors.node.pods.volumes import needs_objects
 from kactors.node.prober import StartSoon
 from kactors.node.runtime.cri import ContainerRuntime, VolumeDir
@@ -50,7 +50,7 @@ class PodContext:
     recorder: EventRecorder | None
     start_soon: StartSoon
     admit: Callable[[Object], Awaitable[Rejection | None]]
-    resize: Callable[[Object], Pending | None]
+    resize: Callable[[Object], PendingResize | None]
     finished: Callable[[str], None]
     began: float = attrs.field(factory=current_time)
     restarts: BackOff = attrs.field(factory=BackOff)

@@ -18,7 +18,7 @@ from kactors.node.pods.containers import PodRuntime
 from kactors.node.pods.resize import (
     ERROR,
     POD,
-    Pending,
+    PendingResize,
     add_allocation,
     allocated_pod,
     allocation_in,
@@ -41,7 +41,7 @@ class PodResizer:
     """
 
     def __init__(self, node: PodContext, stop: Callable[[Kill], None]) -> None:
-        self.pending: Pending | None = None
+        self.pending: PendingResize | None = None
         self._node = node
         self._stop = stop
         self._allocation: dict[str, Object] = {}
@@ -112,7 +112,9 @@ class PodResizer:
         message = resize_message(f"Pod resize {step.lower()}", pod)
         self._node.tell(pod, NORMAL, f"Resize{step}", message)
 
-    def _tell_pending(self, pod: Object, previous: Pending | None, pending: Pending) -> None:
+    def _tell_pending(
+        self, pod: Object, previous: PendingResize | None, pending: PendingResize
+    ) -> None:
         """Record an event about a pending resize, once for each reason."""
         if previous is None or previous.reason != pending.reason:
             reason = pending.reason if pending.reason != ERROR else "error"

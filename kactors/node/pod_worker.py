@@ -43,7 +43,7 @@ from kactors.node.pods.probes import PROBE_FIELDS
 from kactors.node.pods.resize import RESIZE_CONDITIONS
 from kactors.node.pods.status import (
     STATUSES,
-    Failure,
+    PodFailure,
     generate_pod_status,
     is_terminal,
     rejected_pod_status,
@@ -82,7 +82,7 @@ class PodWorker:
         self.past: tuple[ContainerStatus, ...] = ()
         self._node = node
         self._gone = False
-        self._failure: Failure | None = None
+        self._failure: PodFailure | None = None
         self._rejection: Rejection | None = None
         self._over_since: float | None = None
         self._redefined: dict[str, None] = {}
@@ -123,7 +123,7 @@ class PodWorker:
         self._drop_work()
         self.wake()
 
-    def fail(self, failure: Failure, grace: float) -> None:
+    def fail(self, failure: PodFailure, grace: float) -> None:
         """Terminate the pod because of the node; no effect if it is already terminating.
 
         Args:
@@ -320,7 +320,7 @@ class PodWorker:
             self.admitted = True
         if self._wall_seconds() >= self._deadline():
             message = "Pod was active on the node longer than the specified deadline"
-            self._failure = Failure("DeadlineExceeded", message)
+            self._failure = PodFailure("DeadlineExceeded", message)
             self._mark_ended()
 
     def _deadline(self) -> float:

@@ -13,11 +13,11 @@ from kactors.api.objects import Object, field
 from kactors.node.pod_worker import PodWorker
 from kactors.node.pods.admission import Rejection
 from kactors.node.pods.pressure import SYSTEM_CRITICAL
-from kactors.node.pods.status import Failure
+from kactors.node.pods.status import PodFailure
 from kactors.runtime import current_time, sleep
 
 _LOOK_SECONDS: Final = 0.1
-_FAILURE: Final = Failure(
+_FAILURE: Final = PodFailure(
     "Terminated", "Pod was terminated in response to imminent node shutdown.", disruption=True
 )
 _REJECTION: Final = Rejection("NodeShutdown", "Pod was rejected as the node is shutting down.")

@@ -39,7 +39,7 @@ _EXPLANATIONS: Final = ("reason", "message")
 
 
 @attrs.define
-class _Entry:
+class _StatusEntry:
     pod: Object
     status: Object
     version: int = 1
@@ -106,7 +106,7 @@ class StatusManager:
     def __init__(self, client: Client, current: Callable[[str], Object | None]) -> None:
         self._pods = client.resource("pods")
         self._current = current
-        self._entries: dict[str, _Entry] = {}
+        self._entries: dict[str, _StatusEntry] = {}
         self._dirty: dict[str, None] = {}
         self._more = Event()
 
@@ -125,7 +125,7 @@ class StatusManager:
         uid = uid_of(pod)
         entry = self._entries.get(uid)
         if entry is None:
-            entry = self._entries[uid] = _Entry(pod, status, over=over)
+            entry = self._entries[uid] = _StatusEntry(pod, status, over=over)
         else:
             phase = entry.status.get("phase")
             assert not is_terminal(entry.status) or status["phase"] == phase, (
@@ -217,7 +217,7 @@ class StatusManager:
         if entry.version == version:
             self._dirty.pop(uid, None)
 
-    async def _send(self, uid: str, entry: _Entry) -> bool:
+    async def _send(self, uid: str, entry: _StatusEntry) -> bool:
         """Write a status if it has changed; return False if the pod does not exist."""
         known = self._current(uid)
         if known is not None:

@@ -11,7 +11,7 @@ from kactors.scenario.why.objects import author_text
 from kactors.scenario.why.records import Records
 
 
-class Clock(Protocol):
+class ScenarioTime(Protocol):
     """Converts times to seconds since the cluster was ready."""
 
     def seconds(self, at_ns: int, /) -> float:
@@ -26,7 +26,7 @@ _PATHS_MAX: Final = 12
 _SKIPPED: Final = ("metadata.managedFields", "metadata.resourceVersion", "metadata.generation")
 
 
-class History:
+class ChangeHistory:
     """The latest changes of objects, except for heartbeats.
 
     Args:
@@ -34,7 +34,7 @@ class History:
             from the objects.
     """
 
-    def __init__(self, clock: Clock, records: Records | None = None) -> None:
+    def __init__(self, clock: ScenarioTime, records: Records | None = None) -> None:
         self._clock = clock
         self._records = records
         self._changes: deque[Change] = deque(maxlen=_KEPT)

@@ -23,7 +23,7 @@ from kactors.cluster.live.access import check_health, connect
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.live.settings import free_endpoints
 from kactors.play.errors import CannotPlay
-from kactors.play.history import History
+from kactors.play.history import ChangeHistory
 from kactors.play.object_questions import ObjectQuestions
 from kactors.play.page_server import PageServer
 from kactors.play.picture import pod_state
@@ -125,7 +125,7 @@ class _LivePage:
         self._name = name
         self._masters = masters
         self.clock = _Clock()
-        self.history = History(self.clock)
+        self.history = ChangeHistory(self.clock)
         self.objects = LiveObjects(self._changed)
         self.records = Records(self.clock, lambda: round(current_time() * 1e9), masters)
         self.questions = ObjectQuestions(self.objects, self.history, self.records)
@@ -134,6 +134,7 @@ class _LivePage:
         self.serving: Sequence[str] = ()
 
     def _changed(self, change: Change) -> None:
+        """Record a change in the history and in the table of pods."""
         self.history.add(change)
         self.records.changed(change)
         if change.resource == "pods":

@@ -10,7 +10,7 @@ from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.errors import KactorsError
 from kactors.play.errors import CannotPlay
-from kactors.play.history import History
+from kactors.play.history import ChangeHistory
 from kactors.play.picture import event_row, pod_state
 from kactors.scenario.why.pods import explain
 from kactors.scenario.why.records import Records
@@ -45,7 +45,9 @@ class ObjectQuestions:
         answers: the function for each question.
     """
 
-    def __init__(self, truth: Truth, history: History, records: Records, seed: int = 0) -> None:
+    def __init__(
+        self, truth: Truth, history: ChangeHistory, records: Records, seed: int = 0
+    ) -> None:
         self._truth = truth
         self._records = records
         self._history = history

@@ -5,7 +5,7 @@ from typing import Any
 import attrs
 
 from kactors.api.times import format_time
-from kactors.play.history import History
+from kactors.play.history import ChangeHistory
 from kactors.play.incidents import standing
 from kactors.play.object_questions import LISTED_MAX, ObjectQuestions
 from kactors.play.opening import Opening
@@ -25,7 +25,7 @@ class Questions(ObjectQuestions):
         opening: the scenario or dump that is played.
     """
 
-    def __init__(self, played: PlayedCluster, history: History, opening: Opening) -> None:
+    def __init__(self, played: PlayedCluster, history: ChangeHistory, opening: Opening) -> None:
         environment = played.environment
         super().__init__(environment.truth, history, environment.records, played.seed)
         self._played = played

@@ -12,7 +12,7 @@ from kactors.api.errors import ApiError
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.apiserver.http.reading import body_of, media_type_of
-from kactors.apiserver.http.requests import Place, place_of, segments_of
+from kactors.apiserver.http.requests import ResourcePath, place_of, segments_of
 from kactors.scenario.runner.ground_truth import GroundTruth
 from kactors.scenario.runner.view import ScenarioClock
 from kactors.scenario.script.steps import (
@@ -40,7 +40,7 @@ _WRITTEN: Final = ("creationTimestamp", "generation", "managedFields", "resource
 
 
 @attrs.frozen
-class Done:
+class AnsweredRequest:
     """An answered request.
 
     Attributes:
@@ -79,14 +79,14 @@ class RequestsDone:
     """
 
     def __init__(self, clock: ScenarioClock, truth: GroundTruth) -> None:
-        self.latest: deque[Done] = deque(maxlen=_KEPT)
-        self.writes: list[Done] = []
+        self.latest: deque[AnsweredRequest] = deque(maxlen=_KEPT)
+        self.writes: list[AnsweredRequest] = []
         self._clock = clock
         self._truth = truth
 
     def add(self, request: Request, status: int) -> None:
         """Add a request with the status code of its response."""
-        done = Done(self._clock.now_s, request, status, self._node_of(request))
+        done = AnsweredRequest(self._clock.now_s, request, status, self._node_of(request))
         self.latest.append(done)
         if done.changes:
             self.writes.append(done)
@@ -101,7 +101,7 @@ class RequestsDone:
         return str(field(pod, "spec", "nodeName", default="")) if pod else ""
 
 
-def steps_of(writes: Iterable[Done]) -> tuple[list[Step], list[str]]:
+def steps_of(writes: Iterable[AnsweredRequest]) -> tuple[list[Step], list[str]]:
     """Return steps that repeat writes, and descriptions of writes that no step can repeat."""
     steps: list[Step] = []
     others: list[str] = []
@@ -135,7 +135,7 @@ def _without_cordons(steps: list[Step]) -> Iterator[Step]:
             yield step
 
 
-def _step_for_request(done: Done, target: Place) -> Step | None:
+def _step_for_request(done: AnsweredRequest, target: ResourcePath) -> Step | None:
     request, at_s = done.request, round(done.at_s, 3)
     if target.subresource == "eviction":
         return Drain(done.node, at_s=at_s) if done.node else None
@@ -160,7 +160,7 @@ def _step_for_request(done: Done, target: Place) -> Step | None:
     return Apply((_manifest_in(body, target),), at_s=at_s) if not target.subresource else None
 
 
-def _patch_step(target: Place, body: Any, media_type: str, at_s: float) -> Step:
+def _patch_step(target: ResourcePath, body: Any, media_type: str, at_s: float) -> Step:
     replicas = field(body, "spec", "replicas", default=None) if isinstance(body, dict) else None
     if target.subresource == "scale" and replicas is not None:
         return _scale_step(target, replicas, at_s)
@@ -183,14 +183,14 @@ def _patch_step(target: Place, body: Any, media_type: str, at_s: float) -> Step:
     )
 
 
-def _scale_step(target: Place, replicas: int, at_s: float) -> Scale:
+def _scale_step(target: ResourcePath, replicas: int, at_s: float) -> Scale:
     namespace = target.namespace or "default"
     return Scale(
         target.name, kind=target.resource, namespace=namespace, replicas=replicas, at_s=at_s
     )
 
 
-def _manifest_in(body: Object, target: Place) -> Object:
+def _manifest_in(body: Object, target: ResourcePath) -> Object:
     """Return the manifest in a request body, without fields that the server sets."""
     metadata = {key: value for key, value in body["metadata"].items() if key not in _WRITTEN}
     if target.namespace:

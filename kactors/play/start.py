@@ -8,13 +8,13 @@ from typing import Any
 
 from kactors.play.directory import PlayDirectory
 from kactors.play.server import Opened, PlayServer
-from kactors.play.world_process import Settings, run_world
+from kactors.play.world_process import WorldSettings, run_world
 from kactors.runtime.live import run
 
 
 def play(
     directory: PlayDirectory,
-    settings: Settings,
+    settings: WorldSettings,
     *,
     log: Callable[[str], None],
     opened: Callable[[Opened], None],

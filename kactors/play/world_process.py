@@ -29,7 +29,7 @@ from kactors.play.directory import connected
 from kactors.play.errors import CannotPlay
 from kactors.play.fault_text import parse_fault
 from kactors.play.frames import Frame, Frames, pack, receive_frame, send_frame
-from kactors.play.history import History
+from kactors.play.history import ChangeHistory
 from kactors.play.incidents import AHEAD_S
 from kactors.play.opening import Opening
 from kactors.play.outside import Input
@@ -50,7 +50,7 @@ _CHANGE_MAX_NS: Final = 600 * NANOSECONDS
 
 
 @attrs.frozen
-class Settings:
+class WorldSettings:
     """The settings of a simulated world.
 
     Attributes:
@@ -68,7 +68,7 @@ class Settings:
     snapshots: bool = True
 
 
-def run_world(socket_path: Path, settings: Settings) -> None:
+def run_world(socket_path: Path, settings: WorldSettings) -> None:
     """Simulate a cluster for the server at a Unix socket, until the server ends."""
     leave_signals_to_parent()
     with suppress(BrokenPipeError, ConnectionError):
@@ -76,7 +76,7 @@ def run_world(socket_path: Path, settings: Settings) -> None:
 
 
 class _World:
-    def __init__(self, socket_path: Path, settings: Settings) -> None:
+    def __init__(self, socket_path: Path, settings: WorldSettings) -> None:
         self._socket_path = socket_path
         self._settings = settings
         self._link = connected(socket_path)
@@ -96,7 +96,7 @@ class _World:
         )
         self.picture = Picture(self.played)
         environment = self.played.environment
-        self.history = History(environment.clock, environment.records)
+        self.history = ChangeHistory(environment.clock, environment.records)
         self.played.environment.truth.on_change.append(self.history.add)
         self.questions = Questions(self.played, self.history, settings.opening)
 

@@ -22,7 +22,7 @@ _AFTER_CASE_S: Final = 1.0
 
 
 @attrs.frozen
-class _Later:
+class _DeferredFault:
     """A fault that names a host which does not exist yet.
 
     Attributes:
@@ -68,7 +68,7 @@ class RunFaults:
         self._lines: list[int] = []
         self._chosen: dict[Place, Fault] = {}
         self._armed: dict[Place, str] = {}
-        self._later: list[_Later] = []
+        self._later: list[_DeferredFault] = []
         self._drawn: list[Injector] = []
         self._injected = InjectedFaults(environment.world, options.chaos, followed=followed)
 
@@ -99,7 +99,7 @@ class RunFaults:
         else:
             now_s = self._environment.clock.now_s
             self._later += [
-                _Later(fault, now_s, place=position) for position, fault in chosen.items()
+                _DeferredFault(fault, now_s, place=position) for position, fault in chosen.items()
             ]
             self.arm()
         case = self._aim.case(self._replay.seed) if options.storm == CONTROLLER else None
@@ -109,7 +109,7 @@ class RunFaults:
         """Arm faults of the test itself; those of missing hosts as soon as their hosts exist."""
         now_s = self._environment.clock.now_s
         ready = [fault for fault in plan if self._is_ready(fault)]
-        self._later += [_Later(fault, now_s, line) for fault in plan if fault not in ready]
+        self._later += [_DeferredFault(fault, now_s, line) for fault in plan if fault not in ready]
         injector = self._environment.world.inject(FaultPlan(tuple(ready)))
         self.injectors.append(injector)
         self._injected.add(injector, line)

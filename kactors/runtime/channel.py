@@ -322,6 +322,7 @@ class open_channel(tuple[SendChannel[T], ReceiveChannel[T]]):  # noqa: N801 - ca
 
 
 def _closed(end: str) -> ClosedResourceError:
+    """Return the error for the use of a closed end of a channel."""
     return ClosedResourceError(f"this {end} end was closed: use another clone")
 
 

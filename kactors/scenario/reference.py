@@ -44,7 +44,7 @@ class Parameter:
 
 
 @attrs.frozen
-class Entry:
+class ReferenceEntry:
     """A class or function that scenarios can use.
 
     Attributes:
@@ -99,10 +99,10 @@ def _public_by_name(*wanted: str) -> Iterator[tuple[str, Any]]:
     return ((name, getattr(names, name)) for name in wanted)
 
 
-def _entries_for(definitions: Iterator[tuple[str, Any]]) -> tuple[Entry, ...]:
+def _entries_for(definitions: Iterator[tuple[str, Any]]) -> tuple[ReferenceEntry, ...]:
     """Return the entries for classes and functions."""
     return tuple(
-        Entry(name, _summary(value), tuple(_parameters(value)), EXAMPLES.get(name, ""))
+        ReferenceEntry(name, _summary(value), tuple(_parameters(value)), EXAMPLES.get(name, ""))
         for name, value in definitions
     )
 
@@ -172,7 +172,7 @@ _AS_FOR: Final = re.compile(r"; arguments as for `(\w+)`")
 _SEE: Final = re.compile(r"see `(\w+)`")
 
 
-def _behaviour_entries() -> Iterator[Entry]:
+def _behaviour_entries() -> Iterator[ReferenceEntry]:
     for name, (default, text) in {**POD_KEYS, **POD_TEXTS}.items():
         value = BEHAVIOURS.get(name, default)
         probe = _PROBES.get(name)
@@ -180,20 +180,20 @@ def _behaviour_entries() -> Iterator[Entry]:
         example = f"deployment('web', 1, behaviour={{'{name}': {value!r}}}{more})"
         kind = "a number or a distribution" if name in POD_KEYS else "a text"
         parameter = Parameter("value", kind, _unit_of(name.replace("-", "_")), default)
-        yield Entry(name, text, (parameter,), example)
+        yield ReferenceEntry(name, text, (parameter,), example)
 
 
-def _knob_entry(knob: Knob) -> Entry:
+def _knob_entry(knob: Knob) -> ReferenceEntry:
     component, *path = knob.name.split(".")
     text = _parameter_phrase(path[-1], _texts(knob.config).get(path[-1], ""))
     extremes = " or ".join(map(repr, knob.extremes))
     value = Parameter("value", f"storms take {extremes}", _unit_of(path[-1]), repr(knob.default))
     example = f"Topology(knobs={{'{knob.name}': {knob.extremes[0]!r}}})"
-    return Entry(knob.name, f"{component}: {text}", (value,), example)
+    return ReferenceEntry(knob.name, f"{component}: {text}", (value,), example)
 
 
 #: Topic -> its title in the manual, and what returns its entries.
-TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[Entry, ...]]]]] = {
+TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[ReferenceEntry, ...]]]]] = {
     "goals": (
         "Goals: what must hold",
         lambda: _entries_for(_public_by_name("Always",
@@ -237,13 +237,13 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[Entry, ...]]]]] = {
     "knobs": ("Knobs: settings of components", lambda: tuple(map(_knob_entry, KNOBS.values()))),
     "oracles": (
         "Oracles, which check every run",
-        lambda: tuple(Entry(oracle.name, _summary(oracle)) for oracle in ORACLES),
+        lambda: tuple(ReferenceEntry(oracle.name, _summary(oracle)) for oracle in ORACLES),
     ),
-    "words": ("Words", lambda: tuple(Entry(word, text) for word, text in WORDS.items())),
+    "words": ("Words", lambda: tuple(ReferenceEntry(word, text) for word, text in WORDS.items())),
 }  # fmt: skip
 
 
-def entries(topic: str) -> tuple[Entry, ...]:
+def entries(topic: str) -> tuple[ReferenceEntry, ...]:
     """Return the entries of one of `TOPICS`."""
     return TOPICS[topic][1]()
 
@@ -256,7 +256,7 @@ def shared(topic: str) -> tuple[Parameter, ...]:
     )
 
 
-def own(topic: str, entry: Entry) -> tuple[Parameter, ...]:
+def own(topic: str, entry: ReferenceEntry) -> tuple[Parameter, ...]:
     """Return the parameters of an entry that other entries lack."""
     return tuple(
         parameter for parameter in entry.parameters if parameter.name not in _SHARED.get(topic, ())

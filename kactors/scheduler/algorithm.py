@@ -14,7 +14,7 @@ import attrs
 
 from kactors.runtime.random import Random
 from kactors.scheduler.errors import SchedulerError
-from kactors.scheduler.extenders import Extenders, Question
+from kactors.scheduler.extenders import ExtenderRequest, Extenders
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import (
@@ -305,7 +305,7 @@ class ExtendedCycle:
 
     def schedule(
         self, framework: Framework, state: CycleState, pod: PodInfo, snapshot: ClusterSnapshot
-    ) -> Generator[Question, Any, Suggestion]:
+    ) -> Generator[ExtenderRequest, Any, Suggestion]:
         """Return a node for the pod.
 
         Raises:
@@ -331,7 +331,7 @@ class ExtendedCycle:
 
     def make_room(
         self, framework: Framework, state: CycleState, pod: PodInfo, statuses: NodeStatuses
-    ) -> Generator[Question, Any, PostFilterResult]:
+    ) -> Generator[ExtenderRequest, Any, PostFilterResult]:
         """Run the PostFilter plugins; extenders may spare the victims of preemption."""
         preemption = framework.plugins.get(DefaultPreemption.name)
         if not isinstance(preemption, DefaultPreemption):

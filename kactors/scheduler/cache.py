@@ -228,6 +228,7 @@ class Cache:
         self.changes.append(CacheChange(node, pod, 1))
 
     def _take(self, uid: str) -> PodInfo:
+        """Remove a pod from the cache, and return it."""
         pod = self._pods.pop(uid)
         node = self._nodes[pod.node_name]
         node.remove(uid)

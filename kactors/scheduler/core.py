@@ -12,7 +12,7 @@ from kactors.scheduler.cache import Cache
 from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.scheduler.errors import ConfigurationError
-from kactors.scheduler.extenders import ExtenderFailed, Extenders, Question
+from kactors.scheduler.extenders import ExtenderFailed, ExtenderRequest, Extenders
 from kactors.scheduler.framework.cluster_event import EventResource
 from kactors.scheduler.framework.cycle_state import Handle
 from kactors.scheduler.framework.framework import Framework, Registry, build_framework
@@ -56,7 +56,7 @@ class SchedulerCore:
         seed: int = 0,
         registry: Registry | None = None,
         vector: bool = True,
-        ask: Callable[[Question], Any] | None = None,
+        ask: Callable[[ExtenderRequest], Any] | None = None,
     ) -> None:
         """Create a scheduler with an empty cache.
 
@@ -207,6 +207,7 @@ class SchedulerCore:
         )
 
     def _gone(self, pod: PodInfo, now_ns: int) -> SchedulingAttempt | None:
+        """Remove a deleted pod from the queue and the cache."""
         self.groups.forget(pod.uid)
         nominated = self.nominator.node_of(pod.uid)
         self.queue.delete(pod.uid)
@@ -278,12 +279,12 @@ class SchedulerCore:
             except ExtenderFailed as failure:
                 answer = failure
 
-    def _ask_extender(self, question: Question) -> Any:
+    def _ask_extender(self, question: ExtenderRequest) -> Any:
         if self._ask is None:
             raise ExtenderFailed(f"extender {question.extender.url_prefix}: give the core `ask`")
         return self._ask(question)
 
-    def steps(self, now_ns: int) -> Generator[Question, Any, SchedulingAttempt | None]:
+    def steps(self, now_ns: int) -> Generator[ExtenderRequest, Any, SchedulingAttempt | None]:
         """Schedule the next pod, and yield the requests to extenders; see `ScheduleOne.steps`."""
         self._latest_ns = now_ns
         return self.cycles.steps(now_ns)

@@ -27,7 +27,7 @@ from kactors.scheduler.effects import (
     WriteObject,
 )
 from kactors.scheduler.errors import VolumesNotBound
-from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed, Question
+from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed, ExtenderRequest
 
 #: A binding of unknown outcome is written so often without a pause; each try has its timeout.
 _TRIES_AT_ONCE: Final = 3
@@ -115,7 +115,7 @@ class EffectRunner:
             case RecordEvent(pod, kind, reason, _, text):
                 self._recorder.event(_pod_reference(pod), kind, reason, text)
 
-    async def _bind_by_extender(self, question: Question) -> None:
+    async def _bind_by_extender(self, question: ExtenderRequest) -> None:
         assert self._extenders is not None, "an extender binds, and there is no client for it"
         answer = await self._extenders.ask(question)
         error = answer.get("Error") or answer.get("error") if isinstance(answer, dict) else ""

@@ -10,7 +10,7 @@ from kactors.api.objects import Object
 from kactors.scheduler.record import record
 
 if TYPE_CHECKING:
-    from kactors.scheduler.extenders import Question
+    from kactors.scheduler.extenders import ExtenderRequest
 
 
 @record
@@ -38,7 +38,7 @@ class AskExtender:
         question: a question about the pod and its node.
     """
 
-    question: "Question"
+    question: "ExtenderRequest"
 
 
 @record

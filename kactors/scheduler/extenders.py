@@ -1,6 +1,6 @@
 """Extenders: external programs that take part in filtering, scoring, preemption and binding.
 
-The scheduling code yields each request as a `Question` and is sent the response. So it needs no
+The scheduling code yields an `ExtenderRequest` and is sent the response. So it needs no
 I/O, and tests can answer the questions themselves.
 
 Sources: kubernetes pkg/scheduler/extender.go, staging/src/k8s.io/kube-scheduler/extender/v1.
@@ -32,7 +32,7 @@ _SCALE: Final = 10
 
 
 @attrs.frozen
-class Question:
+class ExtenderRequest:
     """A request to an extender.
 
     Attributes:
@@ -50,7 +50,7 @@ class ExtenderFailed(CycleError):
 
 
 Answer = Any
-Questions = Generator[Question, Answer | ExtenderFailed, Answer]
+Questions = Generator[ExtenderRequest, Answer | ExtenderFailed, Answer]
 
 
 class Extenders:
@@ -64,13 +64,13 @@ class Extenders:
 
     def filter(
         self, pod: PodInfo, nodes: Sequence[NodeInfo], statuses: NodeStatuses
-    ) -> Generator[Question, Answer | ExtenderFailed, list[NodeInfo]]:
+    ) -> Generator[ExtenderRequest, Answer | ExtenderFailed, list[NodeInfo]]:
         """Return the nodes that all extenders accept, and record why others are rejected."""
         left = list(nodes)
         for extender in self._all:
             if not left or not extender.filter_verb or not extender.concerns(pod):
                 continue
-            answer = yield Question(
+            answer = yield ExtenderRequest(
                 extender, extender.filter_verb, {"Pod": pod.pod, **_encode_nodes(extender, left)}
             )
             answer = _checked(extender, answer)
@@ -88,13 +88,13 @@ class Extenders:
 
     def prioritize(
         self, pod: PodInfo, nodes: Sequence[NodeInfo]
-    ) -> Generator[Question, Answer | ExtenderFailed, Mapping[str, int]]:
+    ) -> Generator[ExtenderRequest, Answer | ExtenderFailed, Mapping[str, int]]:
         """Return the scores from extenders; those of a failed extender are omitted."""
         added: dict[str, int] = {}
         for extender in self._all:
             if not extender.prioritize_verb or not extender.concerns(pod):
                 continue
-            answer = yield Question(
+            answer = yield ExtenderRequest(
                 extender,
                 extender.prioritize_verb,
                 {"Pod": pod.pod, **_encode_nodes(extender, nodes)},
@@ -107,14 +107,16 @@ class Extenders:
 
     def preempt(
         self, pod: PodInfo, candidates: Sequence[Candidate]
-    ) -> Generator[Question, Answer | ExtenderFailed, list[Candidate]]:
+    ) -> Generator[ExtenderRequest, Answer | ExtenderFailed, list[Candidate]]:
         """Return the candidates that all extenders accept, with the remaining victims."""
         left = {candidate.node: candidate for candidate in candidates}
         for extender in self._all:
             if not left or not extender.preempt_verb or not extender.concerns(pod):
                 continue
             body = {"Pod": pod.pod, **_encode_victims(extender, left.values())}
-            answer = _checked(extender, (yield Question(extender, extender.preempt_verb, body)))
+            answer = _checked(
+                extender, (yield ExtenderRequest(extender, extender.preempt_verb, body))
+            )
             if answer is None:
                 continue
             wanted = _lower(answer).get("nodenametometavictims") or {}
@@ -215,7 +217,7 @@ class ExtenderClient:
         self._network = network
         self._clients: dict[str, HttpClient] = {}
 
-    async def ask(self, question: Question) -> Any:
+    async def ask(self, question: ExtenderRequest) -> Any:
         """Return an extender's answer.
 
         Raises:

@@ -69,6 +69,7 @@ class PodsByLabel:
                     yield node.pods[uid], node
 
     def _count(self, keys: Iterable[Key]) -> int:
+        """Return the number of entries under these keys."""
         return sum(len(self._nodes_by_key.get(key, ())) for key in keys)
 
 
@@ -110,6 +111,7 @@ class SelectorIndex(Generic[T]):
             self._nodes_by_key.setdefault(key, []).append(item)
 
     def _count(self, keys: Iterable[Key]) -> int:
+        """Return the number of entries under these keys."""
         return sum(len(self._nodes_by_key.get(key, ())) for key in keys)
 
     def matching(self, namespace: str, labels: Mapping[str, str]) -> list[T]:
@@ -159,4 +161,5 @@ class LabelledNumbers:
         return result
 
     def _count(self, keys: Iterable[Key]) -> int:
+        """Return the number of entries under these keys."""
         return sum(len(self._nodes_by_key.get(key, ())) for key in keys)

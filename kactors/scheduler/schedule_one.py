@@ -17,7 +17,7 @@ from kactors.scheduler.binding import Binding, WaitingPods, schedule_group
 from kactors.scheduler.cache import Cache
 from kactors.scheduler.effects import AskExtender, Effect, PatchPodStatus, PodName, RecordEvent
 from kactors.scheduler.errors import CycleError
-from kactors.scheduler.extenders import Question
+from kactors.scheduler.extenders import ExtenderRequest
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import Code, PostFilterResult, Status
@@ -109,7 +109,7 @@ class ScheduleOne:
             failure = _Failure(reason="SchedulerError", message=str(error))
         return SchedulingAttempt(pod, effects=self._fail(queued, failure, now_ns))
 
-    def steps(self, now_ns: int) -> Generator[Question, Any, SchedulingAttempt | None]:
+    def steps(self, now_ns: int) -> Generator[ExtenderRequest, Any, SchedulingAttempt | None]:
         """Schedule the next pod as `run` does, and yield the requests to extenders.
 
         The caller sends each answer, or an `ExtenderFailed`. Nodes and pods must not change before
@@ -248,7 +248,7 @@ class ScheduleOne:
             bind = framework.run_bind(state, pod, pod.node_name)
         else:
             body = {"PodName": pod.name, "PodNamespace": pod.namespace, "PodUID": pod.uid}
-            question = Question(binder, binder.bind_verb, {**body, "Node": pod.node_name})
+            question = ExtenderRequest(binder, binder.bind_verb, {**body, "Node": pod.node_name})
             bind = (AskExtender(question),)
         if isinstance(bind, Status):
             return bind

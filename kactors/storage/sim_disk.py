@@ -278,6 +278,7 @@ class SimDisk:
         return self.faults.capacity_bytes - self.used_bytes
 
     def _content(self, name: str) -> Content:
+        """Return a file's content; raises `OSError` for a missing file or a directory."""
         if name not in self._names.seen:
             raise _os_error(errno.ENOENT, name)
         content = self._names.seen[name]

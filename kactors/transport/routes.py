@@ -22,7 +22,7 @@ _OUR_DOING: Final[tuple[type[ConnectionEnded], ...]] = (EndpointChanged, Transpo
 """Ends of a connection that do not show the state of the peer."""
 
 
-class News(Protocol):
+class DialListener(Protocol):
     """Receives the results of dialling; see `kactors.transport.routes.Departures`."""
 
     def reached(self, host: str, before: int | None, now: int) -> None:
@@ -56,7 +56,7 @@ class Peer:
         chance: Random,
         options: StreamOptions,
         give_up: Callable[[SendQueue], None],
-        news: News,
+        news: DialListener,
     ) -> None:
         self.host = host
         self.send_queue = send_queue

@@ -55,6 +55,7 @@ class TcpTransport(StreamTransport):
         )
 
     def _check(self, endpoint: str) -> None:
+        """Raise `EndpointError` unless ``endpoint`` is ``host:port``."""
         split_endpoint(endpoint)
 
     async def _listen(self, endpoint: str) -> list[socket.socket]:
@@ -73,6 +74,7 @@ class TcpTransport(StreamTransport):
         return _detached((await trio.open_tcp_stream(host, port)).socket)
 
     def _tune(self, connected: socket.socket) -> None:
+        """Set the TCP options of a new connection."""
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # Pings detect a dead peer first. The kernel's timeouts are set as well, for the time when
         # a connection is being closed and pings have ended.
@@ -82,6 +84,7 @@ class TcpTransport(StreamTransport):
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, milliseconds)
 
     def _name(self, listening: socket.socket) -> str:
+        """Return the endpoint of a listening socket."""
         host, port = listening.getsockname()[:2]
         return join_endpoint(host, port)
 

@@ -77,6 +77,7 @@ class UnixTransport(StreamTransport):
         )
 
     def _check(self, endpoint: str) -> None:
+        """Raise `EndpointError` unless ``endpoint`` is ``unix:<path>``."""
         socket_path(endpoint)
 
     async def _listen(self, endpoint: str) -> list[socket.socket]:
@@ -101,6 +102,7 @@ class UnixTransport(StreamTransport):
         return connected
 
     def _tune(self, connected: socket.socket) -> None:
+        """Refuse a peer that runs as another user."""
         if hasattr(socket, "SO_PEERCRED"):
             raw = connected.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
             _, user, _ = _CREDENTIALS.unpack(raw)
@@ -108,6 +110,7 @@ class UnixTransport(StreamTransport):
                 raise OtherUser(f"the peer runs as user {user}, this process as {os.geteuid()}")
 
     def _name(self, listening: socket.socket) -> str:
+        """Return the endpoint of a listening socket."""
         return f"{_SCHEME}{listening.getsockname()}"
 
     def _unlisten(self, listening: socket.socket) -> None:

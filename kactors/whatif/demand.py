@@ -45,7 +45,7 @@ _WRITES: Final = {
 
 
 @attrs.frozen
-class Part:
+class WorkPart:
     """A part of the work of the control plane.
 
     Attributes:
@@ -82,20 +82,20 @@ class Demand:
     nodes: int
     pods: int
     agents: int
-    parts: tuple[Part, ...]
+    parts: tuple[WorkPart, ...]
     watches: float
     pod_informers: float
     other_objects: float = 0.0
     notes: tuple[str, ...] = ()
 
 
-def replacement(nodes: int, masters: int) -> Part:
+def replacement(nodes: int, masters: int) -> WorkPart:
     """Return the work to replace one pod a second, without that for watchers on nodes."""
     api_s = (_POD_CHANGES + _POD_OTHER_WRITES) * costs.UPDATE + _POD_EVENTS * costs.WRITE_SMALL
     writes = _POD_CHANGES + _POD_OTHER_WRITES + _POD_EVENTS
     others_s = writes * masters * costs.ETCD_WRITE + _RECONCILES * costs.RECONCILE
     others_s += costs.SCHEDULE + feasible_wanted(nodes, 0) * costs.SCORE_NODE
-    return Part("pods that are replaced", 1.0, api_s, others_s, ("pods",))
+    return WorkPart("pods that are replaced", 1.0, api_s, others_s, ("pods",))
 
 
 def _is_agent(pod: Object) -> bool:
@@ -129,17 +129,17 @@ def guessed_demand(dump: Dump, masters: int) -> Demand:
     rate, method = _pods_per_second(pods)
     stored_s = masters * costs.ETCD_WRITE
     parts = (
-        Part("idle servers", masters, costs.IDLE),
-        Part("Leases of kubelets", nodes / _LEASE_S, costs.WRITE_SMALL, stored_s, ("nodes",)),
-        Part("status of nodes", nodes / _STATUS_S, costs.UPDATE, stored_s, ("nodes",)),
+        WorkPart("idle servers", masters, costs.IDLE),
+        WorkPart("Leases of kubelets", nodes / _LEASE_S, costs.WRITE_SMALL, stored_s, ("nodes",)),
+        WorkPart("status of nodes", nodes / _STATUS_S, costs.UPDATE, stored_s, ("nodes",)),
         attrs.evolve(replacement(nodes, masters), per_second=rate),
-        Part(
+        WorkPart(
             "EndpointSlices sent to kube-proxies",
             2 * rate * nodes,
             costs.event_seconds(_SIZES["endpointslices"]),
             grows_with=("nodes", "pods"),
         ),
-        Part(
+        WorkPart(
             "changes of pods sent to agents",
             _POD_CHANGES * rate * agents,
             costs.WATCH_EVENT,
@@ -165,7 +165,7 @@ def measured_demand(dump: Dump, masters: int, metrics: Metrics) -> Demand:
     objects = metrics.by_resource(names.OBJECTS)
     objects["pods"], objects["nodes"] = objects["pods"] or len(pods), objects["nodes"] or nodes
     parts = [
-        Part("idle servers", 1, costs.IDLE),
+        WorkPart("idle servers", 1, costs.IDLE),
         *_requests(metrics, masters),
         *_lists(metrics, objects),
         *_events(metrics),
@@ -203,30 +203,30 @@ def _grows_with(resource: str) -> tuple[str, ...]:
     return ("nodes",) if resource in _PER_NODE else ("pods",) if resource in _PER_POD else ()
 
 
-def _requests(metrics: Metrics, masters: int) -> Iterator[Part]:
+def _requests(metrics: Metrics, masters: int) -> Iterator[WorkPart]:
     """Yield a part for each series of requests, without the objects of lists and watches."""
     for series, rate in metrics.of(names.REQUESTS):
         resource, grows_with = series.resource, _grows_with(series.resource)
         if _is_refused(series):
-            yield Part("refused requests", rate, costs.REFUSAL)
+            yield WorkPart("refused requests", rate, costs.REFUSAL)
         elif not resource:
-            yield Part("health checks and discovery", rate, costs.HEALTH)
+            yield WorkPart("health checks and discovery", rate, costs.HEALTH)
         elif verb := _WRITES.get(series.verb):
             api_s = costs.write_seconds(verb, resource, custom=_is_custom(series))
             # Reviews of tokens and of access are answered without a write.
             if resource.endswith("reviews"):
-                yield Part(f"{verb} {resource}", rate, costs.GET_QUORUM, 0.0, ("nodes",))
+                yield WorkPart(f"{verb} {resource}", rate, costs.GET_QUORUM, 0.0, ("nodes",))
             else:
-                yield Part(
+                yield WorkPart(
                     f"{verb} {resource}", rate, api_s, masters * costs.ETCD_WRITE, grows_with
                 )
         elif series.verb == "WATCH":
-            yield Part("new watches", rate, costs.LIST, 0.0, ("nodes",))
+            yield WorkPart("new watches", rate, costs.LIST, 0.0, ("nodes",))
         elif series.verb != "LIST":
-            yield Part(f"get {resource}", rate, costs.GET_QUORUM, costs.ETCD_READ, grows_with)
+            yield WorkPart(f"get {resource}", rate, costs.GET_QUORUM, costs.ETCD_READ, grows_with)
 
 
-def _lists(metrics: Metrics, objects: defaultdict[str, float]) -> Iterator[Part]:
+def _lists(metrics: Metrics, objects: defaultdict[str, float]) -> Iterator[WorkPart]:
     """Yield a part for the lists of each resource.
 
     If the metrics do not count the objects of lists, one across namespaces is taken to return all
@@ -261,12 +261,12 @@ def _lists(metrics: Metrics, objects: defaultdict[str, float]) -> Iterator[Part]
         rate = sum(rate for _, rate in rates)
         api_s = costs.LIST + sum(total.seconds - costs.LIST for total in totals) / rate
         etcd_s = sum(total.etcd_seconds for total in totals) / rate
-        yield Part(f"list {resource}", rate, api_s, etcd_s, ("agents", *_grows_with(resource)))
+        yield WorkPart(f"list {resource}", rate, api_s, etcd_s, ("agents", *_grows_with(resource)))
 
 
-def _events(metrics: Metrics) -> Iterator[Part]:
+def _events(metrics: Metrics) -> Iterator[WorkPart]:
     """Yield a part for the events that the watchers of each resource receive."""
     sent_bytes = metrics.by_resource(names.EVENT_BYTES)
     for resource, rate in metrics.by_resource(names.EVENTS).items():
         seconds = costs.event_seconds(sent_bytes[resource] / rate)
-        yield Part(f"watch {resource}", rate, seconds, 0.0, ("agents", *_grows_with(resource)))
+        yield WorkPart(f"watch {resource}", rate, seconds, 0.0, ("agents", *_grows_with(resource)))

@@ -31,7 +31,7 @@ from kactors.wire.shapes import (
     Constant,
     Mapping,
     Message,
-    Record,
+    RecordShape,
     Scalar,
     Sequence,
     Shape,
@@ -110,7 +110,7 @@ class _EncoderWriter(ExpressionWriter):
 
     def _has_type(self, shape: Shape, x: str) -> str:
         match shape:
-            case Choice(cls) | Record(cls):
+            case Choice(cls) | RecordShape(cls):
                 name = self._source.name("cls", cls)
             case Sequence(container):
                 name = container.__name__

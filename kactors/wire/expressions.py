@@ -20,7 +20,7 @@ from kactors.wire.shapes import (
     Message,
     Nothing,
     Plain,
-    Record,
+    RecordShape,
     Scalar,
     Sequence,
     Shape,
@@ -74,7 +74,7 @@ class ExpressionWriter(ABC):
                 fail = partial(self._refusal, location, PLAIN)
                 plain = self._source.name("plain", partial(checked_plain, fail, location))
                 text = f"{plain}({x}, depth - {level})"
-            case Record(cls):
+            case RecordShape(cls):
                 name = self._source.name("record", cls)
                 converted = f"{self._records}[{name}]({x}, depth - {level})"
                 text = self._if(converted, self._has_type(shape, x), shape, x, location)

@@ -147,7 +147,7 @@ class Mapping:
 
 
 @attrs.frozen
-class Record:
+class RecordShape:
     """A NamedTuple, encoded as the array of its fields."""
 
     cls: type
@@ -212,7 +212,7 @@ Shape: TypeAlias = (
     | Sequence
     | FixedTuple
     | Mapping
-    | Record
+    | RecordShape
     | Message
     | Plain
     | Union
@@ -317,7 +317,7 @@ class Parser:
         if issubclass(cls, Enum):
             return self._parse_enum(cls)
         if issubclass(cls, tuple) and hasattr(cls, "_fields"):
-            return Record(cls)
+            return RecordShape(cls)
         if cls is object or self.is_message(cls) or issubclass(cls, BaseException) or _marks(cls):
             return Message((cls,))
         if attrs.has(cls):

@@ -4,7 +4,7 @@ from itertools import combinations
 
 import pytest
 
-from kactors.bench.comparison import Comparison, chance_of
+from kactors.bench.comparison import RateComparison, chance_of
 
 SLOW = (100.0, 104.0, 98.0, 101.0)
 FAST = (120.0, 118.0, 125.0, 121.0)
@@ -23,7 +23,7 @@ FAST = (120.0, 118.0, 125.0, 121.0)
 )
 def test_the_verdict(before: tuple[float, ...], now: tuple[float, ...], says: str) -> None:
     """Too few rounds are named as such."""
-    assert Comparison(before, now).verdict == says
+    assert RateComparison(before, now).verdict == says
 
 
 def test_the_chance_is_that_of_all_orders() -> None:

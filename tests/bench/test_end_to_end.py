@@ -7,7 +7,7 @@ import pytest
 from kactors.bench.cases import CASES, workload_of
 from kactors.bench.config import Workload
 from kactors.bench.end_to_end import EndToEndRun
-from kactors.bench.errors import Refused, Stuck
+from kactors.bench.errors import Stuck, WorkloadRefused
 from kactors.bench.invariants import violations
 from kactors.bench.operations import (
     Churn,
@@ -84,7 +84,9 @@ def test_what_an_apiserver_refuses_is_said() -> None:
         CreatePods(index=1, count=2, namespace="a", measured=True, template=bad),
     )
 
-    with pytest.raises(Refused, match=r"Pod a/Bad_1-00000. cannot be created: .*metadata\.name"):
+    with pytest.raises(
+        WorkloadRefused, match=r"Pod a/Bad_1-00000. cannot be created: .*metadata\.name"
+    ):
         run(Workload(case="C", name="w", operations=operations))
 
 

@@ -5,7 +5,7 @@ import pytest
 
 from kactors.checking.watch import (
     Broken,
-    Change,
+    ChangeKind,
     Event,
     Guarantee,
     Response,
@@ -61,9 +61,9 @@ def guarantees(*watches: Watch, compacted: int = 0) -> list[Guarantee]:
 
 def test_true_events_know_what_was_there_before() -> None:
     """A first put creates, a second replaces; a deletion of nothing is no event."""
-    assert Event(revision=2, key=b"a", change=Change.PUT, value=b"1", is_create=True) == A2
+    assert Event(revision=2, key=b"a", change=ChangeKind.PUT, value=b"1", is_create=True) == A2
     assert (A3.is_create, A3.previous) == (False, b"1")
-    assert (A5.change, A5.value, A5.previous) == (Change.DELETE, None, b"2")
+    assert (A5.change, A5.value, A5.previous) == (ChangeKind.DELETE, None, b"2")
     assert (A7.is_create, A7.previous) == (True, None)
     assert true_events([(2, b"x", None)]) == []
 
@@ -169,7 +169,7 @@ def test_reliable_loses_nothing() -> None:
     [
         attrs.evolve(A3, revision=4),
         attrs.evolve(A3, value=b"other"),
-        attrs.evolve(A3, change=Change.DELETE, value=None),
+        attrs.evolve(A3, change=ChangeKind.DELETE, value=None),
     ],
     ids=["at a revision without it", "with another value", "a deletion for a put"],
 )

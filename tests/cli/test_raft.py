@@ -15,7 +15,7 @@ from click.testing import CliRunner, Result
 
 from kactors.cli import hunting
 from kactors.cli.main import main
-from kactors.testing.engine.workers import Done
+from kactors.testing.engine.workers import JobResult
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import hunt
 from kactors.testing.raft.schedule import Calm, Kind
@@ -140,10 +140,10 @@ def test_an_interrupted_hunt_reports_what_it_has(
     """Ctrl-C leaves the sums of what was run; an incomplete hunt exits with 1."""
     file = tmp_path / "hunt.json"
 
-    def interrupted(function: Any, series: Any, *_: Any) -> Generator[Done[Any], None, None]:
+    def interrupted(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
         arguments, _size = next(series)
         for number, result in enumerate(islice(function(*arguments), 3)):
-            yield Done(number, result)
+            yield JobResult(number, result)
         raise KeyboardInterrupt
 
     monkeypatch.setattr(hunting, "run_series", interrupted)
@@ -227,15 +227,15 @@ def test_other_sizes_are_refused(members: str) -> None:
 def test_a_worker_that_is_killed_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     """The work of that worker is lost and must be run again; the rest counts."""
 
-    def some_die(function: Any, series: Any, *_: Any) -> Generator[Done[Any], None, None]:
+    def some_die(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
         numbers = count()
         for arguments, _size in series:
             for place in arguments[-1]:
                 if place in {0, 1}:
-                    yield Done(next(numbers), None, "was killed by SIGKILL")
+                    yield JobResult(next(numbers), None, "was killed by SIGKILL")
                 else:
                     (result,) = function(*arguments[:-1], (place,))
-                    yield Done(next(numbers), result)
+                    yield JobResult(next(numbers), result)
 
     monkeypatch.setattr(hunting, "run_series", some_die)
     result = run("hunt", "--schedules", "4", "--jobs", "1")

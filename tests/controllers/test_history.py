@@ -7,7 +7,7 @@ from kactors.api.objects import Object, replaced
 from kactors.client.rest import Client
 from kactors.controllers.history import (
     REVISIONS,
-    History,
+    RevisionHistory,
     new_revision,
     revision_hash,
     superfluous,
@@ -44,10 +44,10 @@ def test_going_back_renumbers() -> None:
     with ControlPlane() as plane:
         existing: list[Object] = []
 
-        def sync(image: str) -> History:
+        def sync(image: str) -> RevisionHistory:
             wanted = replaced(owner, template(image), "spec", "template")
 
-            async def work(client: Client) -> History:
+            async def work(client: Client) -> RevisionHistory:
                 return await sync_history(client.resource(REVISIONS), wanted, existing)
 
             found = plane.call(work)
@@ -72,10 +72,10 @@ def test_a_revision_that_another_release_has_stored_is_recognised() -> None:
     old["data"]["spec"]["template"]["spec"]["hostNetwork"] = False
     with ControlPlane() as plane:
 
-        async def work(client: Client) -> History:
+        async def work(client: Client) -> RevisionHistory:
             return await sync_history(client.resource(REVISIONS), owner, [old])
 
-        assert plane.call(work) == History(old, (old,))
+        assert plane.call(work) == RevisionHistory(old, (old,))
 
 
 def test_what_is_forgotten() -> None:
@@ -93,7 +93,7 @@ def test_an_owner_that_is_made_anew() -> None:
     again = replaced(before, "uid-again", "metadata", "uid")
     with ControlPlane() as plane:
 
-        async def work(client: Client) -> tuple[History, History]:
+        async def work(client: Client) -> tuple[RevisionHistory, RevisionHistory]:
             revisions = client.resource(REVISIONS)
             return await sync_history(revisions, before, ()), await sync_history(
                 revisions, again, ()

@@ -1,7 +1,7 @@
 """The history of objects."""
 
 from kactors.api.objects import Object
-from kactors.play.history import History, changed_paths, who
+from kactors.play.history import ChangeHistory, changed_paths, who
 from kactors.scenario.runner.ground_truth import Change
 
 
@@ -47,7 +47,7 @@ def test_who_made_a_change_is_told() -> None:
 
 
 def test_signs_of_life_are_no_history() -> None:
-    history = History(Clock())
+    history = ChangeHistory(Clock())
     pod: Object = {"metadata": {"name": "a"}}
     history.add(Change(1, 10**9, "leases", "x", "a", None, pod))
     history.add(Change(2, 2 * 10**9, "pods", "default", "a", None, pod))

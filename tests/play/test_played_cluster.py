@@ -11,7 +11,7 @@ import orjson
 import pytest
 
 from kactors.play.errors import CannotPlay
-from kactors.play.history import History
+from kactors.play.history import ChangeHistory
 from kactors.play.opening import plain_cluster
 from kactors.play.played_cluster import PlayedCluster
 from kactors.play.questions import Questions
@@ -75,7 +75,7 @@ def test_what_was_done_is_a_scenario_with_the_same_end(player: Player, tmp_path:
 def test_events_have_faults_and_new_leaders(player: Player) -> None:
     """Beside the Events of the API, in the order of time."""
     environment = player.played.environment
-    questions = Questions(player.played, History(environment.clock), plain_cluster(3, 1))
+    questions = Questions(player.played, ChangeHistory(environment.clock), plain_cluster(3, 1))
     leader = player.played.cluster.observer.etcd_leader()
 
     rows = questions.events()
@@ -92,7 +92,7 @@ def test_events_have_faults_and_new_leaders(player: Player) -> None:
 
 def test_pods_are_explained_by_the_name_of_their_owner(player: Player) -> None:
     environment = player.played.environment
-    questions = Questions(player.played, History(environment.clock), plain_cluster(3, 1))
+    questions = Questions(player.played, ChangeHistory(environment.clock), plain_cluster(3, 1))
 
     answer = questions.why("web")
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from kactors.play.requests_done import Done, steps_of
+from kactors.play.requests_done import AnsweredRequest, steps_of
 from kactors.scenario import (
     Apply,
     Cordon,
@@ -30,10 +30,12 @@ POD: dict[str, Any] = {
 }
 
 
-def done(method: str, path: str, body: Any = None, kind: str = "", node: str = "") -> Done:
+def done(
+    method: str, path: str, body: Any = None, kind: str = "", node: str = ""
+) -> AnsweredRequest:
     data = b"" if body is None else json.dumps(body).encode()
     headers = ((b"content-type", kind.encode() or b"application/json"),)
-    return Done(5.0, Request(method, path, headers, data), 200, node)
+    return AnsweredRequest(5.0, Request(method, path, headers, data), 200, node)
 
 
 @pytest.mark.parametrize(
@@ -73,7 +75,7 @@ def done(method: str, path: str, body: Any = None, kind: str = "", node: str = "
         ),
     ],
 )
-def test_a_write_is_a_step(request_: Done, step: object) -> None:
+def test_a_write_is_a_step(request_: AnsweredRequest, step: object) -> None:
     assert steps_of([request_]) == ([step], [])
 
 

@@ -13,7 +13,7 @@ from kactors.client import Controller
 from kactors.cluster.knobs import KNOBS
 from kactors.cluster.topology import Topology
 from kactors.scenario import Scenario
-from kactors.scenario.reference import TOPICS, Entry, as_markdown, entries
+from kactors.scenario.reference import TOPICS, ReferenceEntry, as_markdown, entries
 from kactors.scenario.reference_texts import EXAMPLES
 from kactors.scheduler.framework.plugin import Plugin
 
@@ -38,12 +38,12 @@ def my_client(history: object) -> None:
 
 
 @pytest.fixture(scope="module")
-def written() -> list[Entry]:
+def written() -> list[ReferenceEntry]:
     """Return all entries that have an example."""
     return [entry for topic in TOPICS for entry in entries(topic) if entry.example]
 
 
-def test_every_example_can_be_evaluated(written: list[Entry]) -> None:
+def test_every_example_can_be_evaluated(written: list[ReferenceEntry]) -> None:
     """With what `kactors.scenario` has; it uses what it is an example of."""
     known = {**vars(kactors.scenario), "MyController": MyController, "MyPlugin": MyPlugin}
     known["my_client"] = my_client
@@ -54,7 +54,7 @@ def test_every_example_can_be_evaluated(written: list[Entry]) -> None:
             Scenario(name="x", workload=(found,))
 
 
-def test_every_parameter_has_a_meaning(written: list[Entry]) -> None:
+def test_every_parameter_has_a_meaning(written: list[ReferenceEntry]) -> None:
     missing = [
         f"{entry.name}.{parameter.name}"
         for entry in written
@@ -65,7 +65,7 @@ def test_every_parameter_has_a_meaning(written: list[Entry]) -> None:
     assert all(entry.text.strip(": ") for topic in TOPICS for entry in entries(topic))
 
 
-def test_everything_that_scenarios_can_import_is_listed(written: list[Entry]) -> None:
+def test_everything_that_scenarios_can_import_is_listed(written: list[ReferenceEntry]) -> None:
     listed = {entry.name for entry in written}
     exported: dict[str, Any] = {
         name: value

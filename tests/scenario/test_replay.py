@@ -25,7 +25,7 @@ from kactors.scenario.build import build_id
 from kactors.scenario.campaigns import verify
 from kactors.scenario.campaigns.seed_runs import run_file
 from kactors.scenario.campaigns.shrink import shrink
-from kactors.scenario.campaigns.verify import Fingerprint, Way
+from kactors.scenario.campaigns.verify import Fingerprint, RunConditions
 from kactors.scenario.errors import BrokenFile, UnknownToken
 from kactors.scenario.loader import load
 from kactors.scenario.replay import MARK, replay_source
@@ -161,7 +161,7 @@ def test_a_difference_that_does_not_come_again_is_told_as_such(
     def fingerprints(
         path: Path,
         seed: int,
-        ways: tuple[Way, ...],
+        ways: tuple[RunConditions, ...],
         keep: tuple[int, int] | None = None,
         program: str = "",
         images: tuple[str, ...] = (),
@@ -183,7 +183,7 @@ def test_a_difference_that_does_not_come_again_is_told_as_such(
 def test_a_file_that_breaks_in_another_interpreter_is_named(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(verify, "_WAYS", (Way(hash_seed=0),))
+    monkeypatch.setattr(verify, "_WAYS", (RunConditions(hash_seed=0),))
     path = tmp_path / "tiny.py"
     path.write_text(LINES.replace('deployment("web", 2)', 'deployment("web", -1)'))
     with pytest.raises(BrokenFile, match="is refused") as broken:

@@ -21,7 +21,7 @@ from kactors.scheduler.framework.plugin import (
 from kactors.scheduler.plugins.registry import default_registry
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.nominator import QueuedPod
-from kactors.scheduler.queue.scheduling_queue import Pending
+from kactors.scheduler.queue.scheduling_queue import QueueContents
 from kactors.scheduler.schedule_one import SchedulingAttempt
 from tests.scheduler.making import node, pod
 
@@ -235,7 +235,7 @@ def test_permission_is_waited_for() -> None:
     (expired,) = scheduler.cycles.expire(10 * SECOND)
     assert expired.pod.name == "c"
     assert scheduler.cache.pod_count == 1
-    assert scheduler.queue.pending() == Pending(0, 0, 1, 0, 1)
+    assert scheduler.queue.pending() == QueueContents(0, 0, 1, 0, 1)
 
 
 def test_a_refused_reservation_leaves_nothing() -> None:

@@ -11,14 +11,14 @@ from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import AskExtender, BindPod, EvictPod, PatchPodStatus
 from kactors.scheduler.extender import Extender
-from kactors.scheduler.extenders import ExtenderFailed, Question
+from kactors.scheduler.extenders import ExtenderFailed, ExtenderRequest
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.schedule_one import SchedulingAttempt
 from tests.scheduler.making import node, pod
 
 VERSION = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
 GPU = {"example.com/gpu": "1"}
-Answer = Callable[[Question], Any]
+Answer = Callable[[ExtenderRequest], Any]
 
 
 def extender(verb: str = "filter", **more: Any) -> Object:
@@ -30,11 +30,11 @@ def extender(verb: str = "filter", **more: Any) -> Object:
 
 def attempt(
     extenders: list[Object], answer: Answer, *, nodes: str = "abc", **arguments: Any
-) -> tuple[SchedulingAttempt, list[Question]]:
+) -> tuple[SchedulingAttempt, list[ExtenderRequest]]:
     """Let a scheduler with extenders try one pod; return what it has asked, too."""
-    asked: list[Question] = []
+    asked: list[ExtenderRequest] = []
 
-    def ask(question: Question) -> Any:
+    def ask(question: ExtenderRequest) -> Any:
         json.dumps(question.body)
         asked.append(question)
         return answer(question)
@@ -60,7 +60,7 @@ def said(found: SchedulingAttempt) -> str:
 def accepts(*names: str, **more: Any) -> Answer:
     """Answer a filter with some of the nodes, by name or as objects, as it was asked."""
 
-    def answer(question: Question) -> Object:
+    def answer(question: ExtenderRequest) -> Object:
         if question.body["NodeNames"] is not None:
             return {"NodeNames": list(names), **more}
         items = [
@@ -71,7 +71,7 @@ def accepts(*names: str, **more: Any) -> Answer:
     return answer
 
 
-def fails(_question: Question) -> Any:
+def fails(_question: ExtenderRequest) -> Any:
     """Answer nothing."""
     raise ExtenderFailed("connection refused")
 
@@ -184,7 +184,7 @@ def test_several(extenders: list[tuple[str, Answer, Object]], expected: str) -> 
         for number, (verb, _, settings) in enumerate(extenders)
     ]
 
-    def answer(question: Question) -> Any:
+    def answer(question: ExtenderRequest) -> Any:
         found = answers[question.extender.url_prefix](question)
         left = question.body["NodeNames"]
         if found == {"NodeNames": ["a", "b"]}:
@@ -235,7 +235,7 @@ def test_one_after_the_other() -> None:
     """The second extender sees what the first has left, and none is asked about no node."""
     some = [extender(urlPrefix=f"http://{each}", **BY_NAME) for each in "xyz"]
 
-    def answer(question: Question) -> Object:
+    def answer(question: ExtenderRequest) -> Object:
         left = question.body["NodeNames"]
         return {"NodeNames": left[: len(left) // 2]}
 
@@ -275,7 +275,7 @@ VICTIMS: list[tuple[Object, Callable[[Object], Object], list[str]]] = [
 
 @pytest.mark.parametrize(("settings", "leaves", "gone"), VICTIMS)
 def test_preemption(settings: Object, leaves: Callable[[Object], Object], gone: list[str]) -> None:
-    def ask(question: Question) -> Object:
+    def ask(question: ExtenderRequest) -> Object:
         return {"NodeNameToMetaVictims": leaves(question.body["NodeNameToMetaVictims"])}
 
     config = SchedulerConfig.from_object({**VERSION, "extenders": [extender("spare", **settings)]})

@@ -21,7 +21,7 @@ from kactors.wire.shapes import (
     Message,
     Nothing,
     Plain,
-    Record,
+    RecordShape,
     Scalar,
     Sequence,
     Shape,
@@ -98,7 +98,7 @@ def _values(registry: Registry, shape: Shape, nesting: int) -> st.SearchStrategy
             values = st.sampled_from(constants)
         case Plain():
             values = plain_values()
-        case Record(cls):
+        case RecordShape(cls):
             values = _objects(registry, cls, nesting)
         case Message(bases):
             classes = _classes(registry, bases)
@@ -153,7 +153,7 @@ def _shape_height(registry: Registry, shape: Shape, above: tuple[type, ...]) -> 
         case Message(bases):
             classes = _classes(registry, bases)
             return 1 + min((_height(registry, cls, above) for cls in classes), default=math.inf)
-        case Record(cls):
+        case RecordShape(cls):
             return _height(registry, cls, above)
         case FixedTuple(parts):
             return max((_shape_height(registry, part, above) for part in parts), default=0)

@@ -9,7 +9,16 @@ from hypothesis import strategies as st
 
 from kactors.api.requests import ApiRequest, WatchBatch, WatchEvent
 from kactors.wire import REGISTRY, encode
-from kactors.wire.shapes import FixedTuple, Mapping, Message, Plain, Record, Sequence, Shape, Union
+from kactors.wire.shapes import (
+    FixedTuple,
+    Mapping,
+    Message,
+    Plain,
+    RecordShape,
+    Sequence,
+    Shape,
+    Union,
+)
 from kactors.wire.sharing import (
     _Messages,
     decode_shared,
@@ -115,7 +124,7 @@ def changeable(shape: Shape, seen: set[type]) -> bool:
         case Message(bases):
             below = [cls for cls in REGISTRY.registered().values() if issubclass(cls, bases)]
             return any(has_changeable_field(cls, seen) for cls in below)
-        case Record(cls):
+        case RecordShape(cls):
             return "list" in str(cls.__annotations__) or "dict" in str(cls.__annotations__)
         case _:
             return False

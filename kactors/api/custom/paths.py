@@ -70,10 +70,10 @@ def compile_path(text: str) -> JsonPath:
     Raises:
         MalformedPath: the syntax is wrong.
     """
-    return JsonPath(_Parser(text).steps())
+    return JsonPath(_JsonPathParser(text).steps())
 
 
-class _Parser:
+class _JsonPathParser:
     def __init__(self, text: str) -> None:
         self._text = text
         self._at = 0
@@ -151,10 +151,10 @@ class _Parser:
         if inside == "*":
             inside = ":"
         if "," in inside:
-            parts = [_Parser(f"[{part.strip(' ')}]").steps() for part in inside.split(",")]
+            parts = [_JsonPathParser(f"[{part.strip(' ')}]").steps() for part in inside.split(",")]
             return [_union_step(parts)]
         if re.fullmatch("'[^']*'", inside):
-            return _Parser(f".{inside[1:-1]}").steps()
+            return _JsonPathParser(f".{inside[1:-1]}").steps()
         match = _SLICE.fullmatch(inside)
         if match is None:
             raise MalformedPath(f"invalid array index {inside}")
@@ -180,10 +180,10 @@ class _Parser:
         self._at += 2
         match = _FILTER.fullmatch(inside)
         if match is None:
-            return _existence_filter(_Parser(inside).steps())
+            return _existence_filter(_JsonPathParser(inside).steps())
         if match[2] not in _COMPARE:
             raise MalformedPath(f"unrecognized filter operator {match[2]}")
-        left, right = _Parser(match[1]).steps(), _Parser(match[3]).steps()
+        left, right = _JsonPathParser(match[1]).steps(), _JsonPathParser(match[3]).steps()
         return _comparison_filter(left, _COMPARE[match[2]], right)
 
 

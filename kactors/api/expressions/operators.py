@@ -334,13 +334,13 @@ def _part(read: Callable[[datetime], int], unit_nanos: int = 0) -> Callable[...,
     return part
 
 
-def _size(value: Any) -> int:
+def _size_of_value(value: Any) -> int:
     if not isinstance(value, str | bytes | list | dict):
         raise no_overload()
     return len(value)
 
 
-def _type(value: Any) -> Type:
+def _type_of_value(value: Any) -> Type:
     return type_of(value)
 
 
@@ -362,8 +362,8 @@ OPERATORS: Final[Mapping[str, Callable[..., Any]]] = {
     "_[?_]": _optional_index,
     "_?._": _optional_index,
     "@in": _is_member,
-    "size": _size,
-    "type": _type,
+    "size": _size_of_value,
+    "type": _type_of_value,
     "dyn": lambda value: value,
     "int": _to_int,
     "uint": _to_uint,

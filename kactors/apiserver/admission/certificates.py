@@ -67,6 +67,7 @@ class CertificateSigning(_SignerRights):
     verb = "sign"
 
     def _concerns(self, request: AdmissionRequest) -> bool:
+        """Return whether the request changes the certificate or the conditions."""
         return any(
             (field(request.new, "status", name) or None)
             != (field(request.existing, "status", name) or None)

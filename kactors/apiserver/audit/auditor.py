@@ -13,7 +13,7 @@ from kactors.api.codec import decode, encode
 from kactors.api.errors import ApiError, InternalError
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, WatchBatch
 from kactors.api.times import format_duration
-from kactors.apiserver.audit.event import DECISION, Asked, Notes, Record
+from kactors.apiserver.audit.event import DECISION, Asked, AuditRecord, Notes
 from kactors.apiserver.audit.outputs import Output
 from kactors.apiserver.audit.policy import NONE, AuditedRequest, Policy, Rule
 from kactors.apiserver.authentication.user import ANONYMOUS, User
@@ -144,7 +144,7 @@ class Auditor:
         number = "" if request.origin is None else request.origin.audit_id
         policy = self.config.policy
         omit = rule.omit_managed_fields
-        record = Record(
+        record = AuditRecord(
             number=number or self.new_id(),
             level=rule.level,
             request=request,
@@ -165,7 +165,7 @@ class _Stages:
     """Records the stages of one request."""
 
     auditor: Auditor
-    record: Record
+    record: AuditRecord
     rule: Rule
 
     @property

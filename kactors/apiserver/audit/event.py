@@ -40,7 +40,7 @@ def uri_of(request: Asked) -> str:
 
 
 @attrs.define(kw_only=True)
-class Record:
+class AuditRecord:
     """The audit record of one request; each of its stages is one event.
 
     Attributes:

@@ -100,7 +100,7 @@ class AuditWebhookConfig(AuditLogConfig):
 
 
 @attrs.frozen
-class Target:
+class AuditEndpoint:
     """The address and the credentials of an audit webhook.
 
     Attributes:
@@ -117,7 +117,7 @@ class Target:
     headers: Sequence[tuple[bytes, bytes]] = ()
 
 
-def load_target(path: Path) -> Target:
+def load_target(path: Path) -> AuditEndpoint:
     """Return the server of the current context in a kubeconfig file.
 
     Raises:
@@ -141,7 +141,7 @@ def load_target(path: Path) -> Target:
         raise BadServerConfig(
             f"{path} is no kubeconfig whose current-context names a cluster: {problem!r}"
         ) from problem
-    return Target(server, tls, cluster.get("tls-server-name", ""), headers)
+    return AuditEndpoint(server, tls, cluster.get("tls-server-name", ""), headers)
 
 
 def _current(config: Any) -> tuple[dict[str, Any], dict[str, Any]]:

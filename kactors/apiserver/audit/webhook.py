@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 from urllib.parse import urlsplit
 
-from kactors.apiserver.audit.output_config import Target
+from kactors.apiserver.audit.output_config import AuditEndpoint
 from kactors.errors import KactorsError
 from kactors.runtime import Random, current_host, sleep
 from kactors.transport.http.client import HttpClient
@@ -30,7 +30,7 @@ class AuditWebhook:
         random: adds jitter to the delays.
     """
 
-    def __init__(self, target: Target, initial_backoff: float, random: Random) -> None:
+    def __init__(self, target: AuditEndpoint, initial_backoff: float, random: Random) -> None:
         parts = urlsplit(target.server)
         port = parts.port or (80 if target.tls is None else 443)
         self._client = HttpClient(

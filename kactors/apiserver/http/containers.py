@@ -29,7 +29,7 @@ from kactors.apiserver.http.channels import (
 )
 from kactors.apiserver.http.port_forward import forward_ports
 from kactors.apiserver.http.proxying import proxied
-from kactors.apiserver.http.requests import Place
+from kactors.apiserver.http.requests import ResourcePath
 from kactors.apiserver.http.watch import send_stream
 from kactors.apiserver.options import is_true
 from kactors.node.messages import Attach, ContainerLogs, Execute, Input, Output
@@ -282,7 +282,7 @@ _KINDS: Final = {
 }
 
 
-def connect_options(target: Place, request: Request) -> Object | None:
+def connect_options(target: ResourcePath, request: Request) -> Object | None:
     """Return the options of a connection request; None for other requests."""
     kind = _KINDS.get((target.resource, target.subresource)) if not target.group else None
     if kind is None:

@@ -34,8 +34,8 @@ from kactors.apiserver.http.proxying import path_behind
 from kactors.apiserver.http.reading import Ambiguous, ambiguous_body, body_of, media_type_of
 from kactors.apiserver.http.requests import (
     Identities,
-    Place,
     RequestInfo,
+    ResourcePath,
     request_info,
     without_token,
 )
@@ -192,7 +192,7 @@ class HttpFront(Actor):
         return answer
 
     async def _on_resource(
-        self, exchange: Exchange, target: Place, info: RequestInfo
+        self, exchange: Exchange, target: ResourcePath, info: RequestInfo
     ) -> Response | None:
         request, query = exchange.request, dict(info.query)
         verb = _verb_of(target, request)
@@ -275,7 +275,7 @@ class HttpFront(Actor):
         return await self._response(target, answer, wanted)
 
     async def _response(
-        self, target: Place, answer: ApiResponse, wanted: AnswerOptions
+        self, target: ResourcePath, answer: ApiResponse, wanted: AnswerOptions
     ) -> Response:
         """Convert an apiserver's response to an HTTP response."""
         if answer.body == _UNKNOWN and target.group not in BUILT_IN:
@@ -334,14 +334,14 @@ class HttpFront(Actor):
         return ApiResponse(_OK, revision=first.revision, items=tuple(items))
 
 
-def _verb_of(target: Place, request: Request) -> str:
+def _verb_of(target: ResourcePath, request: Request) -> str:
     """Return the API verb of a request, or raise `UnknownMethod`."""
     if request.method == "PATCH" and not target.name:
         raise UnknownMethod()
     return target.verb(request.method)
 
 
-def _check(target: Place, verb: str, query: Mapping[str, str], body: bytes) -> None:
+def _check(target: ResourcePath, verb: str, query: Mapping[str, str], body: bytes) -> None:
     """Refuse requests that upstream rejects early.
 
     These are reads with the removed parameter ``export``, and Evictions or Bindings whose name

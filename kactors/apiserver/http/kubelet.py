@@ -41,7 +41,7 @@ _STREAMS: Final = {"input": "stdin", "output": "stdout", "error": "stderr", "tty
 _STATUSES: Final = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
 
 
-class _Refused(Exception):
+class _KubeletRefused(Exception):
     """A request is refused; has the status code, and the text of the response."""
 
     def __init__(self, status: int, text: str) -> None:
@@ -79,7 +79,7 @@ class KubeletFront:
         query = parse_qs(target.partition("?")[2], keep_blank_values=True)
         try:
             return await self._connect(exchange, node, segments, query)
-        except _Refused as problem:
+        except _KubeletRefused as problem:
             return Response(problem.status, str(problem).encode(), _TEXT)
         except ApiError as problem:  # the kubelet answers in plain text
             return Response(problem.code, str(problem).encode(), _TEXT)
@@ -108,27 +108,27 @@ class KubeletFront:
             namespace, name, *container = rest
             uid = ""
         else:
-            raise _Refused(404, "404: Page Not Found")
+            raise _KubeletRefused(404, "404: Page Not Found")
         options = _options_of(kind, query)
         pod = await self._pod(node, namespace, name)
         if pod is None:
             text = f'pod "{name}" does not exist' if kind == "containerLogs" else ""
-            raise _Refused(404, text or "pod does not exist")
+            raise _KubeletRefused(404, text or "pod does not exist")
         target = {"node": node, "uid": uid_of(pod), "container": "".join(container)}
         if kind == "portForward":
             if uid not in {"", target["uid"]}:
-                raise _Refused(404, "pod not found")
+                raise _KubeletRefused(404, "pod not found")
             return await self.containers.connect(exchange, "portforward", options, target)
         if kind == "containerLogs":
             if not any(spec["name"] == target["container"] for spec in _all_containers(pod)):
                 text = f'container "{target["container"]}" not found in pod "{name}"'
-                raise _Refused(404, text)
+                raise _KubeletRefused(404, text)
             return await self.containers.connect(exchange, "log", options, target)
         if uid not in {"", target["uid"]} or target["container"] not in _running(pod):
             text = f'container not found ("{target["container"]}")'
             if kind == "attach":
                 text = f"container {target['container']} not found in pod {name}_{namespace}"
-            raise _Refused(500, text)
+            raise _KubeletRefused(500, text)
         if kind == "run":
             return await self._run(target, query.get("cmd", [""])[0].split(" "))
         return await self.containers.connect(exchange, kind, options, target)
@@ -162,7 +162,7 @@ class KubeletFront:
             error_text = errors.decode(errors="replace")
             problem = f"command '{' '.join(command)}' exited with {status}: {error_text}"
         if problem:
-            raise _Refused(500, problem)
+            raise _KubeletRefused(500, problem)
         return Response(200, bytes(printed + errors))
 
 
@@ -183,7 +183,7 @@ def _options_of(kind: str, query: Query) -> Query:
     if "tty" in flags:
         flags.discard("stderr")
     if not flags - {"tty"}:
-        raise _Refused(400, "you must specify at least 1 of stdin, stdout, stderr")
+        raise _KubeletRefused(400, "you must specify at least 1 of stdin, stdout, stderr")
     command = {"command": query["command"]} if "command" in query else {}
     return {name: ["true"] for name in sorted(flags)} | command
 
@@ -201,7 +201,7 @@ def _log_options(query: Query) -> Query:
     try:
         check_log_options("", {name: values[0] for name, values in options.items()})
     except Invalid:
-        raise _Refused(422, '{"message": "Invalid request."}') from None
+        raise _KubeletRefused(422, '{"message": "Invalid request."}') from None
     return options
 
 

@@ -109,7 +109,7 @@ def custom_paths(resource: Resource, schemas: Schemas) -> Iterator[tuple[str, Ob
     """Yield the paths of a custom resource with their operations."""
     root = f"/apis/{resource.group}/{resource.version}"
     within = f"{root}/namespaces/{{namespace}}" if resource.namespaced else root
-    writer = _Writer(resource, schemas)
+    writer = _PathWriter(resource, schemas)
     if resource.namespaced:
         yield f"{root}/{resource.plural}", writer.path(_ON_ALL[:1], (), "ForAllNamespaces")
     places: tuple[str, ...] = ("namespace",) if resource.namespaced else ()
@@ -121,7 +121,7 @@ def custom_paths(resource: Resource, schemas: Schemas) -> Iterator[tuple[str, Ob
             yield f"{item_path}/{name}", writer.path((_GET, _PUT, _PATCH), places, subresource=name)
 
 
-class _Writer:
+class _PathWriter:
     """Generates the operations of one resource."""
 
     def __init__(self, resource: Resource, schemas: Schemas) -> None:

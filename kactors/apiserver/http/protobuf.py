@@ -30,7 +30,7 @@ class _Bad(ValueError):
     """A message is malformed."""
 
 
-class _Step(NamedTuple):
+class _FieldReader(NamedTuple):
     """The decoder of one message field.
 
     Attributes:
@@ -166,7 +166,7 @@ def _message(name: str, within: str = "") -> Callable[[Wire, int], Object]:
     return read
 
 
-def _field_readers(name: str, structure: str) -> dict[int, _Step]:
+def _field_readers(name: str, structure: str) -> dict[int, _FieldReader]:
     try:
         types = types_of(name, structure)
     except UnknownKind as problem:
@@ -175,7 +175,7 @@ def _field_readers(name: str, structure: str) -> dict[int, _Step]:
     for number, written in numbers().get(name, {}).items():  # a message may have no fields
         if written.startswith("@"):
             inner = _message(written[1:], structure)
-            steps[int(number)] = _Step("", inner, "", drops_zero=False)
+            steps[int(number)] = _FieldReader("", inner, "", drops_zero=False)
             continue
         field, _, message = written.rstrip("?").partition("@")
         if field not in types:
@@ -185,7 +185,7 @@ def _field_readers(name: str, structure: str) -> dict[int, _Step]:
         read = _SPECIAL[message] if message else _reader(kind[1:] if many else kind)
         if many == "{":
             read = _entry(read, kind[1:])
-        steps[int(number)] = _Step(field, read, many, written.endswith("?"))
+        steps[int(number)] = _FieldReader(field, read, many, written.endswith("?"))
     return steps
 
 

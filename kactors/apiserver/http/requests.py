@@ -38,7 +38,7 @@ _OF_NAMESPACES: Final = ("status", "finalize")
 
 
 @attrs.frozen(slots=True)
-class Place:
+class ResourcePath:
     """The resource, object or subresource that a path refers to.
 
     Attributes:
@@ -72,7 +72,7 @@ def segments_of(path: str) -> tuple[str, ...]:
     return tuple(unquote(path.strip("/")).split("/"))
 
 
-def place_of(segments: Sequence[str]) -> Place | None:
+def place_of(segments: Sequence[str]) -> ResourcePath | None:
     """Parse a path below ``/api/VERSION`` or ``/apis/GROUP/VERSION``; None if it is invalid."""
     first = 2 if segments[0] == "api" else 3
     if segments[0] not in {"api", "apis"} or len(segments) <= first:
@@ -86,10 +86,10 @@ def place_of(segments: Sequence[str]) -> Place | None:
     if parts[0] == "namespaces" and len(parts) > 2 and parts[2] not in _OF_NAMESPACES:
         namespace, parts = parts[1], parts[2:]
         if not namespace:
-            return Place(group, version, "")
+            return ResourcePath(group, version, "")
     resource, name, subresource, *rest = (*parts, "", "")[: max(3, len(parts))]
     rest_of_path = "/".join(rest)
-    return Place(group, version, resource, namespace, name, subresource, rest_of_path, watch)
+    return ResourcePath(group, version, resource, namespace, name, subresource, rest_of_path, watch)
 
 
 #: Begins the protocol of a WebSocket that is a token in base64.
@@ -221,7 +221,7 @@ class RequestInfo:
     """
 
     segments: tuple[str, ...]
-    place: Place | None
+    place: ResourcePath | None
     query: Mapping[str, str]
     token: str
     impersonation: Impersonation | None
@@ -229,7 +229,7 @@ class RequestInfo:
     read: CachedRead | None
 
 
-def _parts(target: str) -> tuple[tuple[str, ...], Place | None, dict[str, str]]:
+def _parts(target: str) -> tuple[tuple[str, ...], ResourcePath | None, dict[str, str]]:
     """Return a request target's path segments, the resource they refer to, and the query."""
     path, _, text = target.partition("?")
     segments = segments_of(path)

@@ -15,7 +15,7 @@ from kactors.api.printers.workloads import SCALE, row_conditions
 from kactors.api.resource import Resource
 from kactors.apiserver.handlers.watch import INITIAL_EVENTS_END
 from kactors.apiserver.http.media_types import Form
-from kactors.apiserver.http.requests import Place
+from kactors.apiserver.http.requests import ResourcePath
 
 _TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
 _INCLUDES: Final = ("", "Metadata", "Object", "None")
@@ -29,7 +29,7 @@ _WITHOUT_STATUS_TABLE: Final = frozenset(("apiservices", "customresourcedefiniti
                                           "resourceclaims"))  # fmt: skip
 
 
-def has_table(target: Place, resource: Resource | None) -> bool:
+def has_table(target: ResourcePath, resource: Resource | None) -> bool:
     """Return whether the response to a request can be a table.
 
     Source: the types below ``pkg/registry`` without `ConvertToTable`.

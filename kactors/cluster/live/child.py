@@ -115,6 +115,7 @@ class Child:
         return describe(status, log)
 
     async def _command(self) -> list[str]:
+        """Return the command line of the process."""
         command = [sys.executable, "-m", "kactors.cluster.live", str(self._data.root), self.name]
         return command if self._channel.desired is None else [*command, FAULTS]
 

@@ -18,10 +18,10 @@ from kactors.client.resource_client import ResourceClient
 from kactors.controllers.kinds import DEFINITIONS, Kinds
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.podautoscaler.metrics import Metrics
-from kactors.controllers.podautoscaler.proposals import Failed, MetricResult, Target, propose
+from kactors.controllers.podautoscaler.proposals import Failed, MetricResult, ScaleTarget, propose
 from kactors.controllers.podautoscaler.replica_calculator import Tolerances
 from kactors.controllers.podautoscaler.scaling_rules import (
-    Change,
+    ScaleEvent,
     ScalingHistory,
     limited,
     limited_by_behavior,
@@ -33,7 +33,7 @@ HISTORY_SECONDS = 3600
 """No window or period is longer."""
 
 
-class _Refused(Exception):
+class _ScalingFailed(Exception):
     """The autoscaler cannot act now; its conditions contain the reason."""
 
 
@@ -97,7 +97,7 @@ class HorizontalPodAutoscalerController(ObjectController):
         status = _Status(conditions, format_time(self.now_ns()))
         try:
             result = await self._reconcile_scale(key, autoscaler, status)
-        except _Refused:
+        except _ScalingFailed:
             result = autoscaler.get("status") or {"desiredReplicas": 0}
         await self.write_status(
             "horizontalpodautoscalers", autoscaler, {**result, "conditions": status.conditions}
@@ -110,7 +110,7 @@ class HorizontalPodAutoscalerController(ObjectController):
         current: int = field(scale, "spec", "replicas", default=0)
         least, most = spec.get("minReplicas", 1), spec["maxReplicas"]
         now_ns = self.now_ns()
-        history = self._histories.setdefault(key, ScalingHistory([Change(current, now_ns)]))
+        history = self._histories.setdefault(key, ScalingHistory([ScaleEvent(current, now_ns)]))
         history.forget_before(now_ns - HISTORY_SECONDS * SECOND)
         metrics: list[Object] = []
         desired, reason = current, ""
@@ -178,7 +178,7 @@ class HorizontalPodAutoscalerController(ObjectController):
         self.recorder.event(autoscaler, WARNING, "FailedGetScale", str(problem))
         message = f"the HPA controller was unable to get the target's current scale: {problem}"
         status.set("AbleToScale", "False", "FailedGetScale", message)
-        raise _Refused
+        raise _ScalingFailed
 
     @staticmethod
     async def _read_scale(
@@ -209,7 +209,7 @@ class HorizontalPodAutoscalerController(ObjectController):
             self.recorder.event(autoscaler, WARNING, "FailedRescale", message)
             message = f"the HPA controller was unable to update the target scale: {problem}"
             status.set("AbleToScale", "False", "FailedUpdateScale", message)
-            raise _Refused from problem
+            raise _ScalingFailed from problem
         message = f"the HPA controller was able to update the target scale to {replicas}"
         status.set("AbleToScale", "True", "SucceededRescale", message)
         message = f"New size: {replicas}; reason: {reason}"
@@ -259,7 +259,7 @@ class HorizontalPodAutoscalerController(ObjectController):
         status.set("ScalingActive", "True", "ValidMetricFound", message)
         return best.replicas, statuses, best.name
 
-    def _target(self, autoscaler: Object, scale: Object, status: _Status) -> Target | None:
+    def _target(self, autoscaler: Object, scale: Object, status: _Status) -> ScaleTarget | None:
         """Return the target with its pods; ``None`` if its selector is unusable.
 
         Source: ``validateAndParseSelector``.
@@ -292,7 +292,7 @@ class HorizontalPodAutoscalerController(ObjectController):
             cause = f"pods by selector {text} are controlled by multiple HPAs: [{both}]"
             refuse("AmbiguousSelector", "AmbiguousSelector", cause, cause)
             return None
-        return Target(
+        return ScaleTarget(
             namespace=namespace,
             selector=selector,
             pods=pods,

@@ -29,7 +29,7 @@ _MILLI: Final = 1_000_000
 
 
 @attrs.frozen
-class Target:
+class ScaleTarget:
     """The present state of the target of an autoscaler.
 
     Attributes:
@@ -73,7 +73,7 @@ class Failed:
     message: str
 
 
-async def propose(metrics: Metrics, target: Target, spec: Object) -> MetricResult | Failed:
+async def propose(metrics: Metrics, target: ScaleTarget, spec: Object) -> MetricResult | Failed:
     """Return the result for one entry of ``spec.metrics``."""
     kind: str = spec["type"]
     work, reason, described = _SOURCES[kind]
@@ -89,13 +89,17 @@ def _quantity_text(thousandths: int, *, binary: bool = False) -> str:
     return str(Quantity(thousandths * _MILLI, Format.BINARY if binary else Format.DECIMAL))
 
 
-async def _propose_for_resource(metrics: Metrics, target: Target, part: Object) -> MetricResult:
+async def _propose_for_resource(
+    metrics: Metrics, target: ScaleTarget, part: Object
+) -> MetricResult:
     proposal, name, current = await _used(metrics, target, part, "")
     status = {"name": part["name"], "current": current}
     return MetricResult(proposal.replicas, name, {"type": "Resource", "resource": status})
 
 
-async def _propose_for_container(metrics: Metrics, target: Target, part: Object) -> MetricResult:
+async def _propose_for_container(
+    metrics: Metrics, target: ScaleTarget, part: Object
+) -> MetricResult:
     proposal, name, current = await _used(metrics, target, part, part["container"])
     name = name.replace(" resource utilization", " container resource utilization")
     status = {"name": part["name"], "container": part["container"], "current": current}
@@ -105,7 +109,7 @@ async def _propose_for_container(metrics: Metrics, target: Target, part: Object)
 
 
 async def _used(
-    metrics: Metrics, target: Target, part: Object, container: str
+    metrics: Metrics, target: ScaleTarget, part: Object, container: str
 ) -> tuple[Proposal, str, Object]:
     """Return the replicas that follow from the resource usage of pods.
 
@@ -140,12 +144,12 @@ async def _used(
     return proposal, f"{resource} resource utilization (percentage of request)", current
 
 
-def _require_pods(target: Target) -> None:
+def _require_pods(target: ScaleTarget) -> None:
     if not target.pods:
         raise MetricsError("no pods returned by selector while calculating replica count")
 
 
-async def _propose_for_pods(metrics: Metrics, target: Target, part: Object) -> MetricResult:
+async def _propose_for_pods(metrics: Metrics, target: ScaleTarget, part: Object) -> MetricResult:
     metric, goal = part["metric"], milli_value(part["target"]["averageValue"])
     try:
         by_pod = metrics.of_pods(metric["name"], target.namespace, target.selector)
@@ -160,7 +164,7 @@ async def _propose_for_pods(metrics: Metrics, target: Target, part: Object) -> M
     )
 
 
-async def _propose_for_object(metrics: Metrics, target: Target, part: Object) -> MetricResult:
+async def _propose_for_object(metrics: Metrics, target: ScaleTarget, part: Object) -> MetricResult:
     metric, described = part["metric"], part["describedObject"]
     try:
         usage = await metrics.of_object(metric["name"], target.namespace, described)
@@ -179,7 +183,9 @@ async def _propose_for_object(metrics: Metrics, target: Target, part: Object) ->
     return MetricResult(replicas, name, {"type": "Object", "object": status})
 
 
-async def _propose_for_external(metrics: Metrics, target: Target, part: Object) -> MetricResult:
+async def _propose_for_external(
+    metrics: Metrics, target: ScaleTarget, part: Object
+) -> MetricResult:
     metric = part["metric"]
     try:
         usage = metrics.external(metric["name"], target.namespace)
@@ -201,7 +207,7 @@ def _external_name(metric: Object) -> str:
     return f"external metric {metric['name']}({selector_text(selector) if selector else 'nil'})"
 
 
-def _shared(target: Target, wanted: Object, usage: int) -> tuple[int, Object]:
+def _shared(target: ScaleTarget, wanted: Object, usage: int) -> tuple[int, Object]:
     """Return the replicas for a value that all pods share, and its entry in the status."""
     if (average := wanted.get("averageValue")) is not None:
         proposal = average_replicas(target.present, usage, milli_value(average), target.tolerances)
@@ -211,7 +217,7 @@ def _shared(target: Target, wanted: Object, usage: int) -> tuple[int, Object]:
     return replicas, {"value": _quantity_text(usage)}
 
 
-_Work = Callable[[Metrics, Target, Object], Awaitable[MetricResult]]
+_Work = Callable[[Metrics, ScaleTarget, Object], Awaitable[MetricResult]]
 _SOURCES: Final[Mapping[str, tuple[_Work, str, Callable[[Object], str]]]] = {
     "Resource": (
         _propose_for_resource, "FailedGetResourceMetric",

@@ -51,7 +51,7 @@ class PodMetric:
 
 
 @attrs.frozen
-class PodGroups:
+class PodsByReadiness:
     """The pods of a target, grouped by how their metrics are used.
 
     Attributes:
@@ -84,7 +84,7 @@ class Proposal:
 
 def group_pods(
     pods: Sequence[Object], metrics: Mapping[str, PodMetric], resource: str, now_ns: int
-) -> PodGroups:
+) -> PodsByReadiness:
     """Group pods by how their metrics are used; ``resource`` is empty for custom metrics."""
     ready = 0
     unready: list[str] = []
@@ -102,7 +102,7 @@ def group_pods(
             unready.append(name)
         else:
             ready += 1
-    return PodGroups(ready, tuple(unready), tuple(missing), tuple(ignored))
+    return PodsByReadiness(ready, tuple(unready), tuple(missing), tuple(ignored))
 
 
 def _is_starting(pod: Object, metric: PodMetric, now_ns: int) -> bool:
@@ -163,7 +163,7 @@ def utilization_replicas(
     tolerances: Tolerances,
     metrics: Mapping[str, PodMetric],
     requests: Mapping[str, int],
-    groups: PodGroups,
+    groups: PodsByReadiness,
 ) -> Proposal:
     """Return the replicas for a target utilization in percent of the requests.
 
@@ -204,7 +204,7 @@ def usage_replicas(
     target: int,
     tolerances: Tolerances,
     metrics: Mapping[str, PodMetric],
-    groups: PodGroups,
+    groups: PodsByReadiness,
 ) -> Proposal:
     """Return the replicas for a target average value per pod, in thousandths.
 
@@ -220,7 +220,7 @@ def usage_replicas(
     return Proposal(replicas, sum(used.values()) // len(used))
 
 
-def _usable_metrics(metrics: Mapping[str, PodMetric], groups: PodGroups) -> dict[str, int]:
+def _usable_metrics(metrics: Mapping[str, PodMetric], groups: PodsByReadiness) -> dict[str, int]:
     left_out = {*groups.ignored, *groups.unready}
     used = {name: metric.value for name, metric in metrics.items() if name not in left_out}
     if not used:
@@ -232,7 +232,7 @@ def _replicas(
     current: int,
     tolerances: Tolerances,
     used: Mapping[str, int],
-    groups: PodGroups,
+    groups: PodsByReadiness,
     ratio_of: Callable[[Mapping[str, int]], float],
     absent: Callable[[str], int],
 ) -> int:

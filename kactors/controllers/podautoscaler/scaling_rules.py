@@ -45,7 +45,7 @@ def message_of(reason: str) -> str:
 
 
 @attrs.frozen
-class Change:
+class ScaleEvent:
     """A number of replicas with its time, in nanoseconds."""
 
     replicas: int
@@ -62,9 +62,9 @@ class ScalingHistory:
         removed: replicas by which it has shrunk.
     """
 
-    recommendations: list[Change] = attrs.field(factory=list)
-    added: list[Change] = attrs.field(factory=list)
-    removed: list[Change] = attrs.field(factory=list)
+    recommendations: list[ScaleEvent] = attrs.field(factory=list)
+    added: list[ScaleEvent] = attrs.field(factory=list)
+    removed: list[ScaleEvent] = attrs.field(factory=list)
 
     def forget_before(self, at_ns: int) -> None:
         """Remove entries that are too old for all policies."""
@@ -74,7 +74,7 @@ class ScalingHistory:
     def note_scaling(self, before: int, after: int, now_ns: int) -> None:
         """Record that the target was scaled."""
         changes = self.added if after > before else self.removed
-        changes.append(Change(abs(after - before), now_ns))
+        changes.append(ScaleEvent(abs(after - before), now_ns))
 
 
 @attrs.frozen
@@ -109,7 +109,7 @@ def limited(
         if recommendation.at_ns >= since
     ]
     wanted = max([desired, *recent])
-    history.recommendations.append(Change(desired, now_ns))
+    history.recommendations.append(ScaleEvent(desired, now_ns))
     fastest = max(_FACTOR * current, _LEAST)
     ceiling, reason = (fastest, "ScaleUpLimit") if most > fastest else (most, "TooManyReplicas")
     if wanted < least:
@@ -129,7 +129,7 @@ def limited_by_behavior(
     """Return the replicas for an autoscaler with ``spec.behavior``."""
     up, down = behavior.get("scaleUp") or {}, behavior.get("scaleDown") or {}
     wanted = _stabilized(up, down, history, current, desired, now_ns)
-    history.recommendations.append(Change(desired, now_ns))
+    history.recommendations.append(ScaleEvent(desired, now_ns))
     if wanted == desired:
         stabilized = "ReadyForNewScale"
     else:
@@ -212,5 +212,5 @@ def _limit(
     return max(limits) if growing == (select == "Max") else min(limits)
 
 
-def _replicas_changed_since(changes: Iterable[Change], since_ns: int) -> int:
+def _replicas_changed_since(changes: Iterable[ScaleEvent], since_ns: int) -> int:
     return sum(change.replicas for change in changes if change.at_ns > since_ns)

@@ -94,7 +94,7 @@ class ReplicaSetController(ObjectController):
         problem: ApiError | ClientError | None = None
         if satisfied and not is_being_deleted(replica_set):
             problem = await self._manage(key, replica_set, [facts.pod for facts in active])
-        failure = None if problem is None else Failure(
+        failure = None if problem is None else ReplicaSetFailure(
             "FailedCreate" if len(active) < replicas_of(replica_set) else "FailedDelete",
             str(problem),
         )  # fmt: skip
@@ -178,7 +178,7 @@ class Plan:
 
 
 @attrs.frozen
-class Failure:
+class ReplicaSetFailure:
     """The error of a failed creation or deletion of pods."""
 
     reason: str
@@ -215,7 +215,7 @@ def calculate_status(
     replica_set: Object,
     active: Sequence[PodFacts],
     terminating: int,
-    failure: Failure | None,
+    failure: ReplicaSetFailure | None,
     now_ns: int,
 ) -> Object:
     """Return the status that the ReplicaSet should have.

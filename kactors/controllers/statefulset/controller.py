@@ -21,7 +21,7 @@ from kactors.client.events import NORMAL, WARNING
 from kactors.client.indexer import BY_CONTROLLER, index_by_controller
 from kactors.controllers.history import (
     REVISIONS,
-    History,
+    RevisionHistory,
     forget,
     is_made_of,
     superfluous,
@@ -202,7 +202,7 @@ class StatefulSetController(ObjectController):
             self.own_writes.note(key, gone)
 
     async def _truncate_history(
-        self, stateful_set: Object, history: History, pods: list[Object], step: Plan
+        self, stateful_set: Object, history: RevisionHistory, pods: list[Object], step: Plan
     ) -> None:
         if is_being_deleted(stateful_set):
             return

@@ -38,7 +38,7 @@ from kactors.etcd.errors import (
     NotLeader,
     TooManyRequests,
 )
-from kactors.etcd.server.applier import Applier, Entered, EntryResult, Pending, Proposer
+from kactors.etcd.server.applier import Applier, Entered, EntryResult, PendingProposal, Proposer
 from kactors.etcd.wakeup import Wakeup
 from kactors.raft.configuration import ConfChange
 from kactors.raft.core import Raft
@@ -85,7 +85,7 @@ class _Proposal:
     proposer: Proposer
 
 
-_make_pending: Final = maker(Pending)
+_make_pending: Final = maker(PendingProposal)
 _make_proposal: Final = maker(_Proposal)
 
 
@@ -214,7 +214,7 @@ class Driver:
             index = self.raft.propose_conf_change(change)
         except ProposalDropped as dropped:
             raise self._error_for_dropped(dropped) from dropped
-        self.applier.pending[index] = Pending(self.raft.term, None, mine)
+        self.applier.pending[index] = PendingProposal(self.raft.term, None, mine)
         self._pump.set()
         return self._unwrap_outcome(await mine.wait())
 

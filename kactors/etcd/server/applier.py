@@ -55,7 +55,7 @@ class Proposer(Protocol):
 
 
 @attrs.frozen(weakref_slot=False)
-class Pending:
+class PendingProposal:
     """A proposed entry with its waiting proposer."""
 
     term: int
@@ -75,7 +75,7 @@ class Applier:
 
     def __init__(self, store: Store) -> None:
         self.store = store
-        self.pending: dict[int, Pending] = {}
+        self.pending: dict[int, PendingProposal] = {}
         self.applied_bytes = 0
         self.members_changed = True
 

@@ -19,7 +19,7 @@ _JITTER: Final = 0.5
 
 
 @attrs.define
-class _Entry:
+class _BackOffEntry:
     seconds: float
     updated: float
 
@@ -36,7 +36,7 @@ class BackOff:
 
     first: float = FIRST_SECONDS
     longest: float = MAX_SECONDS
-    _entries: dict[str, _Entry] = attrs.field(factory=dict, init=False)
+    _entries: dict[str, _BackOffEntry] = attrs.field(factory=dict, init=False)
 
     def left(self, key: str, since: float, now: float) -> float:
         """Return the remaining seconds of the delay; 0 if it is over.
@@ -55,7 +55,7 @@ class BackOff:
         """Record another attempt after the failure at ``since``."""
         entry = self._entries.get(key)
         if entry is None or self._is_expired(entry, since):
-            self._entries[key] = _Entry(self.first, now)
+            self._entries[key] = _BackOffEntry(self.first, now)
         else:
             entry.seconds = min(2 * entry.seconds, self.longest)
             entry.updated = now
@@ -70,7 +70,7 @@ class BackOff:
         for key in [key for key in self._entries if key.startswith(prefix)]:
             del self._entries[key]
 
-    def _is_expired(self, entry: _Entry, since: float) -> bool:
+    def _is_expired(self, entry: _BackOffEntry, since: float) -> bool:
         return since - entry.updated > 2 * self.longest
 
 

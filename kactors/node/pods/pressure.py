@@ -24,7 +24,7 @@ from kactors.api.qos import qos_class
 from kactors.api.quantity import Format, Quantity, value
 from kactors.node.pods.admission import Rejection
 from kactors.node.pods.containers import pod_requests
-from kactors.node.pods.status import Failure
+from kactors.node.pods.status import PodFailure
 
 MEMORY: Final = "memory"
 DISK: Final = "ephemeral-storage"
@@ -209,7 +209,7 @@ def _bytes_text(amount: int) -> str:
     return str(Quantity(amount * 10**9, Format.BINARY))
 
 
-PREEMPTED: Final = Failure(
+PREEMPTED: Final = PodFailure(
     "Preempting", "Preempted in order to admit critical pod", disruption=True
 )
 

@@ -28,7 +28,7 @@ Allocation = Mapping[str, Object]
 
 
 @attrs.frozen
-class Pending:
+class PendingResize:
     """The reason why requested resources are not allocated.
 
     Attributes:
@@ -90,7 +90,7 @@ def allocation_in(status: Object, wanted: Allocation) -> dict[str, Object]:
 def add_allocation(
     status: Object,
     allocation: Allocation,
-    pending: Pending | None,
+    pending: PendingResize | None,
     restarting: Allocation,
     old: Object,
     now: str,
@@ -143,7 +143,7 @@ def add_allocation(
 
 def pending_resize(
     pod: Object, others: Iterable[Object], allocatable: Mapping[str, str]
-) -> Pending | None:
+) -> PendingResize | None:
     """Return why a pod cannot get its requested resources; ``None`` if it can.
 
     Args:
@@ -159,7 +159,7 @@ def pending_resize(
     for name in _RESIZABLE:
         if asked.get(name, 0) + used[name] > capacity[name]:
             text = f"requested: {asked[name]}, used: {used[name]}, capacity: {capacity[name]}"
-            return Pending(DEFERRED, f"Node didn't have enough resource: {name}, {text}")
+            return PendingResize(DEFERRED, f"Node didn't have enough resource: {name}, {text}")
     return None
 
 
@@ -188,7 +188,9 @@ def _limits_and_requests(resources: Object) -> Object:
     return {name: resources[name] for name in ("limits", "requests") if resources.get(name)}
 
 
-def memory_in_use(pod: Object, before: Allocation, usage: Mapping[str, int]) -> Pending | None:
+def memory_in_use(
+    pod: Object, before: Allocation, usage: Mapping[str, int]
+) -> PendingResize | None:
     """Return why memory limits of running containers cannot be lowered; ``None`` if they can.
 
     Args:
@@ -219,7 +221,7 @@ def memory_in_use(pod: Object, before: Allocation, usage: Mapping[str, int]) -> 
     if not problems:
         return None
     text = problems[0] if len(problems) == 1 else f"[{', '.join(problems)}]"
-    return Pending(ERROR, f"cannot decrease memory limits: {text}")
+    return PendingResize(ERROR, f"cannot decrease memory limits: {text}")
 
 
 def needs_restart(container: Object, before: Object) -> bool:

@@ -39,7 +39,7 @@ TERMINATED_BY_KUBELET = "TerminationByKubelet"
 
 
 @attrs.frozen
-class Failure:
+class PodFailure:
     """The reason why a whole pod fails: a rejection, an eviction or its deadline.
 
     Attributes:
@@ -141,7 +141,7 @@ def generate_pod_status(
     now_ns: int,
     host_ip: str,
     waiting: Mapping[str, Waiting] | None = None,
-    failure: Failure | None = None,
+    failure: PodFailure | None = None,
     over: bool = False,
 ) -> Object:
     """Return the ``PodStatus`` of a pod on this node.

@@ -28,7 +28,7 @@ _PEERS: Final = {INGRESS: "from", EGRESS: "to"}
 
 
 @attrs.frozen
-class Peer:
+class PolicyPeer:
     """The other end of a connection.
 
     Attributes:
@@ -43,7 +43,7 @@ def allows(
     policies: Iterable[Object],
     direction: str,
     pod: Object,
-    peer: Peer,
+    peer: PolicyPeer,
     port: tuple[int, str],
     *,
     target: Object | None,
@@ -107,7 +107,7 @@ def _named_port(pod: Object | None, name: str, protocol: str) -> int | None:
 
 
 def _peer_matches(
-    wanted: Object, namespace: str, peer: Peer, labels: Callable[[str], Mapping[str, str]]
+    wanted: Object, namespace: str, peer: PolicyPeer, labels: Callable[[str], Mapping[str, str]]
 ) -> bool:
     block = wanted.get("ipBlock")
     if block is not None:
@@ -199,7 +199,7 @@ class PolicyAgent:
         pod = self._by_ip.get(own_ip)
         if pod is None or self._policies is None:
             return True
-        peer = Peer(peer_ip, self._by_ip.get(peer_ip))
+        peer = PolicyPeer(peer_ip, self._by_ip.get(peer_ip))
         return allows(
             self._policies.lister.list(pod["metadata"]["namespace"]),
             direction,

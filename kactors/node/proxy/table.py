@@ -208,7 +208,7 @@ ANY_ADDRESS: Final = {IPV4: "", IPV6: "::"}
 
 
 @attrs.define(eq=False)
-class Rule:
+class ServiceRule:
     """The rule for traffic to one port of one Service.
 
     Attributes:
@@ -242,8 +242,8 @@ class ServiceTable:
 
     changes: int = 0
     node_leaves: bool = False
-    _rules: dict[Location, tuple[Rule, bool]] = attrs.field(factory=dict, init=False)
-    _of_service: dict[str, tuple[Rule, ...]] = attrs.field(factory=dict, init=False)
+    _rules: dict[Location, tuple[ServiceRule, bool]] = attrs.field(factory=dict, init=False)
+    _of_service: dict[str, tuple[ServiceRule, ...]] = attrs.field(factory=dict, init=False)
 
     def __len__(self) -> int:
         """Return the number of Services with rules."""
@@ -254,7 +254,7 @@ class ServiceTable:
         """The keys of the Services with rules, in the order in which they were added."""
         return tuple(self._of_service)
 
-    def rules_of(self, service: str) -> tuple[Rule, ...]:
+    def rules_of(self, service: str) -> tuple[ServiceRule, ...]:
         """Return the rules of one Service."""
         return self._of_service.get(service, ())
 
@@ -270,7 +270,7 @@ class ServiceTable:
             if endpoint.ready and endpoint.node == rule.node
         })  # fmt: skip
 
-    def replace(self, service: str, rules: Sequence[Rule]) -> None:
+    def replace(self, service: str, rules: Sequence[ServiceRule]) -> None:
         """Replace the rules of a Service; an empty list removes it."""
         before = self._of_service.pop(service, ())
         if not (before or rules):
@@ -286,11 +286,11 @@ class ServiceTable:
         if rules:
             self._of_service[service] = tuple(rules)
 
-    def find(self, location: Location) -> tuple[Rule, bool] | None:
+    def find(self, location: Location) -> tuple[ServiceRule, bool] | None:
         """Return the rule for an address and port, and whether it is for external traffic."""
         return self._rules.get(location)
 
-    def locations(self) -> Mapping[Location, tuple[Rule, bool]]:
+    def locations(self) -> Mapping[Location, tuple[ServiceRule, bool]]:
         """Return all rules, which must not be changed."""
         return self._rules
 

@@ -45,7 +45,7 @@ from kactors.runtime.clock import NANOSECONDS
 _MOMENT: Final = 1e-6
 
 
-class Machine(Protocol):
+class RuntimeHost(Protocol):
     """The part of a host that the runtime requires: its clock and random streams."""
 
     @property
@@ -85,7 +85,7 @@ class SimulatedRuntime:
     #: Of each range of addresses for pods, how many are used.
     addresses_max: ClassVar[int] = 1 << 128
 
-    def __init__(self, machine: Machine, node_ip: str, second_ip: str = "") -> None:
+    def __init__(self, machine: RuntimeHost, node_ip: str, second_ip: str = "") -> None:
         self._clock = machine.clock
         self._random = machine.random
         self._node_ips = (node_ip, second_ip) if second_ip else (node_ip,)

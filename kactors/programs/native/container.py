@@ -191,6 +191,7 @@ class ContainerProcess(NativeProcess):
                 self._supervisor.tell(Tell.CONTAINER, _Order.SET_VOLUME, index, data)
 
     def _handle(self, message: Message) -> None:
+        """Handle a message of the tracer."""
         kind, number, detail, data = message
         if kind != Told.FROM_CONTAINER:
             super()._handle(message)

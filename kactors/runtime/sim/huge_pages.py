@@ -20,7 +20,7 @@ _HUGE_PAGE_BYTES: Final = 2 << 20
 _MADV_COLLAPSE: Final = 25
 
 
-class _State:
+class _HugePageState:
     #: The resident size from which pages are converted next; None if they never are.
     next_bytes: int | None = LEAST_BYTES if sys.platform == "linux" else None
 
@@ -30,11 +30,11 @@ def use_huge_pages() -> None:
 
     Where that is not possible, nothing happens.
     """
-    if _State.next_bytes is None:
+    if _HugePageState.next_bytes is None:
         return
     resident = _resident_bytes()
-    if resident >= _State.next_bytes:
-        _State.next_bytes = resident + max(_GROWTH_BYTES, resident // 16)
+    if resident >= _HugePageState.next_bytes:
+        _HugePageState.next_bytes = resident + max(_GROWTH_BYTES, resident // 16)
         with suppress(OSError):
             _collapse(heap_ranges(Path("/proc/self/maps").read_text(errors="replace")))
 
@@ -70,8 +70,8 @@ def _collapse(ranges: list[range]) -> None:
 
 def _before_fork() -> None:
     """End conversions in a large process and its copies: they would copy the shared pages."""
-    if _State.next_bytes is not None and _resident_bytes() >= LEAST_BYTES:
-        _State.next_bytes = None
+    if _HugePageState.next_bytes is not None and _resident_bytes() >= LEAST_BYTES:
+        _HugePageState.next_bytes = None
 
 
 if sys.platform == "linux":

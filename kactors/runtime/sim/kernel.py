@@ -224,6 +224,7 @@ class Kernel(EventQueue):
                 clean_up(argument)
 
     def _loop(self, until_ns: int, stop: Callable[[], bool] | None) -> bool:
+        """Run events until ``until_ns``, or until ``stop`` returns True."""
         heap = self._heap
         now_ns = self.now_ns
         repeated = 0  # what was done since time moved

@@ -105,6 +105,7 @@ class SimNursery:
             del remaining, error, exc  # they refer to this frame: let no cycle keep them
 
     def _abandon(self) -> None:
+        """Close the nursery without waiting for its tasks."""
         self._closed = True
         self.cancel_scope.leave(None)
 

@@ -27,7 +27,7 @@ from kactors.scenario.runner.run import Course, Options, is_alike_until, prepare
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 
-__all__ = ["Branches", "Moments", "Place"]
+__all__ = ["BranchPoint", "Branches", "Moments"]
 
 T = TypeVar("T")
 
@@ -41,7 +41,7 @@ class Moments(Protocol):
 
 
 @attrs.frozen(eq=False)
-class Place:
+class BranchPoint:
     """A waiting copy of a run, with its second and its note."""
 
     scenario: Scenario
@@ -68,7 +68,7 @@ class Branches:
         self._open = ExitStack()
         self._copies_max = copies_max
         self._server: CopyServer | None = None
-        self.places: list[Place] = []
+        self.places: list[BranchPoint] = []
 
     def __enter__(self) -> Self:
         return self
@@ -124,7 +124,7 @@ class Branches:
         self._accept(scenario, seed)
         return outcome
 
-    def end(self, branch: Place) -> None:
+    def end(self, branch: BranchPoint) -> None:
         """End one waiting copy."""
         assert self._server is not None, "there are copies"
         self.places.remove(branch)
@@ -146,7 +146,7 @@ class Branches:
         environment.come_up()
         return environment
 
-    def _latest_usable_copy(self, scenario: Scenario, seed: int) -> Place | None:
+    def _latest_usable_copy(self, scenario: Scenario, seed: int) -> BranchPoint | None:
         """Return the latest copy from which a run can continue."""
         fitting = [
             branch
@@ -161,7 +161,7 @@ class Branches:
             return
         for copy in self._server.accept():
             at_s, about = copy.about
-            self.places.append(Place(scenario, seed, at_s, about, copy))
+            self.places.append(BranchPoint(scenario, seed, at_s, about, copy))
         while len(self.places) > self._copies_max:
             self.end(self.places[0])
 

@@ -20,7 +20,7 @@ import attrs
 
 from kactors.evidence.forked_process import Death
 from kactors.runtime.random import derive_seed
-from kactors.scenario.campaigns.branches import Branches, Place
+from kactors.scenario.campaigns.branches import Branches, BranchPoint
 from kactors.scenario.campaigns.states import Feature, features_of
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -83,7 +83,7 @@ class _NewStates:
 
 
 @attrs.define(eq=False)
-class _State:
+class _ForkedState:
     """A state at which a copy waits.
 
     Attributes:
@@ -93,7 +93,7 @@ class _State:
         tried: how many futures there were.
     """
 
-    place: Place
+    place: BranchPoint
     found: int
     brought: int = 0
     tried: int = 0
@@ -121,8 +121,8 @@ def run_with_futures(
         futures: how many there are; fewer if no run reaches a new state.
     """
     known: frozenset[Feature] = frozenset()
-    states: list[_State] = []
-    chosen: _State | None = None
+    states: list[_ForkedState] = []
+    chosen: _ForkedState | None = None
     following = scenario
     try:
         for _ in range(1 + futures):
@@ -132,7 +132,7 @@ def run_with_futures(
                 if branch not in before:
                     known |= branch.about.known
                     new = len(branch.about.features)
-                    states.append(_State(branch, new))
+                    states.append(_ForkedState(branch, new))
                     if chosen is not None:
                         chosen.brought += new
             states = [state for state in states if state.place in branches.places]
@@ -145,7 +145,7 @@ def run_with_futures(
         branches.end_all()
 
 
-def _future(scenario: Scenario, state: _State) -> Scenario:
+def _future(scenario: Scenario, state: _ForkedState) -> Scenario:
     """Return the next future of a state."""
     branch = state.place
     earlier = tuple(pair for pair in branch.scenario.later_seeds if pair[0] < branch.at_s)

@@ -25,7 +25,7 @@ from kactors.scenario.runner.run import Options, run
 
 
 @attrs.frozen(kw_only=True)
-class Way:
+class RunConditions:
     """Conditions of a run that must not influence it.
 
     Attributes:
@@ -62,7 +62,7 @@ class Fingerprint:
 def fingerprints(
     path: Path,
     seed: int,
-    ways: Sequence[Way],
+    ways: Sequence[RunConditions],
     keep: tuple[int, int] | None = None,
     program: str = "",
     images: Sequence[str] = (),
@@ -153,10 +153,10 @@ def _fingerprint_report(asked: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-_WAYS: Final = (Way(hash_seed=0), Way(hash_seed=4242))
+_WAYS: Final = (RunConditions(hash_seed=0), RunConditions(hash_seed=4242))
 #: A program leaves traces in the process, such as imported modules: so it is run again there.
-_AGAIN: Final = Way(hash_seed=0, times=2)
-_PARANOID: Final = Way(hash_seed=7, paranoid=True)
+_AGAIN: Final = RunConditions(hash_seed=0, times=2)
+_PARANOID: Final = RunConditions(hash_seed=7, paranoid=True)
 
 
 @attrs.frozen
@@ -205,7 +205,7 @@ def verify(
     Raises:
         BrokenFile: the scenario cannot be run.
     """
-    ways: tuple[Way, ...] = (*_WAYS, _PARANOID) if paranoid else _WAYS
+    ways: tuple[RunConditions, ...] = (*_WAYS, _PARANOID) if paranoid else _WAYS
     if program or again:
         ways = (*ways, _AGAIN)
     try:

@@ -51,7 +51,7 @@ _WRONG: Final = (BadRequest, Invalid, UnknownKind)
 _DEFINED_WITHIN_S: Final = 30
 
 
-class _Target(NamedTuple):
+class _LoadResource(NamedTuple):
     """The resource that the clients of a load use, and whether its objects are in namespaces."""
 
     resource: GroupVersionResource
@@ -118,7 +118,7 @@ class LoadRunner:
             await sleep(1.0 if load.until_s is None else min(1.0, load.until_s - now_s))
         self._adjust({}, target, token)
 
-    async def _prepare(self) -> _Target | None:
+    async def _prepare(self) -> _LoadResource | None:
         """Grant the rights of the clients, and find their resource; None if it does not exist."""
         load, client = self.load, self.cluster.client()
         undefined_s = 0
@@ -126,10 +126,14 @@ class LoadRunner:
             try:
                 await ensure_exists(client, _binding(load.name))
                 if isinstance(load, Writers):
-                    return _Target(*await resource_of(client, load.manifest))
+                    return _LoadResource(*await resource_of(client, load.manifest))
                 assert isinstance(load, Readers), f"{load!r} neither reads nor writes"
                 custom = await custom_resource(client, load.resource)
-                return _Target(*custom) if custom else _Target(find_resource(load.resource), True)
+                return (
+                    _LoadResource(*custom)
+                    if custom
+                    else _LoadResource(find_resource(load.resource), True)
+                )
             except UnknownKind as problem:
                 undefined_s += 1
                 if undefined_s > _DEFINED_WITHIN_S:
@@ -159,7 +163,7 @@ class LoadRunner:
             yield from ((node, uid, number) for number in range(load.count))
 
     def _adjust(
-        self, wanted: dict[tuple[str, str, int], None], target: _Target, token: str
+        self, wanted: dict[tuple[str, str, int], None], target: _LoadResource, token: str
     ) -> None:
         """Stop the clients that are not wanted, and start those that do not run."""
         cluster = self.cluster
@@ -208,7 +212,7 @@ class _Client:
     cluster: SimulatedCluster
     key: tuple[str, str, int]
     number: int
-    target: _Target
+    target: _LoadResource
     token: str
     chance: Random
     replica: str = ""

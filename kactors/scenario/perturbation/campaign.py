@@ -217,6 +217,7 @@ class _Campaign:
                 yield from ((prepared, plan) for plan in prepared.plans) if prepared else ()
 
     def _suits(self, workload: Workload) -> bool:
+        """Return whether a workload can continue from the started cluster."""
         return self.stage.environment.suits(workload.scenario, self.stage.seed)
 
     def _start(self, workload: Workload) -> None:

@@ -187,6 +187,7 @@ class RunEnvironment:
             actor.on_forbidden = lambda text: self._refuse(InvalidScenario(text))
 
     def _refuse(self, problem: InvalidScenario) -> None:
+        """Record the first reason for which the scenario is invalid."""
         self.admin.refused = self.admin.refused or problem
 
     def start_load(self) -> None:

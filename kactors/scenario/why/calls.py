@@ -27,7 +27,7 @@ def call_problem(records: Records, call: Call) -> str:
     """Return where and why a call failed; only the outcome if that is unknown."""
     attempt, zero_s = call.attempt or Attempt(), records.seconds(0)
     begin_s, end_s = zero_s + call.began_s, zero_s + call.began_s + call.seconds
-    way = _Way(records, _node_of(records, call.source), begin_s, end_s)
+    way = _CallRoute(records, _node_of(records, call.source), begin_s, end_s)
     match call.outcome:
         case CallOutcome.NO_SUCH_HOST:
             return _no_such_name(records, call.name)
@@ -102,7 +102,7 @@ def _no_such_name(records: Records, called: str) -> str:
     return f"no such name: there is no Service {name} in namespace {namespace}"
 
 
-class _Way:
+class _CallRoute:
     """The route of one call from its client's node, with the time span."""
 
     def __init__(self, records: Records, node: str, begin_s: float, end_s: float) -> None:

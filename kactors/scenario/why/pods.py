@@ -71,7 +71,7 @@ def explanation_of(document: Mapping[str, Any]) -> Explanation:
 
 
 @attrs.frozen
-class _Life:
+class _PodHistory:
     """The history of one pod, distinguished from later pods with the same name."""
 
     changes: tuple[Change, ...]
@@ -98,11 +98,11 @@ class _Life:
         return next((change for change in self.changes if marks(change)), None)
 
 
-def _incarnations_of(records: Records, namespace: str, name: str) -> list[_Life]:
+def _incarnations_of(records: Records, namespace: str, name: str) -> list[_PodHistory]:
     by_uid: dict[str, list[Change]] = {}
     for change in records.history("pods", namespace, name):
         by_uid.setdefault(uid_of(change.after or change.before or {}), []).append(change)
-    return [_Life(tuple(changes)) for changes in by_uid.values()]
+    return [_PodHistory(tuple(changes)) for changes in by_uid.values()]
 
 
 def explain(records: Records, name: str, namespace: str = "default") -> list[Explanation]:
@@ -151,7 +151,7 @@ def troubled(records: Records, most: int) -> list[Explanation]:
     return explanations
 
 
-def _is_well(life: _Life) -> bool:
+def _is_well(life: _PodHistory) -> bool:
     """Return whether a pod is ready or complete, and was never restarted."""
     statuses = field(life.last, "status", "containerStatuses", default=())
     return (
@@ -169,7 +169,7 @@ def _missing_pod_text(records: Records, namespace: str, name: str, known: Sequen
     return f"{text}: " + (f"there were {', '.join(near)}" if near else "there were none at all")
 
 
-def _explained(records: Records, life: _Life) -> Iterator[Explanation]:
+def _explained(records: Records, life: _PodHistory) -> Iterator[Explanation]:
     """Yield explanations of a pod's restarts, and of its end or present state."""
     yield from _restarts(records, life)
     pod, mark = life.last, life.mark
@@ -189,7 +189,7 @@ def _explained(records: Records, life: _Life) -> Iterator[Explanation]:
 # -- ends ----------------------------------------------------------------------------------------
 
 
-def _deleted(records: Records, life: _Life, mark: Change) -> Explanation:
+def _deleted(records: Records, life: _PodHistory, mark: Change) -> Explanation:
     """Explain a deletion by the condition ``DisruptionTarget``, or by its author."""
     pod, node = mark.after or mark.before or {}, life.node
     at_s, author = records.seconds(mark.at_ns), author_text(records.author(mark))
@@ -224,7 +224,7 @@ def _deleted(records: Records, life: _Life, mark: Change) -> Explanation:
     return Explanation(life.called, text + root, tuple(causes), remedy)
 
 
-def _preemptor(records: Records, life: _Life, at_s: float) -> list[Cause]:
+def _preemptor(records: Records, life: _PodHistory, at_s: float) -> list[Cause]:
     """Return the pod for which the scheduler preempted this one."""
     namespace, name = namespace_of(life.last), name_of(life.last)
     for event in reversed(records.events("Pod", namespace, name)):
@@ -255,7 +255,7 @@ def _cordon_causes(records: Records, node: str, at_ns: int) -> list[Cause]:
     return []
 
 
-def _failed(records: Records, life: _Life) -> Explanation:
+def _failed(records: Records, life: _PodHistory) -> Explanation:
     """Explain a pod that was rejected or terminated by its kubelet, or whose containers failed."""
     pod, node = life.last, life.node
     status: Object = pod["status"]
@@ -289,7 +289,7 @@ def _failed(records: Records, life: _Life) -> Explanation:
 # -- restarts --------------------------------------------------------------------------------------
 
 
-def _restarts(records: Records, life: _Life) -> Iterator[Explanation]:
+def _restarts(records: Records, life: _PodHistory) -> Iterator[Explanation]:
     """Yield explanations of the latest container restarts."""
     explanations: list[Explanation] = []
     counts: dict[str, int] = {}
@@ -305,7 +305,7 @@ def _restarts(records: Records, life: _Life) -> Iterator[Explanation]:
 
 
 def _restarted(
-    records: Records, life: _Life, change: Change, status: Object, since_s: float
+    records: Records, life: _PodHistory, change: Change, status: Object, since_s: float
 ) -> Explanation:
     """Explain a restart by events since ``since_s``, when the container was last running."""
     at_s, node, name = records.seconds(change.at_ns), life.node, status["name"]
@@ -335,7 +335,7 @@ def _restarted(
 # -- pods that do not run --------------------------------------------------------------------------
 
 
-def _explain_not_ready(records: Records, life: _Life) -> Explanation:
+def _explain_not_ready(records: Records, life: _PodHistory) -> Explanation:
     pod, node = life.last, life.node
     now_s = records.now_s
     trouble = node_trouble(records, node, now_s) if node else []

@@ -12,7 +12,7 @@ from kactors.api.objects import Object, field, replaced
 from kactors.api.quantity import Quantity, format_quantity
 from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.devices.allocator import Chosen
-from kactors.scheduler.devices.device import Place
+from kactors.scheduler.devices.device import DeviceLocation
 from kactors.scheduler.pod_info import PodInfo
 
 #: So many pods may use one claim.
@@ -110,7 +110,7 @@ def _node_selector(chosen: Sequence[Chosen]) -> Object | None:
     """Return the selector of the nodes that can access all devices; None for all nodes."""
     expressions: dict[tuple[str, str, tuple[str, ...]], None] = {}
     for choice in chosen:
-        location: Place = choice.device.place
+        location: DeviceLocation = choice.device.place
         if location.node:
             names = {"key": "metadata.name", "operator": "In", "values": [location.node]}
             return {"nodeSelectorTerms": [{"matchFields": [names]}]}

@@ -31,7 +31,7 @@ def amounts_of(quantities: Mapping[str, Any]) -> dict[str, int]:
 
 
 @attrs.frozen
-class Place:
+class DeviceLocation:
     """The nodes from which a device is accessible.
 
     Attributes:
@@ -45,7 +45,7 @@ class Place:
     nowhere: bool = False
 
     @classmethod
-    def of(cls, owner: Object) -> "Place":
+    def of(cls, owner: Object) -> "DeviceLocation":
         """Parse the fields of a slice or of a device."""
         selector = owner.get("nodeSelector")
         if owner.get("nodeName"):
@@ -79,14 +79,14 @@ class Device:
     id: DeviceId
     obj: Object
     kind: bytes
-    place: Place
+    place: DeviceLocation
     taints: tuple[Object, ...] = ()
     consumes: tuple[tuple[str, Amounts], ...] = ()
     capacity: Amounts | None = None
 
     @classmethod
     def of(
-        cls, driver: str, pool: str, location: Place, device: Object, rules: Any = ()
+        cls, driver: str, pool: str, location: DeviceLocation, device: Object, rules: Any = ()
     ) -> "Device":
         """Parse a device in a ResourceSlice.
 

@@ -13,7 +13,14 @@ import attrs
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.scheduler.cluster_view import ClusterView
-from kactors.scheduler.devices.device import Amounts, Device, DeviceId, Place, Pool, amounts_of
+from kactors.scheduler.devices.device import (
+    Amounts,
+    Device,
+    DeviceId,
+    DeviceLocation,
+    Pool,
+    amounts_of,
+)
 from kactors.scheduler.node_info import NodeFacts
 
 PoolKey = tuple[str, str]
@@ -53,8 +60,8 @@ class Inventory:
         self._homes: dict[str, PoolKey] = {}
         self._pools: dict[PoolKey, Pool] = {}
         self._of_node: dict[str, dict[PoolKey, None]] = {}
-        self._shared: dict[PoolKey, Place | None] = {}
-        self._places: dict[Place | None, dict[PoolKey, None]] = {}
+        self._shared: dict[PoolKey, DeviceLocation | None] = {}
+        self._places: dict[DeviceLocation | None, dict[PoolKey, None]] = {}
         self._claims: dict[tuple[str, str], tuple[_Held, ...]] = {}
         self._statuses: dict[tuple[str, str], Object | None] = {}
         self._users: dict[DeviceId, list[_Held]] = {}
@@ -175,7 +182,7 @@ class Inventory:
             (node,) = nodes
             self._of_node.setdefault(node, {})[key] = None
         elif nodes:
-            places = dict.fromkeys(Place.of(spec) for spec in specs)
+            places = dict.fromkeys(DeviceLocation.of(spec) for spec in specs)
             mixed = len(places) > 1 or any(spec.get("perDeviceNodeSelection") for spec in specs)
             location = None if mixed else next(iter(places))
             self._shared[key] = location
@@ -207,9 +214,11 @@ class Inventory:
         rules = self._view.all_of("DeviceTaintRule")
         devices = []
         for spec in current:
-            location = Place.of(spec)
+            location = DeviceLocation.of(spec)
             for device in spec.get("devices") or ():
-                device_place = Place.of(device) if spec.get("perDeviceNodeSelection") else location
+                device_place = (
+                    DeviceLocation.of(device) if spec.get("perDeviceNodeSelection") else location
+                )
                 devices.append(Device.of(driver, name, device_place, device, rules))
         counters = {
             counter["name"]: amounts_of(counter.get("counters") or {})

@@ -51,7 +51,7 @@ class Shortcut(Protocol):
         """
 
 
-class _Later:
+class _LazyState:
     """A value that is computed when it is first read."""
 
     __slots__ = ("_cached", "_make")
@@ -65,8 +65,8 @@ class _Later:
             self._cached = self._make()
         return self._cached
 
-    def clone(self) -> "_Later":
-        return _Later(lambda: self.get().clone())
+    def clone(self) -> "_LazyState":
+        return _LazyState(lambda: self.get().clone())
 
 
 class CycleState:
@@ -96,7 +96,7 @@ class CycleState:
 
     def write_later(self, key: str, make: Callable[[], object]) -> None:
         """Store a function that computes a value on first access; the value needs ``clone``."""
-        self.written[key] = _Later(make)
+        self.written[key] = _LazyState(make)
 
     def read(self, key: str, kind: type[S]) -> S:
         """Return a stored value; raise an error if there is none.
@@ -109,7 +109,7 @@ class CycleState:
             raise NoSuchStateError(key)
         if isinstance(value, kind):
             return value
-        if isinstance(value, _Later):
+        if isinstance(value, _LazyState):
             value = self.written[key] = value.get()
         assert isinstance(value, kind), f"state {key!r} is a {type(value).__name__}"
         return value

@@ -27,14 +27,14 @@ _RESTRICTED: Final = ("awsElasticBlockStore", "gcePersistentDisk", "iscsi", "rbd
 
 
 @attrs.define
-class _State:
+class _ClaimUses:
     """The pod's ReadWriteOncePod claims, and the number of other pods that use them."""
 
     claims: frozenset[str]
     uses: int
 
-    def clone(self) -> "_State":
-        return _State(self.claims, self.uses)
+    def clone(self) -> "_ClaimUses":
+        return _ClaimUses(self.claims, self.uses)
 
 
 class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
@@ -73,7 +73,7 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
         if not once and not restricted:
             return _SKIP
         uses = sum(len(self._handle.cache.claims.get(claim_key, ())) for claim_key in once)
-        state.write(self.name, _State(frozenset(once), uses))
+        state.write(self.name, _ClaimUses(frozenset(once), uses))
         return None
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: PodInfo, _node: NodeInfo, /) -> None:
@@ -87,7 +87,7 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
         self._update_counts(state, pod, removed, -1)
 
     def _update_counts(self, state: CycleState, pod: PodInfo, other: PodInfo, sign: int) -> None:
-        counted = state.read(self.name, _State)
+        counted = state.read(self.name, _ClaimUses)
         if other.volumes is not None and other.namespace == pod.namespace:
             counted.uses += sign * sum(
                 f"{other.namespace}/{use.name}" in counted.claims for use in other.volumes.claims
@@ -95,7 +95,7 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
 
     def is_in_use(self, state: CycleState) -> bool:
         """Return whether another pod uses one of the ReadWriteOncePod claims."""
-        return bool(state.read(self.name, _State).uses)
+        return bool(state.read(self.name, _ClaimUses).uses)
 
     def filter(self, state: CycleState, pod: PodInfo, node: NodeInfo, /) -> Status | None:
         """Reject the node if a disk conflicts; reject all nodes if an exclusive claim is in use."""

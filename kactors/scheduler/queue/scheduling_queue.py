@@ -26,7 +26,7 @@ from kactors.scheduler.queue.nominator import Nominator, QueuedPod
 
 
 @attrs.frozen
-class Pending:
+class QueueContents:
     """The number of pods in each part of the queue."""
 
     active: int
@@ -265,10 +265,10 @@ class SchedulingQueue:
         """Return whether `pop` would return a pod now."""
         return bool(len(self._active) or len(self._backoff))
 
-    def pending(self) -> Pending:
+    def pending(self) -> QueueContents:
         """Return the number of pods in each part of the queue."""
         gated = sum(1 for queued in self._waiting if queued.gated_by)
-        return Pending(
+        return QueueContents(
             active=len(self._active),
             backoff=len(self._backoff),
             unschedulable=len(self._waiting) - gated,

@@ -31,7 +31,7 @@ from kactors.faults import (
 )
 from kactors.faults.fault import Fault
 from kactors.faults.network import LinkFault
-from kactors.testing.chaos_manifests.selection import Selection
+from kactors.testing.chaos_manifests.selection import ChaosTargets
 from kactors.testing.chaos_manifests.values import (
     InvalidManifest,
     NoCounterpart,
@@ -47,7 +47,7 @@ Result: TypeAlias = Fault | str
 """A fault, or what is left out of an experiment that has others."""
 
 #: Every host, as one end of a link.
-EVERYWHERE: Final = Selection(("*",))
+EVERYWHERE: Final = ChaosTargets(("*",))
 #: A pod that is killed is started again by its kubelet after some such time.
 _RESTART_S: Final = 5.0
 #: A container that is killed once is not killed again when it has been started.
@@ -75,7 +75,7 @@ class Span:
 
 
 def network_chaos(
-    spec: Spec, sources: Selection, targets: Selection | None, span: Span
+    spec: Spec, sources: ChaosTargets, targets: ChaosTargets | None, span: Span
 ) -> Iterator[Result]:
     """Yield the faults for a ``NetworkChaos``."""
     direction, action = spec.get("direction") or "to", spec.get("action")
@@ -144,7 +144,7 @@ def _links(spec: Spec, action: str, span: Span) -> Iterator[Maker]:
 
 
 def pod_chaos(
-    spec: Spec, sources: Selection, _targets: Selection | None, span: Span
+    spec: Spec, sources: ChaosTargets, _targets: ChaosTargets | None, span: Span
 ) -> Iterator[Result]:
     """Yield the faults for a ``PodChaos``; for control plane pods, they affect the host."""
     action = spec.get("action")
@@ -170,7 +170,7 @@ def pod_chaos(
 
 
 def time_chaos(
-    spec: Spec, sources: Selection, _targets: Selection | None, span: Span
+    spec: Spec, sources: ChaosTargets, _targets: ChaosTargets | None, span: Span
 ) -> Iterator[Result]:
     """Yield the faults for a ``TimeChaos``: a jump of the wall clock, and one back."""
     clocks = set(map(str, spec.get("clockIds") or _REALTIME))
@@ -192,7 +192,7 @@ def slow_disk(host: str, delay_s: float, span: Span) -> SlowDisk:
 
 
 def io_chaos(
-    spec: Spec, sources: Selection, _targets: Selection | None, span: Span
+    spec: Spec, sources: ChaosTargets, _targets: ChaosTargets | None, span: Span
 ) -> Iterator[Result]:
     """Yield the faults for an ``IOChaos``."""
     action = spec.get("action")
@@ -241,7 +241,7 @@ def _failing_operations(spec: Spec, host: str, share: float, span: Span) -> Iter
 
 
 def block_chaos(
-    spec: Spec, sources: Selection, _targets: Selection | None, span: Span
+    spec: Spec, sources: ChaosTargets, _targets: ChaosTargets | None, span: Span
 ) -> Iterator[Result]:
     """Yield the faults for a ``BlockChaos``."""
     if spec.get("action") != "delay":
@@ -256,7 +256,7 @@ def is_one_shot(kind: str, spec: Spec) -> bool:
     return kind == "PodChaos" and spec.get("action") in {"pod-kill", "container-kill"}
 
 
-Translator: TypeAlias = Callable[[Spec, Selection, Selection | None, Span], Iterator[Result]]
+Translator: TypeAlias = Callable[[Spec, ChaosTargets, ChaosTargets | None, Span], Iterator[Result]]
 KINDS: Final[Mapping[str, Translator]] = {
     "BlockChaos": block_chaos,
     "IOChaos": io_chaos,

@@ -21,7 +21,7 @@ from kactors.testing.chaos_manifests.chaos_mesh import (
     network_chaos,
     pod_chaos,
 )
-from kactors.testing.chaos_manifests.selection import Hosts, Selection
+from kactors.testing.chaos_manifests.selection import ChaosTargets, Hosts
 from kactors.testing.chaos_manifests.values import (
     InvalidManifest,
     NoCounterpart,
@@ -49,8 +49,8 @@ class Experiment:
 
     name: str
     values: Values
-    selection: Selection
-    targets: Selection | None = None
+    selection: ChaosTargets
+    targets: ChaosTargets | None = None
     left_out: tuple[str, ...] = ()
 
     @property
@@ -212,14 +212,14 @@ def experiment(
     return Experiment(name, variables, selection, targets, tuple(left_out))
 
 
-def _nodes(engine: Mapping[str, Any], values: Values, hosts: Hosts, namespace: str) -> Selection:
+def _nodes(engine: Mapping[str, Any], values: Values, hosts: Hosts, namespace: str) -> ChaosTargets:
     """Return the selected nodes: by name, by label, or as the node of a pod."""
     names = _split_at_commas(values.get("TARGET_NODES") or values.get("TARGET_NODE") or "")
     label = values.get("NODE_LABEL", "")
     if not names and label.startswith("kubernetes.io/hostname="):
         names = (label.partition("=")[2],)
     if names:
-        return Selection(tuple(map(hosts.known, names)))
+        return ChaosTargets(tuple(map(hosts.known, names)))
     share = _percentage_condition(values.get("NODES_AFFECTED_PERC"))
     if label:
         query = PodQuery(namespaces=("*",), node_labels=label)
@@ -228,7 +228,7 @@ def _nodes(engine: Mapping[str, Any], values: Values, hosts: Hosts, namespace: s
     if info.get("applabel") or engine.get("selectors"):
         return attrs.evolve(_pods(engine, values, hosts, namespace, everywhere=False), pods=())
     count = max(1, len(hosts.nodes) * int(share.get("percent_floor", 0)) // 100)
-    return Selection(hosts.nodes[:count])
+    return ChaosTargets(hosts.nodes[:count])
 
 
 def _pods(
@@ -238,7 +238,7 @@ def _pods(
     namespace: str,
     *,
     everywhere: bool,
-) -> Selection:
+) -> ChaosTargets:
     """Return the pods that an engine selects.
 
     Source: ``getTargets`` of the operator; ``GetTargetPods`` in litmus-go/pkg/utils/common/pods.go.
@@ -285,18 +285,18 @@ def _pods(
     return selections[0] if share.get("count") else _union_of(selections)
 
 
-def _selected(hosts: Hosts, query: PodQuery) -> Selection:
+def _selected(hosts: Hosts, query: PodQuery) -> ChaosTargets:
     """Return the selected pods; those of the control plane are represented by masters."""
     masters = [name.rpartition("-")[2] for name in query.names]
     if query.namespaces == ("kube-system",) and set(masters) <= set(hosts.masters):
-        return Selection(tuple(dict.fromkeys(masters)))
+        return ChaosTargets(tuple(dict.fromkeys(masters)))
     return hosts.with_pods(query)
 
 
-def _union_of(selections: Sequence[Selection]) -> Selection:
+def _union_of(selections: Sequence[ChaosTargets]) -> ChaosTargets:
     """Return the union of several selections."""
     hosts = dict.fromkeys(host for selection in selections for host in selection.hosts)
-    return Selection(
+    return ChaosTargets(
         tuple(hosts), tuple(query for selection in selections for query in selection.pods)
     )
 
@@ -311,7 +311,7 @@ def _percentage_condition(percent: str | None) -> dict[str, Any]:
 
 def _destinations(
     values: Values, hosts: Hosts, namespace: str
-) -> tuple[Selection | None, list[str]]:
+) -> tuple[ChaosTargets | None, list[str]]:
     """Return the nodes of the Services to which traffic is affected, and unknown names.
 
     Without names, all traffic is affected: then the first value is None.

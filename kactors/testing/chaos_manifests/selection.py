@@ -38,7 +38,7 @@ _OF_PODS: Final = (
 
 
 @attrs.frozen
-class Selection:
+class ChaosTargets:
     """The targets of an experiment.
 
     Attributes:
@@ -62,7 +62,7 @@ class Hosts:
         self.masters = tuple(name for name in names if _MASTER.fullmatch(name))
         self.nodes = tuple(name for name in names if name not in self.masters)
 
-    def selection(self, spec: Spec, namespace: str, skip: int = 0) -> Selection:
+    def selection(self, spec: Spec, namespace: str, skip: int = 0) -> ChaosTargets:
         """Return the targets of an experiment.
 
         Args:
@@ -78,14 +78,14 @@ class Hosts:
         hosts = self._static_pods(selector, namespace) or self._named_nodes(selector)
         if hosts:
             count = ceil(len(hosts) * value / 100) if mode == "percent" else value or len(hosts)
-            return Selection(tuple(hosts[skip:][:count]))
+            return ChaosTargets(tuple(hosts[skip:][:count]))
         query = _query(selector, namespace or "default")
         if mode and value:
             condition: dict[str, Any] = {mode: str(value)}
             query = attrs.evolve(query, **condition)
         return self.with_pods(query, skip)
 
-    def with_pods(self, query: PodQuery, skip: int = 0) -> Selection:
+    def with_pods(self, query: PodQuery, skip: int = 0) -> ChaosTargets:
         """Return the pods that a query selects, except for those on the first ``skip`` nodes.
 
         Raises:
@@ -99,7 +99,7 @@ class Hosts:
         end = min(int(query.count or len(self.nodes)) + skip, len(self.nodes))
         short = attrs.evolve(query, count="") if query.count == "1" else query  # "#0" says it
         hosts = tuple(f"{SYMBOL}pod:{short}#{index}" for index in range(skip, end))
-        return Selection(hosts, (query,))
+        return ChaosTargets(hosts, (query,))
 
     def known(self, name: str) -> str:
         """Return the name of an existing host. Raises: `InvalidManifest`, if there is none."""

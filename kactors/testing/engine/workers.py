@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 
 @attrs.frozen
-class Done(Generic[T]):
+class JobResult(Generic[T]):
     """The result of one job.
 
     Attributes:
@@ -55,7 +55,7 @@ def run_series(
     series: Iterable[tuple[tuple[Any, ...], int]],
     processes: Workers,
     preload: Sequence[str] = (),
-) -> Generator[Done[T], None, None]:
+) -> Generator[JobResult[T], None, None]:
     """Run series of jobs, each series in a process of its own; yield each result when it is known.
 
     If a process dies, its remaining jobs fail as well. When the caller stops asking (closes the
@@ -109,11 +109,11 @@ def _run_on_remote_workers(
     series: Iterable[tuple[tuple[Any, ...], int]],
     workers: DaskWorkers,
     preload: Sequence[str],
-) -> Iterator[Done[T]]:
+) -> Iterator[JobResult[T]]:
     with closing(workers.run_series(function, series, preload)) as outcomes:
         for first, size, batch in outcomes:
             if isinstance(batch, str):
-                yield from (Done(number, None, batch) for number in range(first, first + size))
+                yield from (JobResult(number, None, batch) for number in range(first, first + size))
             else:
                 yield from (attrs.evolve(done, number=first + done.number) for done in batch)
 
@@ -131,7 +131,7 @@ def _work(
     send(pipe, partial(function, *arguments))
 
 
-def _answers(pipe: Connection, worker: _Worker) -> Iterator[Done[Any]]:
+def _answers(pipe: Connection, worker: _Worker) -> Iterator[JobResult[Any]]:
     """Yield one result; if the worker has died, yield a `Death` for each remaining job."""
     from kactors.evidence.forked_process import Death, death_of, receive
 
@@ -142,13 +142,13 @@ def _answers(pipe: Connection, worker: _Worker) -> Iterator[Done[Any]]:
         worker.numbers = range(0)
         worker.process.join()
         why = death_of(worker.process.exitcode)
-        yield from (Done(number, None, why) for number in numbers)
+        yield from (JobResult(number, None, why) for number in numbers)
         return
     worker.numbers = numbers[1:]
     if isinstance(result, Death):
-        yield Done(numbers[0], None, result.why)
+        yield JobResult(numbers[0], None, result.why)
     else:
-        yield Done(numbers[0], result)
+        yield JobResult(numbers[0], result)
 
 
 def _end(pipe: Connection, worker: _Worker) -> None:

@@ -27,7 +27,7 @@ from kactors.etcd.messages.kv import (
     Txn,
     TxnResponse,
 )
-from kactors.testing.etcd.model import Facts, Happened, Model
+from kactors.testing.etcd.model import Facts, Model, ModelRevision
 from kactors.testing.etcd.violation import Promise, Violation, shown
 
 AnswerT = TypeVar("AnswerT")
@@ -37,7 +37,7 @@ _BUDGET = 20_000
 
 
 @attrs.define(eq=False)
-class Asked:
+class RecordedRequest:
     """One request of a client, with its response.
 
     Attributes:
@@ -68,11 +68,11 @@ class Answers:
 
     def __init__(self, now_ns: Callable[[], int]) -> None:
         self._now_ns = now_ns
-        self.all: list[Asked] = []
+        self.all: list[RecordedRequest] = []
 
     async def note(self, client: str, request: object, work: Awaitable[AnswerT]) -> AnswerT:
         """Wait for the response to a request, and record both."""
-        asked = Asked(client, request, self._now_ns())
+        asked = RecordedRequest(client, request, self._now_ns())
         self.all.append(asked)
         try:
             answer = await work
@@ -84,7 +84,7 @@ class Answers:
         return answer
 
     @property
-    def answered(self) -> list[Asked]:
+    def answered(self) -> list[RecordedRequest]:
         """The requests that were answered."""
         return [asked for asked in self.all if asked.return_ns is not None]
 
@@ -95,7 +95,7 @@ class Answers:
         yield from _check_single_keys(self._operations(), model)
 
     def _check_against_model(self, model: Model) -> Iterator[Violation]:
-        claimed: dict[int, Asked] = {}
+        claimed: dict[int, RecordedRequest] = {}
         for asked in self.answered:
             revision = asked.answer.header.revision
             facts = _facts(asked.answer)
@@ -145,6 +145,7 @@ class Answers:
 
 
 def _facts(answer: object) -> Facts:
+    """Return the parts of a response that are compared with the model."""
     match answer:
         case PutResponse():
             return ("put", answer.prev_kv)
@@ -172,7 +173,7 @@ def _changes(request: object, facts: Facts) -> bool:
             return False
 
 
-def _operation(asked: Asked) -> Operation | None:
+def _operation(asked: RecordedRequest) -> Operation | None:
     """Return an operation for the checkers; None unless it is a simple one on a single key."""
     request, answer = asked.request, asked.answer
     result: bytes | int | None = None
@@ -228,7 +229,7 @@ def _keys_of_complex_operations(model: Model) -> frozenset[bytes]:
     )
 
 
-def _entry(happened: Happened) -> Applied:
+def _entry(happened: ModelRevision) -> Applied:
     """Return a revision as an entry of the reference log."""
     actions = tuple(
         PutAction(kv.key, kv.value) if kv.version else Delete(kv.key) for kv, _ in happened.changes

@@ -94,6 +94,7 @@ class Cluster:
             roles[f"@f{index + 1}"] = partial(self._follower_name, index)
 
     def _deploy(self, name: str) -> None:
+        """Add the host of a member to the world."""
         knobs = self.knobs
         config = MemberConfig(
             name=name,

@@ -35,12 +35,12 @@ _OPERATORS: Final[dict[CompareResult, Callable[[Any, Any], bool]]] = {
 }
 
 
-class Refused(Exception):
+class CommandRefused(Exception):
     """A command fails without changing anything."""
 
 
 @attrs.frozen
-class Happened:
+class ModelRevision:
     """One revision of the model, with its command and its changes.
 
     Attributes:
@@ -75,7 +75,7 @@ class Model:
     def __init__(self, *, ttl_min: int) -> None:
         self.revision = 1
         self.compacted = 0
-        self.history: list[Happened] = []
+        self.history: list[ModelRevision] = []
         self.ended: dict[int, int] = {}
         self.ttls: dict[int, int] = {}
         self._ttl_min = ttl_min
@@ -95,7 +95,7 @@ class Model:
         """Apply one entry."""
         try:
             self._apply_command(term, command, now_ns)
-        except Refused:
+        except CommandRefused:
             assert not self._pending, "what is refused has changed nothing"
 
     def _apply_command(self, term: int, command: object, now_ns: int) -> None:
@@ -127,7 +127,7 @@ class Model:
         changes, self._pending = tuple(self._pending), []
         if changes:
             self.revision += 1
-            self.history.append(Happened(self.revision, command, facts, changes, now_ns))
+            self.history.append(ModelRevision(self.revision, command, facts, changes, now_ns))
 
     def _end_lease(self, lease: int, command: object, now_ns: int) -> None:
         if self._leases.pop(lease, None) is None:
@@ -138,9 +138,10 @@ class Model:
 
     def _check_put(self, command: Put) -> None:
         if command.lease and command.lease not in self._leases:
-            raise Refused
+            raise CommandRefused
 
     def _put(self, command: Put) -> Facts:
+        """Apply a put; return the facts that its response must contain."""
         revision = self.revision + 1
         before = self._live.get(command.key)
         created, version = (revision, 1)
@@ -170,7 +171,7 @@ class Model:
         branch = command.success if taken else command.failure
         for part in branch:
             if isinstance(part, Range) and 0 < part.revision < self.compacted:
-                raise Refused
+                raise CommandRefused
             if isinstance(part, Put):
                 self._check_put(part)
         answers: list[Facts] = []
@@ -203,7 +204,7 @@ class Model:
 
     # The past ---------------------------------------------------------------------------------
 
-    def at(self, revision: int) -> Happened | None:
+    def at(self, revision: int) -> ModelRevision | None:
         """Return the entry that created a revision; None if there is none."""
         index = revision - 2
         return self.history[index] if 0 <= index < len(self.history) else None

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from kactors.checking.watch import Broken, Change, Event, Response, check_watches
+from kactors.checking.watch import Broken, ChangeKind, Event, Response, check_watches
 from kactors.checking.watch import Watch as WatchRecord
 from kactors.etcd.client.session import Session
 from kactors.etcd.client.watch import ClientWatch
@@ -93,7 +93,7 @@ def _expected_events(model: Model) -> Sequence[Event]:
         Event(
             revision=happened.revision,
             key=kv.key,
-            change=Change.PUT if kv.version else Change.DELETE,
+            change=ChangeKind.PUT if kv.version else ChangeKind.DELETE,
             value=kv.value if kv.version else None,
             is_create=kv.version == 1,
             previous=None if before is None else before.value,
@@ -108,7 +108,7 @@ def _to_checked_event(event: MemberEvent) -> Event:
     return Event(
         revision=event.kv.mod_revision,
         key=event.kv.key,
-        change=Change.PUT if put else Change.DELETE,
+        change=ChangeKind.PUT if put else ChangeKind.DELETE,
         value=event.kv.value if put else None,
         is_create=event.is_create,
         previous=None if event.prev_kv is None else event.prev_kv.value,

@@ -109,7 +109,7 @@ class Clients(Actor):
     async def on_start(self) -> None:
         """Start when all nodes are initialised."""
         self._chance = self.random("requests")
-        self._workers = [self._client(number) for number in range(self._settings.concurrency)]
+        self._workers = [self._new_client(number) for number in range(self._settings.concurrency)]
         self.start_soon(self._run)
 
     @handles
@@ -140,16 +140,17 @@ class Clients(Actor):
             raise RequestFailed(code if isinstance(code, int) else 13, text)
         return pending.body
 
-    def _client(self, worker: int) -> Client:
+    def _new_client(self, worker: int) -> Client:
         self._last_client += 1
         nodes = self._cluster.nodes
         return Client(self, f"c{self._last_client}", nodes[worker % len(nodes)])
 
     async def _run(self) -> None:
+        """Prepare the nodes, generate operations, then run the final ones."""
         await self._cluster.ready.wait()
         try:
             for number in range(len(self._cluster.nodes)):
-                await self._workload.prepare(self._client(number))
+                await self._workload.prepare(self._new_client(number))
         except (NodeFailed, RequestFailed) as problem:
             self._cluster.fail(f"the nodes could not be prepared: {problem}")
             return
@@ -170,6 +171,7 @@ class Clients(Actor):
         self._cluster.end()
 
     async def _generate(self) -> None:
+        """Start operations at the configured rate until the time limit."""
         if not self._settings.rate:
             await sleep(self._settings.time_limit)
         while True:
@@ -184,14 +186,15 @@ class Clients(Actor):
         self._freed = Event()
         await self._freed.wait()
 
-    def _release(self, worker: int) -> None:
+    def _release_worker(self, worker: int) -> None:
         self._free.append(worker)
         self._free.sort()
         self._freed.set()
 
     async def _work(self, worker: int, name: str, value: Any) -> None:
+        """Execute one operation, then release its worker."""
         await self._invoke(worker, name, value)
-        self._release(worker)
+        self._release_worker(worker)
 
     async def _finish(self, worker: int, final: list[tuple[str, Any]]) -> None:
         """Execute the final operations of a worker, with retries."""
@@ -199,29 +202,31 @@ class Clients(Actor):
             for name, value in final:
                 while not await self._invoke(worker, name, value):
                     await sleep(0.5)
-        self._release(worker)
+        self._release_worker(worker)
 
     async def _invoke(self, worker: int, name: str, value: Any) -> bool:
         """Execute one operation, and record its events; return whether it succeeded."""
         process = worker + self._crashes[worker] * self._settings.concurrency
-        self._note(process, "invoke", name, value)
+        self._record_event(process, "invoke", name, value)
         try:
             answer = await self._workload.invoke(self._workers[worker], name, value)
         except RequestFailed as problem:
             certain = problem.definite or name in self._workload.idempotent
             text = PRECONDITION_FAILED if problem.code == _PRECONDITION_FAILED else str(problem)
-            self._note(process, "fail" if certain else "info", name, value, text)
+            self._record_event(process, "fail" if certain else "info", name, value, text)
             if not certain:  # Its process may still be at it: a new one goes on.
                 self._crashes[worker] += 1
-                self._workers[worker] = self._client(worker)
+                self._workers[worker] = self._new_client(worker)
             return False
         except NodeFailed as failure:
             self._cluster.fail(str(failure))
             return True
-        self._note(process, "ok", name, answer)
+        self._record_event(process, "ok", name, answer)
         return True
 
-    def _note(self, process: int, kind: str, name: str, value: Any, error: Any = None) -> None:
+    def _record_event(
+        self, process: int, kind: str, name: str, value: Any, error: Any = None
+    ) -> None:
         self.history.append(
             HistoryEvent(
                 line=len(self.history) + 1,

@@ -43,15 +43,15 @@ def _partition(chance: Random, nodes: Sequence[str], start: At, end: For) -> lis
     return [Partition((tuple(mixed[:size]), tuple(mixed[size:])), start=start, end=end)]
 
 
-def _kill(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
+def _draw_kills(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
     return [Bounce(node, start=start, end=end) for node in _draw_nodes(chance, nodes)]
 
 
-def _pause(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
+def _draw_pauses(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
     return [Pause(node, start=start, end=end) for node in _draw_nodes(chance, nodes)]
 
 
-def _clock(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
+def _draw_clock_fault(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
     name = nodes[chance.below(len(nodes))]
     if chance.chance(0.5):
         return [ClockJump(name, chance.uniform(-60.0, 60.0) or 1.0, start=start)]
@@ -79,9 +79,9 @@ def _draw_nodes(chance: Random, nodes: Sequence[str]) -> list[str]:
 
 NEMESES: Final[Mapping[str, Draw]] = {
     "partition": _partition,
-    "kill": _kill,
-    "pause": _pause,
-    "clock": _clock,
+    "kill": _draw_kills,
+    "pause": _draw_pauses,
+    "clock": _draw_clock_fault,
     "packet": _packet,
 }
 """The kinds of faults: Maelstrom has the first, Jepsen the names of all."""

@@ -26,7 +26,7 @@ class Node(Actor):
     async def on_start(self) -> None:
         """Start the process, and send it its name."""
         process = self._process
-        process.on_line = self._send
+        process.on_line = self._route_message
         try:
             process.start()
         except CannotStart as problem:
@@ -44,6 +44,7 @@ class Node(Actor):
         self._process.write(line.text)
 
     async def _run(self) -> None:
+        """Run the node's process, and fail the run if it ends by itself."""
         try:
             status = await self._process.run()
         except (CannotStart, NodeFailed, TracerError) as problem:
@@ -54,7 +55,7 @@ class Node(Actor):
         stderr_text = f"; it wrote to standard error:\n{errors}" if errors else ""
         self._cluster.fail(f"{self._process.name} has ended by itself, with {ending}{stderr_text}")
 
-    def _send(self, text: str) -> None:
+    def _route_message(self, text: str) -> None:
         message = parse(self._process.name, text)
         target, body = message["dest"], message["body"]
         if target == self._cluster.starter:

@@ -13,7 +13,7 @@ from kactors.runtime.random import stream
 from kactors.testing.engine import Subject, items_of
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.workloads import WORKLOADS
-from kactors.testing.maelstrom.workloads.workload import Finding, History
+from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory
 
 if TYPE_CHECKING:
     from kactors.checking.events import Event
@@ -110,7 +110,7 @@ def run_test(settings: Settings) -> MaelstromOutcome:
     finally:
         cluster.close()
     events = tuple(cluster.clients.history)
-    history = History(events, cluster.clients.final_from)
+    history = OperationHistory(events, cluster.clients.final_from)
     never_done = list(history.never_done())
     if cluster.failure or never_done:
         finding = Finding((cluster.failure,) if cluster.failure else tuple(never_done))

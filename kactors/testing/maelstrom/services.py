@@ -33,7 +33,7 @@ def _key(value: Any) -> bytes:
     return orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
 
 
-def _unknown(body: Body) -> Body:
+def _unknown_request_error(body: Body) -> Body:
     return {"type": "error", "code": 10, "text": f"there is no request {body.get('type')!r} here"}
 
 
@@ -54,7 +54,7 @@ def _apply(store: Mapping[bytes, Any], body: Body) -> tuple[Body, dict[bytes, An
                 return {"type": "error", "code": 22, "text": text}, None
             return {"type": "cas_ok"}, {**store, key: body.get("to")}
         case _:
-            return _unknown(body), None
+            return _unknown_request_error(body), None
 
 
 class LinearizableStore(Service):
@@ -108,7 +108,7 @@ class LastWriteWinsStore(Service):
     def answer(self, client: str, body: Body) -> Body:
         """Merge one replica into another, and answer from a random one."""
         del client
-        self._merge(self._chance.below(2), self._chance.below(2))
+        self._merge_replicas(self._chance.below(2), self._chance.below(2))
         index = self._chance.below(2)
         replica, clock = self._replicas[index], self._clocks[index]
         request = {name: value for name, value in body.items() if name != "create_if_not_exists"}
@@ -119,7 +119,7 @@ class LastWriteWinsStore(Service):
             self._clocks[index] = clock + 1
         return answer
 
-    def _merge(self, source: int, target: int) -> None:
+    def _merge_replicas(self, source: int, target: int) -> None:
         self._clocks[target] = max(self._clocks) if source != target else self._clocks[target]
         merged = self._replicas[target]
         for key, held in self._replicas[source].items():
@@ -138,7 +138,7 @@ class TimestampOracle(Service):
         """Return the next number."""
         del client
         if body.get("type") != "ts":
-            return _unknown(body)
+            return _unknown_request_error(body)
         self._next += 1
         return {"type": "ts_ok", "ts": self._next - 1}
 

@@ -68,6 +68,7 @@ class Clients:
         self._world.after(span * (512 + mix(self._world.seed, self._number) % 1024) >> 10, self._go)
 
     def _go(self) -> None:
+        """Send one random read or write, and schedule the next."""
         if not self.active:
             return
         self._schedule_next_request()

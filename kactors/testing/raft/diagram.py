@@ -14,7 +14,7 @@ import attrs
 
 from kactors.checking.raft_view import MemberView, Role, Vote
 from kactors.testing.raft.protocol import Implementation
-from kactors.testing.raft.recorder import Happening, Recorder
+from kactors.testing.raft.recorder import RecordedStep, Recorder
 from kactors.testing.raft.transcript import describe_view, transcript
 
 #: Height of a lane, and where the first one begins.
@@ -61,7 +61,7 @@ class Mark:
 
 
 @attrs.frozen
-class Layout:
+class DiagramLayout:
     """The elements of a drawing.
 
     Attributes:
@@ -78,14 +78,14 @@ class Layout:
     left_out: int
 
 
-def lay_out(recorder: Recorder, most: int) -> Layout:
+def lay_out(recorder: Recorder, most: int) -> DiagramLayout:
     """Return the layout for the last ``most`` events of a run."""
     happenings = list(recorder.happenings)
     shown = happenings[-most:]
     places, width = _places(shown)
     members = sorted({happening.member for happening in happenings if happening.member})
     lanes = {member: _TOP + LANE * (row + 0.5) for row, member in enumerate(members)}
-    return Layout(
+    return DiagramLayout(
         lanes=lanes,
         stretches=_role_stretches(happenings, shown, places, width, members),
         arrows=_message_arrows(shown, places),
@@ -100,7 +100,7 @@ def lay_out(recorder: Recorder, most: int) -> Layout:
     )
 
 
-def _places(shown: Sequence[Happening]) -> tuple[list[float], float]:
+def _places(shown: Sequence[RecordedStep]) -> tuple[list[float], float]:
     """Return the horizontal position of each event."""
     places: list[float] = []
     at = float(_LEFT)
@@ -116,8 +116,8 @@ def _places(shown: Sequence[Happening]) -> tuple[list[float], float]:
 
 
 def _role_stretches(
-    happenings: Sequence[Happening],
-    shown: Sequence[Happening],
+    happenings: Sequence[RecordedStep],
+    shown: Sequence[RecordedStep],
     places: Sequence[float],
     width: float,
     members: Sequence[int],
@@ -146,7 +146,7 @@ def _role_stretches(
     return stretches
 
 
-def _message_arrows(shown: Sequence[Happening], places: Sequence[float]) -> list[Arrow]:
+def _message_arrows(shown: Sequence[RecordedStep], places: Sequence[float]) -> list[Arrow]:
     sent = {
         happening.number: (happening, places[count])
         for count, happening in enumerate(shown)
@@ -198,7 +198,7 @@ def draw(recorder: Recorder, implementation: Implementation, *, title: str, sche
     )
 
 
-def _draw_member_names(layout: Layout) -> str:
+def _draw_member_names(layout: DiagramLayout) -> str:
     names = "".join(
         f'<text x="10" y="{middle + 5:.0f}">member {member}</text>'
         for member, middle in layout.lanes.items()
@@ -206,7 +206,7 @@ def _draw_member_names(layout: Layout) -> str:
     return f'<svg width="92" height="{layout.height:.0f}">{names}</svg>'
 
 
-def _draw_timeline(layout: Layout, implementation: Implementation) -> str:
+def _draw_timeline(layout: DiagramLayout, implementation: Implementation) -> str:
     lanes = "".join(
         f'<line class=lane x1="0" x2="{layout.width:.0f}" y1="{middle:.0f}" y2="{middle:.0f}"/>'
         for middle in layout.lanes.values()
@@ -223,7 +223,7 @@ def _draw_timeline(layout: Layout, implementation: Implementation) -> str:
     )
 
 
-def _draw_stretch(stretch: Stretch, layout: Layout) -> str:
+def _draw_stretch(stretch: Stretch, layout: DiagramLayout) -> str:
     view = stretch.view
     height = _HEIGHT[view.role]
     top = layout.lanes[stretch.member] - height / 2
@@ -240,7 +240,7 @@ def _draw_stretch(stretch: Stretch, layout: Layout) -> str:
     )
 
 
-def _draw_arrow(arrow: Arrow, layout: Layout, implementation: Implementation) -> str:
+def _draw_arrow(arrow: Arrow, layout: DiagramLayout, implementation: Implementation) -> str:
     if arrow.source not in layout.lanes or arrow.target not in layout.lanes:
         return ""
     kind = type(arrow.message).__name__
@@ -262,7 +262,7 @@ def _draw_arrow(arrow: Arrow, layout: Layout, implementation: Implementation) ->
     )
 
 
-def _draw_mark(mark: Mark, layout: Layout) -> str:
+def _draw_mark(mark: Mark, layout: DiagramLayout) -> str:
     bottom = layout.height - 26
     title = f"<title>{escape(mark.text)}</title>"
     if mark.what == "violation":
@@ -284,7 +284,7 @@ def _draw_mark(mark: Mark, layout: Layout) -> str:
     return f'<g>{title}<text class=life x="{mark.at - 5:.1f}" y="{y + 5:.1f}">{sign}</text></g>'
 
 
-def _verdict(mark: Mark, layout: Layout) -> str:
+def _verdict(mark: Mark, layout: DiagramLayout) -> str:
     """Return the label of the violation."""
     left = mark.at > layout.width / 2
     x, anchor = (mark.at - 6, "end") if left else (mark.at + 6, "start")

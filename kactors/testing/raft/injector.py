@@ -114,6 +114,7 @@ class Injector:
         return True
 
     def _revive(self, process: Process) -> None:
+        """Restart a process, and cancel its planned crash."""
         process.fuse = process.tear = 0
         process.start()
 
@@ -260,6 +261,7 @@ class Injector:
         return True
 
     def _release(self, effect: Effect, backwards: bool) -> None:
+        """Deliver the messages that a fault has held."""
         self.world.network.release(self.world.now_ns, effect, backwards=backwards)
 
     def swizzle(self, fault: Fault, effect: Effect) -> bool:

@@ -128,6 +128,7 @@ class Operator:
             self._readmit()
 
     def _readmit(self) -> None:
+        """Take the next step in readmitting wiped members."""
         world = self._world
         if not world.wiped:
             self._readmitting = False

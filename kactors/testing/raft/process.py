@@ -183,6 +183,7 @@ class Process:
     # Time
 
     def _clock(self, boot: int) -> None:
+        """Tick the member, and schedule the next tick."""
         if boot != self.boot or self.core is None:
             return
         self.world.after(self.tick_ns, self._clock, boot)
@@ -257,6 +258,7 @@ class Process:
             self.core.receive(source, message)
 
     def _drain(self, boot: int) -> None:
+        """Process the member's outputs, unless it has restarted meanwhile."""
         if boot == self.boot and self.core is not None:
             self._draining = False
             self.do(self._settle)
@@ -302,6 +304,7 @@ class Process:
         world.after(needed, self._synced, self.boot)
 
     def _synced(self, boot: int) -> None:
+        """Complete a sync, unless the member has restarted meanwhile."""
         if boot == self.boot and self.core is not None:
             self.do(self._complete_sync)
 

@@ -7,7 +7,7 @@ import attrs
 
 
 @attrs.frozen
-class Happening:
+class RecordedStep:
     """An event of a run.
 
     Attributes:
@@ -36,14 +36,14 @@ class Recorder:
     """
 
     def __init__(self, limit: int = 20_000) -> None:
-        self.happenings: deque[Happening] = deque(maxlen=limit)
+        self.happenings: deque[RecordedStep] = deque(maxlen=limit)
         self.dropped = 0
         self._sent = 0
         self._views: dict[int, Any] = {}
         #: Messages by identity: alive as long as this recorder is, so identities are unique.
         self._alive: dict[tuple[int, int, int], tuple[Any, int]] = {}
 
-    def _append_happening(self, happening: Happening) -> None:
+    def _append_happening(self, happening: RecordedStep) -> None:
         if len(self.happenings) == self.happenings.maxlen:
             self.dropped += 1
         self.happenings.append(happening)
@@ -53,18 +53,18 @@ class Recorder:
         del term
         self._sent += 1
         self._alive[id(message), source, target] = (message, self._sent)
-        self._append_happening(Happening(at_ns, "send", source, target, self._sent, message))
+        self._append_happening(RecordedStep(at_ns, "send", source, target, self._sent, message))
 
     def received(self, at_ns: int, source: int, target: int, message: Any) -> None:
         """Record that a message arrives."""
         _, number = self._alive.get((id(message), source, target), (message, 0))
-        self._append_happening(Happening(at_ns, "receive", target, source, number, message))
+        self._append_happening(RecordedStep(at_ns, "receive", target, source, number, message))
 
     def event(self, at_ns: int, member: int, kind: str, text: Any) -> None:
         """Record another event."""
         if kind == "stop":
             self._views.pop(member, None)
-        self._append_happening(Happening(at_ns, kind, member, detail=text))
+        self._append_happening(RecordedStep(at_ns, kind, member, detail=text))
 
     def viewed(self, at_ns: int, member: int, view: Any, rewritten: range = range(0)) -> None:
         """Record the state of a member, if it has changed.
@@ -77,5 +77,5 @@ class Recorder:
         self._views[member] = view
         has_new_log = before is not None and before[5:7] != view[5:7]
         if rewritten and has_new_log:
-            self._append_happening(Happening(at_ns, "rewritten", member, detail=rewritten))
-        self._append_happening(Happening(at_ns, "view", member, detail=view))
+            self._append_happening(RecordedStep(at_ns, "rewritten", member, detail=rewritten))
+        self._append_happening(RecordedStep(at_ns, "view", member, detail=view))

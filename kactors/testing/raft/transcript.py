@@ -2,7 +2,7 @@
 
 from kactors.checking.raft_view import MemberView
 from kactors.testing.raft.protocol import Implementation
-from kactors.testing.raft.recorder import Happening, Recorder
+from kactors.testing.raft.recorder import RecordedStep, Recorder
 
 #: Lines of a transcript; earlier ones are counted, not shown.
 MOST_LINES = 60
@@ -47,7 +47,7 @@ def transcript(
     return "\n".join((*lines, *shown[-most_lines:]))
 
 
-def _describe_happening(happening: Happening, implementation: Implementation) -> str | None:
+def _describe_happening(happening: RecordedStep, implementation: Implementation) -> str | None:
     member, peer, detail = happening.member, happening.peer, happening.detail
     match happening.what:
         case "receive" | "send":

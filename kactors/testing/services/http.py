@@ -9,7 +9,7 @@ import attrs
 
 
 @attrs.frozen
-class Request:
+class ServiceRequest:
     """An HTTP request.
 
     Attributes:
@@ -28,7 +28,7 @@ class Request:
 
 
 @attrs.frozen
-class Answer:
+class ServiceResponse:
     """An HTTP response."""
 
     status: int = 200
@@ -36,7 +36,7 @@ class Answer:
     headers: Mapping[str, str] = attrs.field(factory=dict)
 
 
-async def serve_requests(port: int, answer: Callable[[Request], Answer]) -> None:
+async def serve_requests(port: int, answer: Callable[[ServiceRequest], ServiceResponse]) -> None:
     """Answer requests until cancelled."""
 
     async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -55,7 +55,7 @@ async def serve_requests(port: int, answer: Callable[[Request], Answer]) -> None
 
 async def _read_request(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter
-) -> Request | None:
+) -> ServiceRequest | None:
     if reader.at_eof():
         return None
     head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
@@ -73,7 +73,7 @@ async def _read_request(
         body = await reader.readexactly(int(headers.get("content-length", 0)))
     url = urlsplit(target)
     query = dict(parse_qsl(url.query, keep_blank_values=True))
-    return Request(method, unquote(url.path), query, headers, body)
+    return ServiceRequest(method, unquote(url.path), query, headers, body)
 
 
 async def _read_chunks(reader: asyncio.StreamReader) -> bytes:
@@ -86,7 +86,9 @@ async def _read_chunks(reader: asyncio.StreamReader) -> bytes:
     return bytes(body)
 
 
-def _write_response(writer: asyncio.StreamWriter, request: Request, answer: Answer) -> None:
+def _write_response(
+    writer: asyncio.StreamWriter, request: ServiceRequest, answer: ServiceResponse
+) -> None:
     headers = {"Content-Length": str(len(answer.body)), **answer.headers}
     lines = [f"HTTP/1.1 {answer.status} {HTTPStatus(answer.status).phrase}"]
     lines += [f"{name}: {value}" for name, value in headers.items()]

@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from kactors.testing.services.redis_commands import COMMANDS, OK, Command, call, integer
 from kactors.testing.services.redis_data import Database
-from kactors.testing.services.resp import CommandError, Push, Status, encode, read_command
+from kactors.testing.services.resp import CommandError, Push, SimpleString, encode, read_command
 
 _DATABASES: Final = 16
-_QUEUED: Final = Status("QUEUED")
-_PONG: Final = Status("PONG")
+_QUEUED: Final = SimpleString("QUEUED")
+_PONG: Final = SimpleString("PONG")
 _SENT: Final = object()
 """Stands for a reply that was sent already."""
 #: These take effect at once, also within a transaction.
@@ -146,31 +146,32 @@ class _Session:
             raise CommandError(f"ERR unknown subcommand '{subcommand.decode('latin-1')}'")
         return OK
 
-    def _command_select(self, number: bytes) -> Status:
+    def _command_select(self, number: bytes) -> SimpleString:
         if not 0 <= integer(number) < _DATABASES:
             raise CommandError("ERR DB index is out of range")
         self._database = self._server.databases[integer(number)]
         return OK
 
-    def _command_quit(self) -> Status:
+    def _command_quit(self) -> SimpleString:
         self.ended = True
         return OK
 
     # -- transactions --------------------------------------------------------------------------
 
-    def _begin(self) -> Status:
+    def _begin(self) -> SimpleString:
+        """Start a transaction: the command MULTI."""
         if self._queued is not None:
             raise CommandError("ERR MULTI calls can not be nested")
         self._queued, self._broken = [], False
         return OK
 
-    def _command_discard(self) -> Status:
+    def _command_discard(self) -> SimpleString:
         if self._queued is None:
             raise CommandError("ERR DISCARD without MULTI")
         self._queued = None
         return self._command_unwatch()
 
-    def _command_watch(self, key: bytes, *keys: bytes) -> Status:
+    def _command_watch(self, key: bytes, *keys: bytes) -> SimpleString:
         if self._queued is not None:
             raise CommandError("ERR WATCH inside MULTI is not allowed")
         for watched_key in (key, *keys):
@@ -180,7 +181,7 @@ class _Session:
             )
         return OK
 
-    def _command_unwatch(self) -> Status:
+    def _command_unwatch(self) -> SimpleString:
         self._watched.clear()
         return OK
 

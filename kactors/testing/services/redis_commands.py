@@ -8,10 +8,10 @@ from re import compile as compile_pattern
 from typing import Any, Final
 
 from kactors.testing.services.redis_data import Database
-from kactors.testing.services.resp import CommandError, Status
+from kactors.testing.services.resp import CommandError, SimpleString
 
 Command = Callable[..., Any]
-OK: Final = Status("OK")
+OK: Final = SimpleString("OK")
 _TYPES: Final[dict[type, str]] = {bytes: "string", dict: "hash", list: "list", set: "set"}
 
 
@@ -52,9 +52,9 @@ def _count_existing(db: Database, key: bytes, *keys: bytes) -> int:
     return sum(map(db.has, (key, *keys)))
 
 
-def _type_of_key(db: Database, key: bytes) -> Status:
+def _type_of_key(db: Database, key: bytes) -> SimpleString:
     value = db.get(key, object)
-    return Status("none" if value is None else _TYPES[type(value)])
+    return SimpleString("none" if value is None else _TYPES[type(value)])
 
 
 def _matching_keys(db: Database, pattern: bytes) -> list[bytes]:
@@ -101,7 +101,7 @@ def _remove_expiry(db: Database, key: bytes) -> int:
     return 1
 
 
-def _flush_database(db: Database, *_: bytes) -> Status:
+def _flush_database(db: Database, *_: bytes) -> SimpleString:
     for key in db.present():
         db.delete(key)
     return OK
@@ -150,7 +150,7 @@ def _get_and_delete(db: Database, key: bytes) -> bytes | None:
     return value
 
 
-def _set_many(db: Database, *pairs: bytes) -> Status:
+def _set_many(db: Database, *pairs: bytes) -> SimpleString:
     if len(pairs) % 2 or not pairs:
         raise CommandError("ERR wrong number of arguments for 'mset' command")
     for key, value in zip(pairs[::2], pairs[1::2], strict=True):

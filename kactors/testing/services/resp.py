@@ -12,7 +12,7 @@ class CommandError(Exception):
 
 
 @attrs.frozen
-class Status:
+class SimpleString:
     """A simple string reply, such as ``OK``."""
 
     text: str
@@ -30,7 +30,7 @@ def encode(value: Any, version: int) -> bytes:
     match value:
         case None:
             return b"_\r\n" if version >= 3 else b"$-1\r\n"
-        case Status():
+        case SimpleString():
             return f"+{value.text}\r\n".encode()
         case CommandError():
             return f"-{value}\r\n".encode()

@@ -11,7 +11,7 @@ from urllib.parse import unquote
 
 import attrs
 
-from kactors.testing.services.http import Answer, Request, serve_requests
+from kactors.testing.services.http import ServiceRequest, ServiceResponse, serve_requests
 
 _SPACE: Final = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 _LISTED_MAX: Final = 1000
@@ -35,7 +35,7 @@ class Stored:
     at: float
 
 
-class Refused(Exception):
+class S3Error(Exception):
     """An error response."""
 
     def __init__(self, status: int, code: str) -> None:
@@ -68,7 +68,7 @@ class S3:
         """Return the main coroutine."""
         return serve_requests(self.port, self._handle_request)
 
-    def _handle_request(self, request: Request) -> Answer:
+    def _handle_request(self, request: ServiceRequest) -> ServiceResponse:
         _, bucket, key = (*request.path.split("/", 2), "", "")[:3]
         try:
             if not bucket:
@@ -76,7 +76,7 @@ class S3:
             if not key:
                 return self._handle_bucket(request, bucket)
             return self._handle_object(request, self._bucket_objects(bucket), key)
-        except Refused as problem:
+        except S3Error as problem:
             text = _xml_elements(
                 {"Code": problem.code, "Message": problem.code, "Resource": request.path}
             )
@@ -84,26 +84,26 @@ class S3:
 
     def _bucket_objects(self, bucket: str) -> dict[str, Stored]:
         if bucket not in self.buckets:
-            raise Refused(404, "NoSuchBucket")
+            raise S3Error(404, "NoSuchBucket")
         return self.buckets[bucket]
 
     # -- buckets -------------------------------------------------------------------------------
 
-    def _handle_bucket(self, request: Request, name: str) -> Answer:
+    def _handle_bucket(self, request: ServiceRequest, name: str) -> ServiceResponse:
         if request.method == "PUT":
             if name in self.buckets:
-                raise Refused(409, "BucketAlreadyOwnedByYou")
+                raise S3Error(409, "BucketAlreadyOwnedByYou")
             self.buckets[name] = {}
-            return Answer(headers={"Location": f"/{name}"})
+            return ServiceResponse(headers={"Location": f"/{name}"})
         objects = self._bucket_objects(name)
         match request.method:
             case "HEAD":
-                return Answer()
+                return ServiceResponse()
             case "DELETE":
                 if objects:
-                    raise Refused(409, "BucketNotEmpty")
+                    raise S3Error(409, "BucketNotEmpty")
                 del self.buckets[name]
-                return Answer(204)
+                return ServiceResponse(204)
             case "GET" if "location" in request.query:
                 return _xml_response("LocationConstraint", "")
             case "GET":
@@ -114,11 +114,13 @@ class S3:
                     objects.pop(_xml_unescaped(key), None)
                 gone = "".join(f"<Deleted><Key>{key}</Key></Deleted>" for key in keys)
                 return _xml_response("DeleteResult", gone)
-        raise Refused(501, "NotImplemented")
+        raise S3Error(501, "NotImplemented")
 
     # -- objects -------------------------------------------------------------------------------
 
-    def _handle_object(self, request: Request, objects: dict[str, Stored], key: str) -> Answer:
+    def _handle_object(
+        self, request: ServiceRequest, objects: dict[str, Stored], key: str
+    ) -> ServiceResponse:
         if "uploads" in request.query or "uploadId" in request.query:
             return self._handle_multipart(request, objects, key)
         match request.method:
@@ -136,15 +138,17 @@ class S3:
                     if name in _KEPT or name.startswith("x-amz-meta-")
                 }
                 stored = _store_object(objects, key, _body(request), headers)
-                return Answer(headers={"ETag": stored.tag})
+                return ServiceResponse(headers={"ETag": stored.tag})
             case "GET" | "HEAD":
                 return _get_object(_require_object(objects, key), request.headers.get("range", ""))
             case "DELETE":
                 objects.pop(key, None)
-                return Answer(204)
-        raise Refused(501, "NotImplemented")
+                return ServiceResponse(204)
+        raise S3Error(501, "NotImplemented")
 
-    def _handle_multipart(self, request: Request, objects: dict[str, Stored], key: str) -> Answer:
+    def _handle_multipart(
+        self, request: ServiceRequest, objects: dict[str, Stored], key: str
+    ) -> ServiceResponse:
         """Handle a request of a multipart upload: start, part, completion or abortion."""
         if request.method == "POST" and "uploads" in request.query:
             self._begun += 1
@@ -155,17 +159,17 @@ class S3:
             )
         name = request.query.get("uploadId", "")
         if name not in self._uploads:
-            raise Refused(404, "NoSuchUpload")
+            raise S3Error(404, "NoSuchUpload")
         if request.method == "PUT":
             body = _body(request)
             self._uploads[name][int(request.query["partNumber"])] = body
-            return Answer(headers={"ETag": _etag(body)})
+            return ServiceResponse(headers={"ETag": _etag(body)})
         parts = self._uploads.pop(name)
         if request.method == "DELETE":
-            return Answer(204)
+            return ServiceResponse(204)
         wanted = [int(digits) for digits in re.findall(rb"<PartNumber>(\d+)<", request.body)]
         if not wanted or any(number not in parts for number in wanted):
-            raise Refused(400, "InvalidPart")
+            raise S3Error(400, "InvalidPart")
         stored = _store_object(objects, key, b"".join(parts[number] for number in wanted), {})
         return _xml_response(
             "CompleteMultipartUploadResult", _xml_elements({"Key": key, "ETag": stored.tag})
@@ -185,7 +189,7 @@ def _store_object(
 
 def _require_object(objects: dict[str, Stored], key: str) -> Stored:
     if key not in objects:
-        raise Refused(404, "NoSuchKey")
+        raise S3Error(404, "NoSuchKey")
     return objects[key]
 
 
@@ -193,12 +197,12 @@ def _check_preconditions(headers: Mapping[str, str], present: Stored | None) -> 
     """Raise an error unless the conditions of a write are met."""
     wanted = headers.get("if-match")
     if wanted is not None and (present is None or wanted != present.tag):
-        raise Refused(404 if present is None else 412, "PreconditionFailed")
+        raise S3Error(404 if present is None else 412, "PreconditionFailed")
     if headers.get("if-none-match") == "*" and present is not None:
-        raise Refused(412, "PreconditionFailed")
+        raise S3Error(412, "PreconditionFailed")
 
 
-def _body(request: Request) -> bytes:
+def _body(request: ServiceRequest) -> bytes:
     """Return the object in a request, without the chunk signatures of clients."""
     if "aws-chunked" not in request.headers.get("content-encoding", ""):
         return request.body
@@ -210,10 +214,10 @@ def _body(request: Request) -> bytes:
             return bytes(body)
         body += rest[:size]
         rest = rest[size + 2 :]
-    raise Refused(400, "IncompleteBody")
+    raise S3Error(400, "IncompleteBody")
 
 
-def _get_object(stored: Stored, wanted: str) -> Answer:
+def _get_object(stored: Stored, wanted: str) -> ServiceResponse:
     """Return an object, or the requested range of it."""
     headers = {
         **stored.headers,
@@ -224,23 +228,23 @@ def _get_object(stored: Stored, wanted: str) -> Answer:
     match = re.fullmatch(r"bytes=(\d*)-(\d*)", wanted)
     size = len(stored.body)
     if match is None or match.group(1) == match.group(2) == "":
-        return Answer(200, stored.body, headers)
+        return ServiceResponse(200, stored.body, headers)
     first, last = match.groups()
     begin = int(first) if first else max(0, size - int(last))
     end = min(size, int(last) + 1) if first and last else size
     if begin >= end:
-        raise Refused(416, "InvalidRange")
+        raise S3Error(416, "InvalidRange")
     headers["Content-Range"] = f"bytes {begin}-{end - 1}/{size}"
-    return Answer(206, stored.body[begin:end], headers)
+    return ServiceResponse(206, stored.body[begin:end], headers)
 
 
 # -- XML -----------------------------------------------------------------------------------------
 
 
-def _xml_response(name: str, content: str, *, status: int = 200) -> Answer:
+def _xml_response(name: str, content: str, *, status: int = 200) -> ServiceResponse:
     space = "" if name == "Error" else f" {_SPACE}"
     text = f'<?xml version="1.0" encoding="UTF-8"?><{name}{space}>{content}</{name}>'
-    return Answer(status, text.encode(), {"Content-Type": "application/xml"})
+    return ServiceResponse(status, text.encode(), {"Content-Type": "application/xml"})
 
 
 def _xml_elements(values: Mapping[str, Any]) -> str:
@@ -265,7 +269,9 @@ def _buckets_xml(names: Mapping[str, Any]) -> str:
     return f"<Buckets>{''.join(buckets)}</Buckets>"
 
 
-def _list_objects(bucket: str, objects: Mapping[str, Stored], query: Mapping[str, str]) -> Answer:
+def _list_objects(
+    bucket: str, objects: Mapping[str, Stored], query: Mapping[str, str]
+) -> ServiceResponse:
     """Return the sorted keys of a bucket, grouped by a delimiter."""
     prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
     after = query.get("continuation-token") or query.get("start-after") or query.get("marker", "")

@@ -34,6 +34,7 @@ class BrokenPromise(Exception):
 
 
 def _commands(members: Any) -> Any:
+    """Convert the commands of each member to a tuple."""
     if not isinstance(members, Mapping):
         return members
     return {
@@ -44,6 +45,7 @@ def _commands(members: Any) -> Any:
 
 
 def _kinds(faults: Any) -> Any:
+    """Convert one kind of fault, or several, to a tuple."""
     return (faults,) if isinstance(faults, str) else tuple(faults)
 
 

@@ -210,7 +210,7 @@ class Session:
             else:
                 stream.send_headers(encode_headers([(":status", "415")]), end=True)
                 self.connection.finish(stream)
-            return _Refused()
+            return _RefusedStream()
         path = headers.get(":path", "")
         method = self._server.methods.get(path)
         try:
@@ -269,7 +269,7 @@ class Session:
 
     def _refuse_call(self, stream: Stream, headers: Headers, code: int, text: str) -> StreamOwner:
         Call(self, stream, _NOTHING, headers, inf).refuse(code, text)
-        return _Refused()
+        return _RefusedStream()
 
     async def _keep_time(self) -> None:
         """End calls at their deadlines, as long as there are calls with deadlines."""
@@ -281,7 +281,7 @@ class Session:
         self._keeps_time = False
 
 
-class _Refused:
+class _RefusedStream:
     """The owner of a refused stream, which ignores further data."""
 
     def on_headers(self, headers: Headers, *, ended: bool) -> None:

@@ -29,7 +29,7 @@ BODY_MAX: Final = 16 << 20
 _IDLE_MAX: Final = 8
 
 
-class _Parser:
+class _ResponseParser:
     """Collects the parts of one response that httptools reads."""
 
     def __init__(self, *, head: bool) -> None:
@@ -80,7 +80,7 @@ class Answer:
     status: int
     headers: Sequence[Header]
     _stream: ByteStream
-    _parser: _Parser
+    _parser: _ResponseParser
 
     async def read(self) -> bytes:
         """Return the next bytes of the body; empty at its end."""
@@ -202,7 +202,7 @@ class HttpClient:
 
     async def _send_and_await_head(
         self, message: bytes, *, head: bool
-    ) -> tuple[ByteStream, _Parser]:
+    ) -> tuple[ByteStream, _ResponseParser]:
         """Send a request, over an idle connection if one still works; return the answer's head."""
         while self._idle:
             stream = self._idle.pop()
@@ -220,8 +220,10 @@ class HttpClient:
             raise
 
     @staticmethod
-    async def _send_and_read_head(stream: ByteStream, message: bytes, *, head: bool) -> _Parser:
-        parser = _Parser(head=head)
+    async def _send_and_read_head(
+        stream: ByteStream, message: bytes, *, head: bool
+    ) -> _ResponseParser:
+        parser = _ResponseParser(head=head)
         await stream.send_all(message)
         while not parser.begun:
             data = await stream.receive_some()

@@ -18,7 +18,7 @@ from kactors.api.objects import Object
 from kactors.controllers.podautoscaler import scaling_rules
 from kactors.controllers.podautoscaler.controller import HorizontalPodAutoscalerController
 from kactors.controllers.podautoscaler.replica_calculator import MetricsError, PodMetric
-from kactors.controllers.podautoscaler.scaling_rules import Change, ScalingHistory
+from kactors.controllers.podautoscaler.scaling_rules import ScaleEvent, ScalingHistory
 from tests.controllers.objects import at, make
 from tests.controllers.podautoscaler.test_replica_rows import pods_of
 
@@ -112,7 +112,7 @@ class Controller(HorizontalPodAutoscalerController):
         around.autoscaler = autoscaler
         self._histories, self._selectors = {}, {}
         if "recent" in row:
-            changes = [Change(size, NOW + minutes * MINUTE) for size, minutes in row["recent"]]
+            changes = [ScaleEvent(size, NOW + minutes * MINUTE) for size, minutes in row["recent"]]
             self._histories[key_of(autoscaler)] = ScalingHistory(changes)
         if "rival" in row:
             self._selectors["default/rival"] = LabelSelector.parse(row["rival"])

@@ -14,7 +14,7 @@ import pytest
 
 from kactors.api.kinds.autoscaling import HORIZONTAL_POD_AUTOSCALER
 from kactors.controllers.podautoscaler.scaling_rules import (
-    Change,
+    ScaleEvent,
     ScalingHistory,
     limited,
     limited_by_behavior,
@@ -29,7 +29,8 @@ ROWS = [json.loads(line) for line in TABLE.read_text().splitlines()]
 def test_an_autoscaler_goes_as_far_as_upstreams(row: Any) -> None:
     """By its policies, its windows, and what it did a short while ago."""
     now = at(0)
-    history = ScalingHistory(*([Change(size, now - ago * 10**9) for size, ago in row.get(name, ())]
+    history = ScalingHistory(*([ScaleEvent(size, now - ago * 10**9) for size, ago in row.get(name,
+        ())]
                         for name in ("recent", "added", "removed")))  # fmt: skip
     current, desired, expected = row["current"], row["desired"], row["expected"]
     least, most = row.get("limits", (0, 1000))

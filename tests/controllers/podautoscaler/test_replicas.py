@@ -11,8 +11,8 @@ from kactors.api.objects import Object
 from kactors.controllers.podautoscaler.metrics import pod_usage
 from kactors.controllers.podautoscaler.replica_calculator import (
     MetricsError,
-    PodGroups,
     PodMetric,
+    PodsByReadiness,
     Proposal,
     Tolerances,
     average_replicas,
@@ -44,7 +44,7 @@ def utilization(
     metrics = {name: PodMetric(each) for name, each in zip(names, used, strict=True)
                if each is not None}  # fmt: skip
     missing = tuple(name for name in names if name not in metrics)
-    groups = PodGroups(len(metrics) - unready, tuple(names[:unready]), missing, ())
+    groups = PodsByReadiness(len(metrics) - unready, tuple(names[:unready]), missing, ())
     requests = dict.fromkeys(names, request)
     return utilization_replicas(current, target, Tolerances(), metrics, requests, groups)
 
@@ -77,15 +77,17 @@ def test_without_a_measurement_that_counts_nothing_is_known() -> None:
     with pytest.raises(MetricsError, match="did not receive metrics for targeted pods"):
         utilization(1, [None], 30)
     with pytest.raises(MetricsError, match="no metrics returned matched known pods"):
-        utilization_replicas(1, 30, Tolerances(), {"x": PodMetric(1)}, {}, PodGroups(1, (), (), ()))
+        utilization_replicas(
+            1, 30, Tolerances(), {"x": PodMetric(1)}, {}, PodsByReadiness(1, (), (), ())
+        )
 
 
 def test_an_average_of_plain_numbers() -> None:
     """Pods without one count with just the target on the way down."""
     metrics = {"a": PodMetric(10_000), "b": PodMetric(30_000)}
-    ready = PodGroups(2, (), (), ())
+    ready = PodsByReadiness(2, (), (), ())
     assert usage_replicas(2, 10_000, Tolerances(), metrics, ready) == Proposal(4, 20_000)
-    missing = PodGroups(2, (), ("c",), ())
+    missing = PodsByReadiness(2, (), ("c",), ())
     assert usage_replicas(3, 40_000, Tolerances(), metrics, missing).replicas == 2
     assert usage_replicas(3, 10_000, Tolerances(), metrics, missing).replicas == 4
 
@@ -121,7 +123,7 @@ def test_pods_are_grouped_by_what_they_can_tell(found: Object, resource: str, gr
     groups = group_pods([found], {"a": PodMetric(1, NOW)}, resource, NOW)
     wanted = {"ready": 1} if group == "ready" else {group: (found["metadata"]["name"],)}
     empty = {"ready": 0, "unready": (), "missing": (), "ignored": ()}
-    assert groups == PodGroups(**{**empty, **wanted})
+    assert groups == PodsByReadiness(**{**empty, **wanted})
 
 
 def test_requests_are_those_of_all_containers_or_of_one() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.controllers.podautoscaler.scaling_rules import (
-    Change,
+    ScaleEvent,
     ScalingHistory,
     limited,
     limited_by_behavior,
@@ -19,9 +19,9 @@ from kactors.controllers.pods import SECOND
 NOW = 10_000 * SECOND
 
 
-def ago(replicas: int, seconds: int) -> Change:
+def ago(replicas: int, seconds: int) -> ScaleEvent:
     """Return what happened some seconds ago."""
-    return Change(replicas, NOW - seconds * SECOND)
+    return ScaleEvent(replicas, NOW - seconds * SECOND)
 
 
 @pytest.mark.parametrize(
@@ -47,7 +47,7 @@ def test_it_shrinks_to_the_most_that_was_wanted_in_five_minutes() -> None:
     history = ScalingHistory([ago(9, 301), ago(7, 299), ago(4, 10)])
     found = limited(history, 9, 3, 1, 15, NOW)
     assert (found.replicas, found.stabilized) == (7, "ScaleDownStabilized")
-    assert history.recommendations[-1] == Change(3, NOW)
+    assert history.recommendations[-1] == ScaleEvent(3, NOW)
     history.forget_before(NOW - 300 * SECOND)
     assert [each.replicas for each in history.recommendations] == [7, 4, 3]
 

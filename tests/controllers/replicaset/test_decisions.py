@@ -9,7 +9,7 @@ from kactors.api.objects import Object, replaced
 from kactors.controllers.pods import PodFacts
 from kactors.controllers.replicaset.controller import (
     BURST_REPLICAS,
-    Failure,
+    ReplicaSetFailure,
     calculate_status,
     next_check,
     plan,
@@ -102,7 +102,7 @@ def test_the_status_counts_what_is_ready_and_what_has_been_for_long() -> None:
 def test_a_failure_is_told_until_it_is_over() -> None:
     """A failure becomes a condition, keeps its time while it lasts, and disappears."""
     owner = replica_set()
-    quota = Failure("FailedCreate", "quota exceeded")
+    quota = ReplicaSetFailure("FailedCreate", "quota exceeded")
     first = calculate_status(owner, [], 0, quota, at(0))
     assert first["conditions"][0]["reason"] == "FailedCreate"
     again = calculate_status({**owner, "status": first}, [], 0, quota, at(9))

@@ -15,7 +15,7 @@ from kactors.api.meta import get_condition
 from kactors.api.objects import Object
 from kactors.node.pods.conditions import pod_conditions
 from kactors.node.pods.containers import PodRuntime
-from kactors.node.pods.status import Failure, generate_pod_status
+from kactors.node.pods.status import PodFailure, generate_pod_status
 from tests.node.objects import EPOCH_NS, pod
 from tests.node.pods.runtime_view import start, view
 
@@ -63,7 +63,7 @@ def test_a_pod_fails_for_its_node_when_its_containers_have_ended(
     feature = {"type": "example.com/feature", "status": "True"}
     target = {"type": "DisruptionTarget", "status": "True", "reason": before}
     old: Object = {"phase": "Running", "conditions": [feature, *([target] if before else [])]}
-    why = Failure("Evicted", "The node was low.", disruption=True) if fails else None
+    why = PodFailure("Evicted", "The node was low.", disruption=True) if fails else None
     one = pod(metadata={"generation": 3})
     runtime = view(start("main", exit_code=None if runs else 137))
     found = generate_pod_status(one, runtime, {}, old=old, now_ns=EPOCH_NS, host_ip="1.2.3.4",

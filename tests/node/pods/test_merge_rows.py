@@ -11,18 +11,18 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.api.patch.strategic import apply_strategic_patch
-from kactors.node.pods.status import Failure, generate_pod_status
+from kactors.node.pods.status import PodFailure, generate_pod_status
 from kactors.node.status_manager import said_of
 from tests.node.objects import EPOCH_NS, pod
 from tests.node.pods.runtime_view import start, view
 
-EVICTED = Failure("Evicted", "Was Evicted", disruption=True)
+EVICTED = PodFailure("Evicted", "Was Evicted", disruption=True)
 API = ("DisruptionTarget", "True", "EvictionByEvictionAPI")
 KUBELET = ("DisruptionTarget", "True", "TerminationByKubelet")
 FEATURE = ("example.com/feature", "True", "")
 
 
-def merged(more: list[tuple[str, str, str]], runs: bool, failure: Failure | None) -> Object:
+def merged(more: list[tuple[str, str, str]], runs: bool, failure: PodFailure | None) -> Object:
     """Return the status in the API after that of a pod that was running."""
     names = ("type", "status", "reason")
     conditions = [("Ready", "True", ""), ("PodScheduled", "True", ""), *more]
@@ -56,7 +56,7 @@ def merged(more: list[tuple[str, str, str]], runs: bool, failure: Failure | None
 def test_what_a_kubelet_says_is_merged(
     more: list[tuple[str, str, str]],
     runs: bool,
-    failure: Failure | None,
+    failure: PodFailure | None,
     phase: str,
     reason: str,
     ready: str | None,

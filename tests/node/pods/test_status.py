@@ -11,7 +11,7 @@ from kactors.api.objects import Object
 from kactors.node.pods.container_status import LOST, Waiting, mark_lost
 from kactors.node.pods.containers import PodRuntime
 from kactors.node.pods.probes import ProbeResult
-from kactors.node.pods.status import Failure, generate_pod_status
+from kactors.node.pods.status import PodFailure, generate_pod_status
 from kactors.node.runtime.cri import ProbeKind
 from tests.node.objects import EPOCH_NS, container, pod
 from tests.node.pods.runtime_view import SECOND, start, view
@@ -207,13 +207,13 @@ def test_containers_of_a_pod_that_is_over_have_an_end(
 
 def test_a_failure_says_why_and_stays() -> None:
     """When none of its containers runs; later states of them make no difference."""
-    why = Failure("Evicted", "The node was low on resource: memory.", disruption=True)
+    why = PodFailure("Evicted", "The node was low on resource: memory.", disruption=True)
     runs = status(pod(), view(start("main")))
     ending = status(pod(), view(start("main")), failure=why, old=runs)
     assert (ending["phase"], conditions(ending)["Ready"]) == ("Running", "True")
     assert "reason" not in ending
     assert "DisruptionTarget" not in conditions(ending)
-    late = Failure("DeadlineExceeded", "Too late.")
+    late = PodFailure("DeadlineExceeded", "Too late.")
     assert (
         conditions(status(pod(), view(start("main")), failure=late, old=runs))["Ready"] == "False"
     )

@@ -17,7 +17,7 @@ import pytest
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
 from kactors.node.pods.containers import PodRuntime
-from kactors.node.pods.resize import POD, Pending, add_allocation
+from kactors.node.pods.resize import POD, PendingResize, add_allocation
 from kactors.node.pods.status import generate_pod_status
 from tests.node.objects import EPOCH_NS, container, pod
 from tests.node.pods.runtime_view import sandbox, start
@@ -100,8 +100,8 @@ def test_the_messages_of_many_containers_are_shortened() -> None:
     assert set(messages) == {"é" * 128}
 
 
-DEFERRED = Pending("Deferred", "too much")
-FAILED = Pending("Error", "in use")
+DEFERRED = PendingResize("Deferred", "too much")
+FAILED = PendingResize("Error", "in use")
 GOING, WAITS = ("PodResizeInProgress", None), ("PodResizePending", "Deferred")
 
 
@@ -114,7 +114,7 @@ GOING, WAITS = ("PodResizeInProgress", None), ("PodResizePending", "Deferred")
     ],
 )  # fmt: skip
 def test_a_resize_may_wait_while_another_is_going_on(
-    pending: Pending | None, restarting: Object, expected: list[tuple[str, str | None]]
+    pending: PendingResize | None, restarting: Object, expected: list[tuple[str, str | None]]
 ) -> None:
     new: Object = {"conditions": [{"type": "PodResizePending", "status": "True"}]}
     add_allocation(new, {"main": {}}, pending, restarting, {}, TIME)

@@ -3,7 +3,7 @@
 import pytest
 
 from kactors.api.objects import Object
-from kactors.node.proxy.table import Rule, ServiceTable, service_ports
+from kactors.node.proxy.table import ServiceRule, ServiceTable, service_ports
 from kactors.scenario.oracles.endpoints import EndpointsMatch
 from tests.scenario.oracles.stage import Stage, pod
 
@@ -58,7 +58,7 @@ def proxy_knows(stage: Stage, known: Object, monkeypatch: pytest.MonkeyPatch, no
     """Let the node's table be made of one slice."""
     table = ServiceTable()
     table.replace(
-        "default/web", [Rule(port, (known,), node, "") for port in service_ports(SERVICE)]
+        "default/web", [ServiceRule(port, (known,), node, "") for port in service_ports(SERVICE)]
     )
     monkeypatch.setattr(stage.cluster.observer, "proxy_tables", lambda: {node: table})
 

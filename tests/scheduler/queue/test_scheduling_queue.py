@@ -17,7 +17,7 @@ from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.events import EVERYTHING, NODE_ADD, NODE_DELETE, Happening
 from kactors.scheduler.queue.hints import Hints
 from kactors.scheduler.queue.nominator import Nominator, QueuedPod
-from kactors.scheduler.queue.scheduling_queue import Pending, SchedulingQueue
+from kactors.scheduler.queue.scheduling_queue import QueueContents, SchedulingQueue
 from tests.scheduler.making import info
 
 SECOND = 1_000_000_000
@@ -73,10 +73,10 @@ def test_a_rejected_pod_waits_for_its_event() -> None:
     reject(pods, popped(pods))
 
     assert pods.move_all(Happening(NODE_DELETE), 0) == 0
-    assert pods.pending() == Pending(0, 0, 1, 0, 0)
+    assert pods.pending() == QueueContents(0, 0, 1, 0, 0)
     assert pods.move_all(Happening(NODE_ADD), 0) == 1
 
-    assert pods.pending() == Pending(0, 1, 0, 0, 0)
+    assert pods.pending() == QueueContents(0, 1, 0, 0, 0)
 
 
 def test_a_hint_decides() -> None:
@@ -180,7 +180,7 @@ def test_a_pod_that_waits_for_a_plugin_comes_back_at_once() -> None:
     pods.requeue(tried, 0)
     pods.move_all(Happening(NODE_ADD), 0)
 
-    assert pods.pending() == Pending(1, 0, 0, 0, 0)
+    assert pods.pending() == QueueContents(1, 0, 0, 0, 0)
 
 
 def test_gates() -> None:
@@ -193,7 +193,7 @@ def test_gates() -> None:
 
     pods.update(info("p"), 1)
 
-    assert pods.pending() == Pending(1, 0, 0, 0, 0)
+    assert pods.pending() == QueueContents(1, 0, 0, 0, 0)
 
 
 def test_unschedulable_pods_are_tried_again_in_the_end() -> None:
@@ -222,7 +222,7 @@ def test_updates_keep_a_pod_where_it_is() -> None:
     latest = info("p", metadata={"annotations": {"x": "3"}})
     pods.update(latest, 3)
 
-    assert pods.pending() == Pending(0, 0, 1, 0, 0)
+    assert pods.pending() == QueueContents(0, 0, 1, 0, 0)
     pods.back_off(latest.uid, 3)
     assert popped(pods, 5 * SECOND).pod is latest
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from kactors.testing.engine.dask_workers import DaskWorkers, EngineError
-from kactors.testing.engine.workers import Done
+from kactors.testing.engine.workers import JobResult
 from tests.testing.engine.test_workers import die, double, fail, run_jobs
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
@@ -55,7 +55,7 @@ def test_jobs_are_done_there_as_here(workers: DaskWorkers) -> None:
     assert workers.cores() == 1
     found = list(run_jobs(double, [(number,) for number in range(3)], workers))
     assert sorted(found, key=lambda each: each.number) == [
-        Done(number, 2 * number) for number in range(3)
+        JobResult(number, 2 * number) for number in range(3)
     ]
 
     (dead,) = run_jobs(die, [(int(signal.SIGKILL),)], workers)

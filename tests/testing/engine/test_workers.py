@@ -15,7 +15,7 @@ import pytest
 
 from kactors.evidence.forked_process import Death, in_copy
 from kactors.testing.engine.dask_workers import Workers
-from kactors.testing.engine.workers import Done, run_series
+from kactors.testing.engine.workers import JobResult, run_series
 
 pytestmark = pytest.mark.live
 
@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 def run_jobs(
     function: Callable[..., T], jobs: Sequence[tuple[Any, ...]], processes: Workers
-) -> Generator[Done[T], None, None]:
+) -> Generator[JobResult[T], None, None]:
     """Run each job in a process of its own."""
     yield from run_series(_alone, [((function, job), 1) for job in jobs], processes)
 
@@ -72,7 +72,7 @@ def test_every_job_is_done() -> None:
     outcomes = list(run_jobs(double, [(number,) for number in range(5)], 2))
 
     assert sorted(outcomes, key=lambda each: each.number) == [
-        Done(number, 2 * number) for number in range(5)
+        JobResult(number, 2 * number) for number in range(5)
     ]
 
 
@@ -100,8 +100,8 @@ def test_a_death_concerns_one_job(how: int, death: str) -> None:
     """The other workers go on after any death of one."""
     dead, alive = run_jobs(die, [(int(how),), (0,)], 1)
 
-    assert dead == Done(0, None, death)
-    assert alive == Done(1, None)
+    assert dead == JobResult(0, None, death)
+    assert alive == JobResult(1, None)
 
 
 def test_who_stops_asking_leaves_nobody_behind(tmp_path: Path) -> None:
@@ -110,7 +110,7 @@ def test_who_stops_asking_leaves_nobody_behind(tmp_path: Path) -> None:
     with closing(run_jobs(linger_or_double, jobs, 2)) as outcomes:
         first = next(outcomes)
 
-    assert first == Done(1, 8)
+    assert first == JobResult(1, 8)
     with pytest.raises(ProcessLookupError):
         os.kill(int((tmp_path / "pid").read_text()), 0)
 
@@ -133,7 +133,7 @@ def test_a_series_has_one_process_and_an_answer_for_each_job() -> None:
     outcomes = list(run_series(several, [((1, 0, 3), 3), ((4,), 1)], 2))
 
     assert sorted(outcomes, key=lambda each: each.number) == [
-        Done(0, 2), Done(1, None, "ended with status 3"), Done(2, 6), Done(3, 8)
+        JobResult(0, 2), JobResult(1, None, "ended with status 3"), JobResult(2, 6), JobResult(3, 8)
     ]  # fmt: skip
 
 
@@ -142,13 +142,18 @@ def test_the_death_of_a_series_concerns_what_is_left_of_it() -> None:
     outcomes = list(run_series(several, [((1, -1, 3), 3), ((4,), 1)], 1))
 
     why = "was killed by SIGKILL"
-    assert outcomes == [Done(0, 2), Done(1, None, why), Done(2, None, why), Done(3, 8)]
+    assert outcomes == [
+        JobResult(0, 2),
+        JobResult(1, None, why),
+        JobResult(2, None, why),
+        JobResult(3, 8),
+    ]
 
 
 def test_copies_end_with_who_made_them(tmp_path: Path) -> None:
     """Closing the iterator ends a worker's copy, too."""
     with closing(run_series(linger_in_a_copy, [((str(tmp_path),), 2)], 1)) as outcomes:
-        assert next(outcomes) == Done(0, 1)
+        assert next(outcomes) == JobResult(0, 1)
         while not (tmp_path / "pid").exists() or not (tmp_path / "pid").read_text():
             time.sleep(0.01)
 

@@ -18,7 +18,7 @@ from kactors.etcd.messages.kv import (
     TxnResponse,
 )
 from kactors.runtime import sim, sleep
-from kactors.testing.etcd.answers import Answers, Asked
+from kactors.testing.etcd.answers import Answers, RecordedRequest
 from kactors.testing.etcd.model import Model
 from kactors.testing.etcd.violation import Promise
 
@@ -40,22 +40,22 @@ def header(revision: int) -> Header:
     return Header(revision=revision)
 
 
-def judge(*asked: Asked, log: Model | None = None) -> set[tuple[Promise, str]]:
+def judge(*asked: RecordedRequest, log: Model | None = None) -> set[tuple[Promise, str]]:
     """Return the promises that requests and their answers break."""
     answers = Answers(lambda: 0)
     answers.all.extend(asked)
     return {(each.promise, each.detail) for each in answers.violations(log or model())}
 
 
-FIRST = Asked("c1", PUT1, 0, 20, PutResponse(header(2)))
-SECOND = Asked("c1", PUT2, 25, 40, PutResponse(header(3), A1))
+FIRST = RecordedRequest("c1", PUT1, 0, 20, PutResponse(header(2)))
+SECOND = RecordedRequest("c1", PUT2, 25, 40, PutResponse(header(3), A1))
 
 
-def read(call_ns: int, kv: KeyValue | None, now: int, **options: Any) -> Asked:
+def read(call_ns: int, kv: KeyValue | None, now: int, **options: Any) -> RecordedRequest:
     """A read of the key by another client, answered ten nanoseconds later."""
     kvs = () if kv is None else (kv,)
     answer = RangeResponse(header(now), kvs, False, len(kvs))
-    return Asked("c2", Range(b"a", **options), call_ns, call_ns + 10, answer)
+    return RecordedRequest("c2", Range(b"a", **options), call_ns, call_ns + 10, answer)
 
 
 def test_true_answers_are_not_objected_to() -> None:
@@ -67,8 +67,8 @@ def test_true_answers_are_not_objected_to() -> None:
         read(45, A2, 3),
         read(50, A1, 2, serializable=True),
         read(60, A1, 3, revision=2),
-        Asked("c3", Put(b"z"), 5, None),
-        Asked("c3", Put(b"z", lease=8), 6, None, refused=True),
+        RecordedRequest("c3", Put(b"z"), 5, None),
+        RecordedRequest("c3", Put(b"z", lease=8), 6, None, refused=True),
     )
 
 
@@ -78,24 +78,26 @@ LIES = [
     ((FIRST, SECOND, read(45, A1, 3)), (Promise.ANSWER, "read")),
     ((FIRST, SECOND, read(45, A1, 2)), (Promise.REAL_TIME, "stale")),
     ((FIRST, SECOND, read(15, A2, 3)), (Promise.REAL_TIME, "early")),
-    ((Asked("c1", PUT2, 25, 40, PutResponse(header(3))),), (Promise.ANSWER, "write")),
+    ((RecordedRequest("c1", PUT2, 25, 40, PutResponse(header(3))),), (Promise.ANSWER, "write")),
     (
-        (Asked("c1", Put(b"x"), 1, 20, PutResponse(header(2))),),
+        (RecordedRequest("c1", Put(b"x"), 1, 20, PutResponse(header(2))),),
         (Promise.ACKNOWLEDGED, "lost"),
     ),
     (
-        (FIRST, Asked("c2", PUT1, 1, 22, PutResponse(header(2)))),
+        (FIRST, RecordedRequest("c2", PUT1, 1, 22, PutResponse(header(2)))),
         (Promise.ACKNOWLEDGED, "shared"),
     ),
     (
-        (Asked("c1", DeleteRange(b"a"), 1, 20, DeleteRangeResponse(header(2), 1)),),
+        (RecordedRequest("c1", DeleteRange(b"a"), 1, 20, DeleteRangeResponse(header(2), 1)),),
         (Promise.ACKNOWLEDGED, "lost"),
     ),
 ]
 
 
 @pytest.mark.parametrize(("asked", "wrong"), LIES)
-def test_each_lie_has_its_promise(asked: tuple[Asked, ...], wrong: tuple[Promise, str]) -> None:
+def test_each_lie_has_its_promise(
+    asked: tuple[RecordedRequest, ...], wrong: tuple[Promise, str]
+) -> None:
     """An answer from the future, a wrong one, a stale one, a lost write, a shared revision."""
     assert wrong in judge(*asked)
 
@@ -120,10 +122,12 @@ def test_transactions_are_compared_part_by_part() -> None:
     log = Model(ttl_min=2)
     log.apply(1, txn, 10)
     parts = (PutResponse(header(2)), RangeResponse(header(2), (), False, 0))
-    good = Asked("c1", txn, 0, 20, TxnResponse(header(2), True, parts))
-    wrong_branch = Asked("c1", txn, 0, 20, TxnResponse(header(2), False))
-    wrong_part = Asked("c1", txn, 0, 20, TxnResponse(header(2), True, (parts[0], parts[0])))
-    reader = Asked(
+    good = RecordedRequest("c1", txn, 0, 20, TxnResponse(header(2), True, parts))
+    wrong_branch = RecordedRequest("c1", txn, 0, 20, TxnResponse(header(2), False))
+    wrong_part = RecordedRequest(
+        "c1", txn, 0, 20, TxnResponse(header(2), True, (parts[0], parts[0]))
+    )
+    reader = RecordedRequest(
         "c1", Txn(success=(Range(b"a"),)), 21, 30, TxnResponse(header(2), True, parts[1:])
     )
 
@@ -147,9 +151,9 @@ def test_deletions_say_how_many() -> None:
     log = model()
     gone = DeleteRange(b"a", prev_kv=True)
     log.apply(1, gone, 50)
-    true = Asked("c1", gone, 45, 60, DeleteRangeResponse(header(4), 1, (A2,)))
-    nothing = Asked("c1", DeleteRange(b"b"), 61, 70, DeleteRangeResponse(header(4), 0))
-    wrong = Asked("c1", gone, 45, 60, DeleteRangeResponse(header(4), 1, (A1,)))
+    true = RecordedRequest("c1", gone, 45, 60, DeleteRangeResponse(header(4), 1, (A2,)))
+    nothing = RecordedRequest("c1", DeleteRange(b"b"), 61, 70, DeleteRangeResponse(header(4), 0))
+    wrong = RecordedRequest("c1", gone, 45, 60, DeleteRangeResponse(header(4), 1, (A1,)))
 
     assert not judge(FIRST, SECOND, true, nothing, log=log)
     assert (Promise.ANSWER, "write") in judge(FIRST, SECOND, wrong, log=log)

@@ -14,7 +14,7 @@ from kactors.testing.maelstrom.workloads.elements import TOPOLOGIES, topology
 from kactors.testing.maelstrom.workloads.workload import (
     PRECONDITION_FAILED,
     Finding,
-    History,
+    OperationHistory,
 )
 
 #: process, type, operation, value
@@ -37,7 +37,7 @@ def finding(workload: str, lines: list[Line], last: list[Line] | None = None) ->
     ]
     settings = Settings(workload=workload, command=(), folder=Path())
     checker = WORKLOADS[workload](settings, stream(1))
-    return checker.check(History(events, len(lines)))
+    return checker.check(OperationHistory(events, len(lines)))
 
 
 CASES: list[tuple[str, list[Line], list[Line], str]] = [
@@ -207,6 +207,6 @@ def test_each_kind_of_operation_has_to_succeed_once() -> None:
         Event(6, 0, "fail", "cas", [1, 2], time_ns=6, error=PRECONDITION_FAILED),
     ]
 
-    assert list(History(events, 0).never_done()) == [
+    assert list(OperationHistory(events, 0).never_done()) == [
         "none of 1 operations 'write' succeeded; the first one: error 11: no"
     ]

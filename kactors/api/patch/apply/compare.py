@@ -24,7 +24,7 @@ _ABSENT: Final = _Absent.ABSENT
 
 
 @attrs.define
-class Comparison:
+class FieldDifferences:
     """The fields that differ between two states."""
 
     added: set[Path] = attrs.field(factory=set)
@@ -54,14 +54,16 @@ class Comparison:
             self.modified.add(path)
 
 
-def compare(shape: Shape, old: Object, new: Object) -> Comparison:
+def compare(shape: Shape, old: Object, new: Object) -> FieldDifferences:
     """Return the fields that differ between two objects of a shape."""
-    comparison = Comparison()
+    comparison = FieldDifferences()
     _compare_values(shape, old, new, (), comparison)
     return comparison
 
 
-def _compare_values(shape: Shape, old: Any, new: Any, path: Path, comparison: Comparison) -> None:
+def _compare_values(
+    shape: Shape, old: Any, new: Any, path: Path, comparison: FieldDifferences
+) -> None:
     if old == new:
         return
     both_empty = _is_empty(old) and _is_empty(new)
@@ -88,7 +90,9 @@ def _compare_values(shape: Shape, old: Any, new: Any, path: Path, comparison: Co
         comparison.removed.add(path)
 
 
-def _compare_fields(shape: Shape, old: Any, new: Any, path: Path, comparison: Comparison) -> None:
+def _compare_fields(
+    shape: Shape, old: Any, new: Any, path: Path, comparison: FieldDifferences
+) -> None:
     before, after = _dict_or_empty(old), _dict_or_empty(new)
     for name in (*before, *(added for added in after if added not in before)):
         left, right = before.get(name, _ABSENT), after.get(name, _ABSENT)
@@ -104,7 +108,7 @@ def _absent_as_empty(value: Any, around: Any) -> Any:
 
 
 def _compare_items(
-    shape: Shape, old: list[Any], new: list[Any], path: Path, comparison: Comparison
+    shape: Shape, old: list[Any], new: list[Any], path: Path, comparison: FieldDifferences
 ) -> None:
     before, after = _group_by_element(shape, old), _group_by_element(shape, new)
     for element in {**before, **after}:

@@ -18,7 +18,7 @@ import attrs
 
 from kactors.api.errors import ApiError, Cause, StatusDetails
 from kactors.api.objects import Object, same
-from kactors.api.patch.apply.compare import Comparison, compare, fields_in
+from kactors.api.patch.apply.compare import FieldDifferences, compare, fields_in
 from kactors.api.patch.apply.managers import (
     APPLIED,
     UPDATED,
@@ -171,9 +171,9 @@ class _Changes:
     def __init__(self, versions: Versions, old: Object, new: Object, writer: Writer) -> None:
         self._versions, self._writer = versions, writer
         self._old, self._new = old, new
-        self._comparisons: dict[str, Comparison] = {}
+        self._comparisons: dict[str, FieldDifferences] = {}
 
-    def of(self, version: str) -> Comparison:
+    def of(self, version: str) -> FieldDifferences:
         """Return the differences in a version. Raises: MissingVersion."""
         if version not in self._comparisons:
             old, new, now = self._old, self._new, self._writer.api_version

@@ -99,7 +99,7 @@ class PodLimits:
 
 
 @attrs.frozen
-class PodGroups:
+class PodCgroups:
     """The cgroups of a node's pods.
 
     Attributes:

@@ -8,7 +8,7 @@ from typing import Final
 import attrs
 import trio  # noqa: TID251 - live-only module
 
-from kactors.cluster.live.cri.control_groups import PodGroups
+from kactors.cluster.live.cri.control_groups import PodCgroups
 from kactors.cluster.live.errors import LiveClusterError
 
 _LOGS: Final = "logs"
@@ -48,9 +48,9 @@ class NodePlace:
         return f"{self.base}/{_LOGS}/{namespace}_{name}_{uid}"
 
     @property
-    def groups(self) -> PodGroups:
+    def groups(self) -> PodCgroups:
         """The cgroups of the node's pods."""
-        return PodGroups(self.cgroup)
+        return PodCgroups(self.cgroup)
 
     def mounted(self, path: str) -> tuple[str, ...]:
         """Return the mount points at and below a path, latest first."""

@@ -140,11 +140,13 @@ async def _upgraded(stream: ByteStream) -> bytes:
         data += more
     head, _, rest = data.partition(b"\r\n\r\n")
     if b" 101 " not in head.partition(b"\r\n")[0]:
-        raise _Refused(f"{stream.peer} does not speak SPDY: {data[:200].decode(errors='replace')}")
+        raise _UpgradeRefused(
+            f"{stream.peer} does not speak SPDY: {data[:200].decode(errors='replace')}"
+        )
     return rest
 
 
-class _Refused(StreamError):
+class _UpgradeRefused(StreamError):
     """The streaming server did not switch to SPDY."""
 
 
@@ -181,4 +183,4 @@ def _exit_status(status_text: bytes, command: str) -> int:
     message = str(status.get("message") or "")
     if any(phrase in message for phrase in _NOT_FOUND):
         raise CommandNotFound(command)
-    raise _Refused(message)
+    raise _UpgradeRefused(message)

@@ -108,7 +108,7 @@ def _ips_of(pod: Object, family: str) -> list[str]:
 
 
 @attrs.frozen
-class _Writer:
+class _PolicyRuleWriter:
     """Generates the rules for one IP family."""
 
     family: str
@@ -248,7 +248,7 @@ def policy_rules(
         family: ``IPv4`` or ``IPv6``.
         labels: returns the labels of a namespace.
     """
-    writer = _Writer(family, pods, labels)
+    writer = _PolicyRuleWriter(family, pods, labels)
     table_name = f"{writer.ip} {TABLE}"
     lines = [f"add table {table_name}", f"delete table {table_name}"]
     chains: dict[str, list[str]] = {}

@@ -23,7 +23,7 @@ import attrs
 from kactors.api.service_addresses import IPV4, IPV6, family_of
 from kactors.cluster.live.machines.scripts import MTU
 from kactors.node.proxy.endpoint import Endpoint
-from kactors.node.proxy.table import Rule, ServiceTable
+from kactors.node.proxy.table import ServiceRule, ServiceTable
 
 TABLE: Final = "kactors-services"
 _FAMILIES: Final = {IPV4: "ip", IPV6: "ip6"}
@@ -83,7 +83,7 @@ class Rules:
 
 
 @attrs.define
-class _Writer:
+class _ServiceRuleWriter:
     """Generates the parts of an nftables table."""
 
     family: str
@@ -101,7 +101,7 @@ class _Writer:
         """The word for this family in rules."""
         return _FAMILIES[self.family]
 
-    def add(self, rule: Rule) -> None:
+    def add(self, rule: ServiceRule) -> None:
         """Add the rules for one port of a Service."""
         port, categories = rule.port, rule.categories
         protocol = port.protocol.lower()
@@ -123,7 +123,7 @@ class _Writer:
         if port.external:
             self._add_external(rule, own, name, protocol)
 
-    def _add_external(self, rule: Rule, own: str, name: str, protocol: str) -> None:
+    def _add_external(self, rule: ServiceRule, own: str, name: str, protocol: str) -> None:
         port, categories = rule.port, rule.categories
         outside = categories.local if port.external_local else categories.cluster
         entry = f"ext-{name}"
@@ -164,7 +164,7 @@ class _Writer:
     def _pod_cidrs(self) -> Iterator[str]:
         return (cidr for cidr in self.node.pods if family_of(cidr) == self.family)
 
-    def _choose(self, name: str, rule: Rule, endpoints: Sequence[Endpoint]) -> None:
+    def _choose(self, name: str, rule: ServiceRule, endpoints: Sequence[Endpoint]) -> None:
         """Add a chain that chooses one of several endpoints."""
         port = rule.port
         chosen = [self._endpoint_chain(rule, endpoint) for endpoint in endpoints]
@@ -175,7 +175,7 @@ class _Writer:
         lines.append(f"numgen random mod {len(chosen)} vmap {{ {targets} }}")
         self.chains[name] = lines
 
-    def _endpoint_chain(self, rule: Rule, endpoint: Endpoint) -> str:
+    def _endpoint_chain(self, rule: ServiceRule, endpoint: Endpoint) -> str:
         port = rule.port
         identity = f"{port.service}/{port.name}/{port.protocol}/{port.port}"
         ip = endpoint.ip.replace(".", "-").replace(":", "-")
@@ -219,7 +219,7 @@ def service_rules(
         family: ``IPv4`` or ``IPv6``.
         before: the names in the present rules; ``None`` if they are unknown.
     """
-    writer = _Writer(family, node)
+    writer = _ServiceRuleWriter(family, node)
     for key in table.services:
         for rule in table.rules_of(key):
             if rule.port.family == family:
@@ -230,7 +230,9 @@ def service_rules(
 
 
 def _ruleset_text(
-    writer: _Writer, names: frozenset[tuple[str, str]], before: frozenset[tuple[str, str]] | None
+    writer: _ServiceRuleWriter,
+    names: frozenset[tuple[str, str]],
+    before: frozenset[tuple[str, str]] | None,
 ) -> str:
     ip, address = writer.ip, _ADDRESS[writer.family]
     table_name = f"{ip} {TABLE}"
@@ -274,7 +276,7 @@ _HOOKS: Final = {
 }
 
 
-def _permanent(writer: _Writer) -> dict[str, list[str]]:
+def _permanent(writer: _ServiceRuleWriter) -> dict[str, list[str]]:
     """Return the chains that do not depend on Services."""
     ip = writer.ip
     find = [

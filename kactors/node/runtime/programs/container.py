@@ -32,7 +32,7 @@ OnOutput = Callable[[bytes, bool], None]
 
 
 @attrs.define(eq=False)
-class Command:
+class ContainerCommand:
     """A process of a container with its descendants: the first one, or a further command.
 
     Attributes:
@@ -89,8 +89,8 @@ class ProgramContainer:
     on_end: Callable[[], None]
     on_node: dict[ContainerProcess, None]
     attached: dict[OnOutput, None] = attrs.field(factory=dict)
-    first: Command = attrs.field(init=False)
-    _commands: dict[Command, None] = attrs.field(factory=dict, init=False)
+    first: ContainerCommand = attrs.field(init=False)
+    _commands: dict[ContainerCommand, None] = attrs.field(factory=dict, init=False)
     _started_commands: int = attrs.field(default=0, init=False)
     _kill_reason: str = attrs.field(default="", init=False)
 
@@ -112,7 +112,7 @@ class ProgramContainer:
 
     def execute(
         self, words: Sequence[str], on_output: OnOutput, *, stdin: bool = False, tty: bool = False
-    ) -> Command:
+    ) -> ContainerCommand:
         """Start a further command, with the user and the variables of the container."""
         self._started_commands += 1
         words = [word.partition("\0")[0] for word in words]  # as far as C reads them
@@ -172,17 +172,17 @@ class ProgramContainer:
         launch: Launch,
         options: ContainerOptions,
         target: "ProgramContainer | None" = None,
-    ) -> Command:
+    ) -> ContainerCommand:
         process = ContainerProcess(self.host, self.stack, name, self.folder, options)
         settings = self.folder.settings(name, launch, target.folder if target else None)
         seed = self.host.random("container", self.status.pod_uid, name).below(1 << 62)
         process.start(self._started_commands, seed, [*settings, *process.container_settings()])
-        command = Command(process, launch, options.on_output)
+        command = ContainerCommand(process, launch, options.on_output)
         self._commands[command] = self.on_node[process] = None
         self.host.spawn(self._supervise, command, name=f"container {name}")
         return command
 
-    async def _run(self, command: Command) -> None:
+    async def _run(self, command: ContainerCommand) -> None:
         """Run a command until its own process has ended."""
         command.exit_code = await command.process.run(first_only=True)
         if command.process.out_of_memory:
@@ -190,7 +190,7 @@ class ProgramContainer:
         elif not command.process.started.is_set():
             self._explain_failure(command)
 
-    async def _supervise(self, command: Command) -> None:
+    async def _supervise(self, command: ContainerCommand) -> None:
         """Run a command with its descendants, and keep its tracer until its writes are safe."""
         try:
             with command.scope:
@@ -248,7 +248,7 @@ class ProgramContainer:
         self.first.ended.set()
         self.on_end()
 
-    def _explain_failure(self, command: Command) -> None:
+    def _explain_failure(self, command: ContainerCommand) -> None:
         """Describe a failed start as runc does, which looks for the file before it executes it."""
         error = self.folder.start_error(command.process.name) or OSError(errno.EIO, "no reason")
         launch, reason = command.launch, str(error.strerror).lower()

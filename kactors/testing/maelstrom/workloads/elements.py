@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from math import ceil, sqrt
 from typing import TYPE_CHECKING, Any, Final
 
-from kactors.testing.maelstrom.workloads.workload import Finding, History, Workload
+from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
     from kactors.testing.maelstrom.clients import Client
@@ -30,18 +30,18 @@ def _grid(nodes: Sequence[str]) -> Neighbours:
     }
 
 
-def _line(nodes: Sequence[str]) -> Neighbours:
+def _line_topology(nodes: Sequence[str]) -> Neighbours:
     return {
         name: [*nodes[max(0, number - 1) : number], *nodes[number + 1 : number + 2]]
         for number, name in enumerate(nodes)
     }
 
 
-def _total(nodes: Sequence[str]) -> Neighbours:
+def _total_topology(nodes: Sequence[str]) -> Neighbours:
     return {name: [other for other in nodes if other != name] for name in nodes}
 
 
-def _tree(branches: int) -> Callable[[Sequence[str]], Neighbours]:
+def _tree_topology(branches: int) -> Callable[[Sequence[str]], Neighbours]:
     def arrange(nodes: Sequence[str]) -> Neighbours:
         neighbours: Neighbours = {name: [] for name in nodes}
         for number, name in enumerate(nodes[1:], 1):
@@ -55,12 +55,12 @@ def _tree(branches: int) -> Callable[[Sequence[str]], Neighbours]:
 
 TOPOLOGIES: Final[Mapping[str, Callable[[Sequence[str]], Neighbours]]] = {
     "grid": _grid,
-    "line": _line,
-    "total": _total,
-    "tree": _tree(2),
-    "tree2": _tree(2),
-    "tree3": _tree(3),
-    "tree4": _tree(4),
+    "line": _line_topology,
+    "total": _total_topology,
+    "tree": _tree_topology(2),
+    "tree2": _tree_topology(2),
+    "tree3": _tree_topology(3),
+    "tree4": _tree_topology(4),
 }
 
 
@@ -96,7 +96,7 @@ class GrowOnlySet(Workload):
         """Return the last operation of a client, a read."""
         return [("read", None)]
 
-    def check(self, history: History) -> Finding:
+    def check(self, history: OperationHistory) -> Finding:
         """Return missing, duplicate and unexpected elements."""
         asked = {event.value for event in history.events if event.f == self.add}
         acknowledged = {event.value for event in history.ended(self.add)}
@@ -108,18 +108,21 @@ class GrowOnlySet(Workload):
             repeated = [element for element, count in seen.items() if count > 1]
             if made_up:
                 problems.setdefault(
-                    "made up", f"{_who(read)} read {_shown(made_up)}, which nobody has sent"
+                    "made up",
+                    f"{_process_text(read)} read {_join_first_few(made_up)}, which nobody has sent",
                 )
             if repeated:
                 problems.setdefault(
-                    "repeated", f"{_who(read)} read {_shown(repeated)} more than once"
+                    "repeated",
+                    f"{_process_text(read)} read {_join_first_few(repeated)} more than once",
                 )
         for read in final:
             missing = sorted(acknowledged.difference(map(_hashable, read.value)))
             if missing:
                 problems.setdefault(
                     "lost",
-                    f"lost: {_who(read)} did not read {_shown(missing)} after the recovery, though "
+                    f"lost: {_process_text(read)} did not read {_join_first_few(missing)} after "
+                    "the recovery, though "
                     "acknowledged",
                 )
         if not final:
@@ -150,10 +153,10 @@ def _hashable(value: Any) -> Any:
     return value if isinstance(value, str | int | float | None) else repr(value)
 
 
-def _who(event: Any) -> str:
+def _process_text(event: Any) -> str:
     return f"process {event.process}"
 
 
-def _shown(values: list[Any]) -> str:
+def _join_first_few(values: list[Any]) -> str:
     more = f" and {len(values) - _SHOWN_MAX} more" if len(values) > _SHOWN_MAX else ""
     return ", ".join(map(repr, values[:_SHOWN_MAX])) + more

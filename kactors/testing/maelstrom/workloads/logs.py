@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
-from kactors.testing.maelstrom.workloads.workload import Finding, History, Workload
+from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
     from kactors.testing.maelstrom.clients import Client
@@ -20,18 +20,18 @@ class Logs(Workload):
     _sent = 0
 
     @property
-    def _keys(self) -> list[str]:
+    def _log_keys(self) -> list[str]:
         return [str(number) for number in range(min(self.settings.key_count, 4))]
 
     def next(self) -> tuple[str, Any]:
         """Return an operation: send, poll, or assign logs."""
         drawn = self.chance.below(16)
         if drawn == 0:
-            keys = [key for key in self._keys if self.chance.chance(0.5)]
-            return "assign", keys or self._keys[:1]
+            keys = [key for key in self._log_keys if self.chance.chance(0.5)]
+            return "assign", keys or self._log_keys[:1]
         if drawn < 8:
             self._sent += 1
-            return "send", [self.chance.choice(self._keys), self._sent]
+            return "send", [self.chance.choice(self._log_keys), self._sent]
         return "poll", None
 
     async def invoke(self, client: Client, name: str, value: Any) -> Any:
@@ -42,20 +42,20 @@ class Logs(Workload):
                 answer = await client.call({"type": "send", "key": key, "msg": text}, offset=int)
                 return [key, answer["offset"], text]
             case "assign":
-                return await self._assign(client, value)
+                return await self._assign_logs(client, value)
             case "rewind":
                 client.offsets = dict.fromkeys(value, 0)
                 return value
             case _:
-                return await self._poll(client)
+                return await self._poll_and_commit(client)
 
-    async def _assign(self, client: Client, keys: list[str]) -> Any:
+    async def _assign_logs(self, client: Client, keys: list[str]) -> Any:
         request = {"type": "list_committed_offsets", "keys": keys}
         committed = (await client.call(request, offsets={str: int}))["offsets"]
         client.offsets = {key: client.offsets.get(key, committed.get(key) or 0) for key in keys}
         return keys
 
-    async def _poll(self, client: Client) -> Any:
+    async def _poll_and_commit(self, client: Client) -> Any:
         request = {"type": "poll", "offsets": client.offsets}
         answer = await client.call(request, msgs={str: [(int, object)]})
         messages = {key: pairs or [] for key, pairs in answer["msgs"].items()}
@@ -68,9 +68,9 @@ class Logs(Workload):
 
     def final(self) -> list[tuple[str, Any]]:
         """Return reads of all logs from the beginning."""
-        return [("rewind", self._keys), *[("poll", None)] * _LAST_POLLS]
+        return [("rewind", self._log_keys), *[("poll", None)] * _LAST_POLLS]
 
-    def check(self, history: History) -> Finding:
+    def check(self, history: OperationHistory) -> Finding:
         """Return lost, duplicate, skipped and reordered messages."""
         return _Logs(history).finding()
 
@@ -78,7 +78,7 @@ class Logs(Workload):
 class _Logs:
     """The known contents of all logs, and their errors."""
 
-    def __init__(self, history: History) -> None:
+    def __init__(self, history: OperationHistory) -> None:
         self._history = history
         self._at: defaultdict[str, dict[int, Any]] = defaultdict(dict)
         self._polled: defaultdict[str, set[int]] = defaultdict(set)
@@ -87,18 +87,18 @@ class _Logs:
     def finding(self) -> Finding:
         """Return the first problem of each kind."""
         for event in self._history.ended("send"):
-            self._place(*event.value)
+            self._record_message_at(*event.value)
         for event in self._history.ended("poll"):
             for key, pairs in event.value.items():
                 for offset, text in pairs:
-                    self._place(key, offset, text)
+                    self._record_message_at(key, offset, text)
                     self._polled[key].add(offset)
         self._check_order()
         self._check_lost()
         messages = sum(map(len, self._at.values()))
         return Finding(tuple(self._problems.values()), {"messages": messages})
 
-    def _place(self, key: str, offset: int, text: Any) -> None:
+    def _record_message_at(self, key: str, offset: int, text: Any) -> None:
         known = self._at[key].setdefault(offset, text)
         if known != text:
             self._problems.setdefault(

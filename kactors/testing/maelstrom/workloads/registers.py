@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kactors.checking.any_history import history_of
 from kactors.checking.events import invocations
 from kactors.checking.linearizability import Verdict, check
-from kactors.testing.maelstrom.workloads.workload import Finding, History, Workload
+from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
     from kactors.testing.maelstrom.clients import Client
@@ -48,7 +48,7 @@ class LinearizableStore(Workload):
             await client.call({"type": "cas", "key": key, "from": old, "to": new}, timeout)
         return value
 
-    def check(self, history: History) -> Finding:
+    def check(self, history: OperationHistory) -> Finding:
         """Return why the history is not linearizable."""
         operations = history_of("a test", list(invocations(history.events)), "register")
         outcome = check(operations.operations)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from kactors.checking.events import invocations, plain
-from kactors.testing.maelstrom.workloads.workload import Finding, History, Workload
+from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
     from kactors.testing.maelstrom.clients import Client
@@ -25,7 +25,7 @@ class Echo(Workload):
         del name
         return (await client.call({"type": "echo", "echo": value}, echo=object))["echo"]
 
-    def check(self, history: History) -> Finding:
+    def check(self, history: OperationHistory) -> Finding:
         """Return the first answer that differs from its request."""
         pairs = [
             invocation
@@ -54,7 +54,7 @@ class UniqueIds(Workload):
         del name, value
         return (await client.call({"type": "generate"}, id=object))["id"]
 
-    def check(self, history: History) -> Finding:
+    def check(self, history: OperationHistory) -> Finding:
         """Return the first duplicate identifier."""
         first: dict[Any, Any] = {}
         for event in history.ended("generate"):
@@ -87,7 +87,7 @@ class Counter(Workload):
         """Return a final read."""
         return [("read", None)]
 
-    def check(self, history: History) -> Finding:
+    def check(self, history: OperationHistory) -> Finding:
         """Return final reads that no subset of the unacknowledged additions can explain."""
         total = sum(event.value for event in history.ended("add"))
         possible = {total}

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from kactors.checking.events import invocations
 from kactors.checking.isolation import check_isolation, strongest_of
 from kactors.testing.maelstrom.messages import Shape
-from kactors.testing.maelstrom.workloads.workload import Finding, History, Workload
+from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
     from kactors.runtime import Random
@@ -31,9 +31,9 @@ class ListAppend(Workload):
     def next(self) -> tuple[str, Any]:
         """Return a transaction of reads and writes."""
         length = 1 + self.chance.below(self.settings.max_txn_length)
-        return "txn", [self._step() for _ in range(length)]
+        return "txn", [self._draw_micro_operation() for _ in range(length)]
 
-    def _step(self) -> list[Any]:
+    def _draw_micro_operation(self) -> list[Any]:
         index = self.chance.below(len(self._keys))
         key = self._keys[index]
         if self.chance.chance(0.5):
@@ -50,7 +50,7 @@ class ListAppend(Workload):
         step: Shape = {("r", object, self.read), (self.write, object, object)}
         return (await client.call({"type": "txn", "txn": value}, txn=[step]))["txn"]
 
-    def check(self, history: History) -> Finding:
+    def check(self, history: OperationHistory) -> Finding:
         """Return the anomalies that the selected consistency model forbids."""
         outcome = check_isolation(list(invocations(history.events)))
         wanted = strongest_of(self.settings.consistency_model.split(","))

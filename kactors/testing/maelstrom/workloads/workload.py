@@ -21,7 +21,7 @@ _LUCKLESS_MAX: Final = 60
 
 
 @attrs.frozen
-class History:
+class OperationHistory:
     """The operations of a run and their results.
 
     Attributes:
@@ -106,5 +106,5 @@ class Workload(ABC):
         return []
 
     @abstractmethod
-    def check(self, history: History) -> Finding:
+    def check(self, history: OperationHistory) -> Finding:
         """Check a history, and return the violations in it."""

@@ -100,7 +100,7 @@ def vote_of(vote: Any) -> int | None:
     return vote if isinstance(vote, int) and vote > 0 else None
 
 
-class Done:
+class ImmediateResult:
     """A result that can also be awaited by ``async`` methods."""
 
     def __await__(self) -> Iterator[None]:
@@ -169,7 +169,7 @@ class Disk:
     ) -> None:
         vars(self).update(_storage=storage, _power=power, _present=present)
 
-    def save(self, *state: Any, **named: Any) -> Done:
+    def save(self, *state: Any, **named: Any) -> ImmediateResult:
         """Save a state, replacing the previous one."""
         self._power()
         storage: ClassStorage = self._storage
@@ -183,7 +183,7 @@ class Disk:
             parts["log"] = list(parts["log"])
         storage.values.update(parts)
         storage.version += 1
-        return Done()
+        return ImmediateResult()
 
     write = store = persist = save
 
@@ -193,7 +193,7 @@ class Disk:
 
     read = restore = load
 
-    def put(self, key: str, value: Any) -> Done:
+    def put(self, key: str, value: Any) -> ImmediateResult:
         """Save one value under a name."""
         state = self.load()
         return self.save({**(state if isinstance(state, dict) else {}), key: value})

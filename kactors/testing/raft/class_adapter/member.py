@@ -18,7 +18,13 @@ from kactors.testing.raft.class_adapter.arguments import (
     takes_sender_first,
 )
 from kactors.testing.raft.class_adapter.clock import CLOCK, TimeSource
-from kactors.testing.raft.class_adapter.disk import ClassStorage, Disk, Done, LogReader, vote_of
+from kactors.testing.raft.class_adapter.disk import (
+    ClassStorage,
+    Disk,
+    ImmediateResult,
+    LogReader,
+    vote_of,
+)
 from kactors.testing.raft.class_adapter.handlers import Handlers
 from kactors.testing.raft.class_adapter.names import (
     ATTRIBUTES,
@@ -47,9 +53,9 @@ class _Sender:
     def __init__(self, keep: Callable[..., None]) -> None:
         self._keep = keep
 
-    def __call__(self, *message: Any) -> Done:
+    def __call__(self, *message: Any) -> ImmediateResult:
         self._keep(message)
-        return Done()
+        return ImmediateResult()
 
     send = send_message = send_to = __call__
 

@@ -13,7 +13,7 @@ from kactors.transport.streams.base import (
     ConnectionTimedOut,
     StreamError,
 )
-from kactors.transport.streams.sim.flow import Segment, SegmentFlow, What
+from kactors.transport.streams.sim.flow import Segment, SegmentFlow, SegmentKind
 from kactors.transport.streams.sim.ports import EVERY, LOCAL, Binding
 
 if TYPE_CHECKING:
@@ -123,14 +123,14 @@ class Endpoint:
     def connect(self) -> None:
         """Request the connection from the other side."""
         self.stack.endpoints[self] = None
-        self.flow.send(What.CONNECT)
+        self.flow.send(SegmentKind.CONNECT)
 
     def push(self, data: bytes | memoryview) -> int:
         """Send as much of ``data`` as the window permits; return how much that was."""
         size = min(len(data), self.room)
         view = memoryview(data)
         for begin in range(0, size, SEGMENT_BYTES):
-            self.flow.send(What.DATA, bytes(view[begin : min(begin + SEGMENT_BYTES, size)]))
+            self.flow.send(SegmentKind.DATA, bytes(view[begin : min(begin + SEGMENT_BYTES, size)]))
         self.room -= size
         return size
 
@@ -152,7 +152,7 @@ class Endpoint:
         self.unread -= len(data)
         self._read += len(data)
         if self._read >= WINDOW_BYTES // 2 and not self.ended and self.sending:
-            self.flow.send(What.WINDOW, credit=self._read)
+            self.flow.send(SegmentKind.WINDOW, credit=self._read)
             self._read = 0
         return data
 
@@ -160,7 +160,7 @@ class Endpoint:
         """End the sending direction; the peer reads the end of the stream."""
         if not self.sent_end and self.sending:
             self.sent_end = True
-            self.flow.send(What.END)
+            self.flow.send(SegmentKind.END)
 
     def close(self) -> None:
         """Close as Linux does: in order, or with a reset if there are unread bytes."""
@@ -193,7 +193,7 @@ class Endpoint:
         # A sender with a full window has nothing on its way that could draw a reset. Linux probes
         # such a window periodically; only a probe from now on can have an effect.
         if self.peer.sending and not self.peer.room:
-            self.peer.flow.send(What.PROBE)
+            self.peer.flow.send(SegmentKind.PROBE)
 
     def _remove_if_finished(self) -> None:
         if self.closed and self.ended and self.peer.ended:
@@ -204,24 +204,24 @@ class Endpoint:
     def take(self, segment: Segment) -> bool:
         """Receive the next segment of the other side; return whether there is room for it."""
         kind = segment.what
-        if kind is What.CONNECT:
+        if kind is SegmentKind.CONNECT:
             return self._on_connect(segment)
         match kind:
-            case What.DATA if self.closed:
+            case SegmentKind.DATA if self.closed:
                 self.abort(segment)
-            case What.DATA:
+            case SegmentKind.DATA:
                 self._received.append(segment.data)
                 self.unread += len(segment.data)
-            case What.WINDOW:
+            case SegmentKind.WINDOW:
                 self.room += segment.credit
-            case What.END:
+            case SegmentKind.END:
                 self.ended = True
                 self._remove_if_finished()
                 self.peer._remove_if_finished()
-            case What.ACCEPT:
+            case SegmentKind.ACCEPT:
                 self.opened = True
-                self.flow.send(What.CONFIRM)
-            case What.CONFIRM:
+                self.flow.send(SegmentKind.CONFIRM)
+            case SegmentKind.CONFIRM:
                 self.opened = True
                 self.stack.welcome(self)
         self.changed()
@@ -236,7 +236,7 @@ class Endpoint:
         if listener.full:
             return False
         self.stack.endpoints[self] = None
-        self.flow.send(What.ACCEPT)
+        self.flow.send(SegmentKind.ACCEPT)
         return True
 
     def on_reset(self) -> None:

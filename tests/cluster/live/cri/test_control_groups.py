@@ -12,7 +12,7 @@ from typing import Final
 import pytest
 
 from kactors.api.objects import Object
-from kactors.cluster.live.cri.control_groups import PodGroups, PodLimits, killed_for_memory
+from kactors.cluster.live.cri.control_groups import PodCgroups, PodLimits, killed_for_memory
 
 MEBI: Final = 1 << 20
 
@@ -70,7 +70,7 @@ def test_a_pod_has_upstreams_limits(
 def test_limits_are_written_for_both_versions_of_control_groups(tmp_path: Path) -> None:
     """The group of a pod that is gone is removed, unless something is in it."""
     limited = pod("100m/100Mi 200m/200Mi", [""], [])
-    first, second = (PodGroups("/nodes/n1", tmp_path / name) for name in ("v1", "v2"))
+    first, second = (PodCgroups("/nodes/n1", tmp_path / name) for name in ("v1", "v2"))
     for name in ("v1/cpu", "v1/memory", "v2"):
         (tmp_path / name).mkdir(parents=True)
     (tmp_path / "v2/cgroup.controllers").write_text("cpu memory")
