@@ -3,6 +3,7 @@
 import gc
 import os
 from collections.abc import Generator
+from multiprocessing import forkserver
 from typing import Any
 
 import pytest
@@ -10,7 +11,11 @@ from hypothesis import HealthCheck, settings
 
 # A busy machine is no failure. Examples are new each time: what one run misses the next may find.
 settings.register_profile(
-    "kactors", deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True
+    "kactors",
+    max_examples=40,
+    deadline=None,
+    suppress_health_check=[HealthCheck.too_slow],
+    print_blob=True,
 )
 # A few examples of each property: for `tox -e quick`.
 settings.register_profile("quick", settings.get_profile("kactors"), max_examples=10)
@@ -29,6 +34,17 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.enable()
 
 
+def pytest_configure() -> None:
+    """Let the workers of all hunts start from one process that has imported what they need.
+
+    Else the first hunt would decide what is imported, and workers of others would take seconds.
+    """
+    forkserver.set_forkserver_preload(
+        ["kactors.cli.shrinking", "kactors.testing.raft", "kactors.scenario.campaigns.planted_bugs"]
+    )
+    forkserver.set_forkserver_preload = lambda _names: None
+
+
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Skip tests with real containers on a machine that cannot run them.
 
@@ -43,6 +59,13 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
             check_tools()
         except LiveClusterError as problem:
             pytest.skip(str(problem))
+
+
+@pytest.fixture
+def young_garbage_only(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Spare benchmarks their full collections, which take a second each in a process of pytest."""
+    collect = gc.collect
+    monkeypatch.setattr(gc, "collect", lambda _generation=2: collect(1))
 
 
 @pytest.fixture

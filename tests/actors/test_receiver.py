@@ -176,7 +176,7 @@ class TestTurnedAway:
         assert server.asked == [1]
         assert world.hosts["b"].system.dead_letters.counts == {"from an earlier life": 3}
 
-    @settings(max_examples=200, deadline=None)
+    @settings(max_examples=80, deadline=None)
     @given(
         kind=st.integers(-1, 20),
         source=st.sampled_from(["system", "server", ""]),

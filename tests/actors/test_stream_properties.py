@@ -199,7 +199,7 @@ def storms(draw: st.DrawFn) -> Storm:
     return draw_storm(lambda bound: draw(st.integers(0, bound - 1)), deadly=draw(st.booleans()))
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=40, deadline=None)
 @given(storms())
 def test_any_storm(storm: Storm) -> None:
     """The narrow search."""

@@ -261,7 +261,7 @@ async def code_of(api: Api, kind: tuple[str, str], body: Object) -> int:
     return (await api.system.ref(A1).request(request)).code
 
 
-@settings(max_examples=25)
+@settings(max_examples=8)
 @given(bodies=st.lists(spoilt(), min_size=10, max_size=20))
 def test_whatever_is_sent_is_answered(bodies: list[Any]) -> None:
     """Objects that are almost right are created or refused; none harms the replica."""

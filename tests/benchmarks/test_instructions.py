@@ -1,6 +1,8 @@
 """The count of instructions."""
 
+import subprocess
 from pathlib import Path
+from typing import Any
 
 import pytest
 from click.testing import CliRunner
@@ -20,6 +22,13 @@ def test_the_start_is_not_counted(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     valgrind.write_text(VALGRIND)
     valgrind.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    run = subprocess.run
+
+    def with_usual_bytecode(*arguments: Any, env: dict[str, str], **options: Any) -> Any:
+        del env["PYTHONPYCACHEPREFIX"]  # or every module would be compiled again
+        return run(*arguments, env=env, **options)
+
+    monkeypatch.setattr(subprocess, "run", with_usual_bytecode)
 
     assert instructions.per_pod("algorithm", 10, 30) == 1000
 

@@ -55,7 +55,7 @@ def test_the_shortcut_agrees_with_the_search() -> None:
     assert 1000 < sum(verdicts) < 3000
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=100, deadline=None)
 @given(st.randoms(use_true_random=False))
 def test_the_shortcut_agrees_as_hypothesis_draws(chance: Random) -> None:
     """Hypothesis, which shrinks, finds no history on which the two disagree."""

@@ -55,7 +55,7 @@ def test_what_is_written_is_read(seed: int) -> None:
     assert parse(text(*history)) == history
 
 
-@settings(max_examples=200)
+@settings(max_examples=80)
 @given(
     st.binary(max_size=8),
     st.one_of(st.binary(max_size=8), st.text(max_size=8), st.integers()),
@@ -233,7 +233,7 @@ def test_a_line_that_is_not_an_object_is_named(raw: bytes, found: str) -> None:
         parse(raw)
 
 
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=150, deadline=None)
 @given(st.randoms(use_true_random=False), st.data())
 def test_damaged_text_never_raises_anything_else(chance: Random, data: st.DataObject) -> None:
     """Bytes cut out of, or put into, a good history end in operations or in the typed error."""

@@ -11,6 +11,8 @@ from kactors.bench.throughput import Throughput
 from kactors.cli.main import main
 from tests.bench.objects import written
 
+pytestmark = pytest.mark.usefixtures("young_garbage_only")
+
 CONFIG = """
 - name: A
   workloadTemplate:

@@ -3,12 +3,11 @@
 import json
 from pathlib import Path
 
+import pytest
 from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
-
-#: Found with the first seed, on small clusters: by an oracle, and by a goal.
-CHEAP = ("k8s#24597", "k8s#55587")
+from kactors.scenario.campaigns.planted_bugs import catching
 
 
 def call(*arguments: object) -> Result:
@@ -18,22 +17,25 @@ def call(*arguments: object) -> Result:
     )
 
 
-def test_planted_bugs_are_found_shrunk_and_replayed(tmp_path: Path) -> None:
-    """Each by whom the corpus names, with a file of at most five faults that shows it each time."""
-    out = tmp_path / "out.json"
-    only = [word for name in CHEAP for word in ("--only", name)]
+@pytest.mark.usefixtures("jobs_here")
+def test_a_planted_bug_is_found_shrunk_and_replayed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """By the goal that the corpus names, with a file of fewer faults that shows it each time."""
+    monkeypatch.setitem(catching.__kwdefaults__, "runs_max", 4)
+    out, kept = tmp_path / "out.json", tmp_path / "kept"
 
-    done = call(*only, "--seeds", "0:3", "--jobs", 2, "--json", out, "--replays", tmp_path / "kept")
+    done = call("--corpus", "tests.cli.fragile", "--seeds", "0:3", "--json", out, "--replays", kept)
 
     assert done.exit_code == 0, done.output
-    found = json.loads(out.read_text())
-    assert (found["caught"], found["of"]) == (len(CHEAP), len(CHEAP))
-    for bug in found["bugs"]:
-        assert bug["signature"].startswith(bug["breaks"])
-        assert 0 < bug["shrunk_faults"] <= min(5, bug["faults"])
-        assert (bug["replayed"], bug["holds_without"]) == (3, True)
-        assert bug["source"] in {file.read_text() for file in (tmp_path / "kept").iterdir()}
-    assert done.stdout.rstrip().endswith("2 of 2 bugs caught")
+    result = json.loads(out.read_text())
+    assert (result["caught"], result["of"]) == (1, 1)
+    (bug,) = result["bugs"]
+    assert bug["signature"].startswith(bug["breaks"])
+    assert (bug["faults"], bug["shrunk_faults"]) == (2, 1)
+    assert (bug["replayed"], bug["holds_without"]) == (3, True)
+    assert [bug["source"]] == [file.read_text() for file in kept.iterdir()]
+    assert done.stdout.rstrip().endswith("1 of 1 bugs caught")
 
 
 def test_a_bug_that_is_not_found_is_told(tmp_path: Path) -> None:

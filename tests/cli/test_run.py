@@ -205,15 +205,27 @@ def test_a_run_that_repeats_is_verified(folder: Path, monkeypatch: pytest.Monkey
 
 
 @pytest.mark.slow
+@pytest.mark.slow
 def test_a_run_that_depends_on_hashes_is_found_out(folder: Path) -> None:
+    program = folder / "shuffled.py"
+    program.write_text(
+        "import asyncio\n"
+        "async def main():\n"
+        "    _, writer = await asyncio.open_connection('kubernetes.default.svc', 6443)\n"
+        "    for word in {'alpha', 'beta', 'gamma', 'delta', 'epsilon'}:\n"
+        "        writer.write(word.encode())\n"
+        "        await asyncio.sleep(0.1)\n"
+        "asyncio.run(main())\n"
+    )
     (folder / "tiny.py").write_text(
-        LINES.replace('"web", 2', '("web", "api")[hash("x") % 2], 2').replace('Ready("web")',
-                                                                         'NodesReady()')
-        .replace("import At,", "import At, NodesReady,")
-    )  # fmt: skip
-    done = call("verify", folder / "tiny.py", "--json", "-")
+        "from kactors.scenario import Scenario, Topology\n"
+        "SCENARIO = Scenario(name='tiny', topology=Topology.of(masters=1, nodes=0), chaos_s=1)\n"
+    )
+    done = call("verify", folder / "tiny.py", "--program", f"python {program}", "--json", "-")
     assert done.exit_code == 1
-    assert "differ at event" in json.loads(done.stdout)["first_difference"]
+    difference = json.loads(done.stdout)["first_difference"]
+    assert "differ at event" in difference
+    assert "shuffled/tcp" in difference
     (saved,) = Path("replays").glob("tiny_0_not_repeatable.py")
     assert "differ at event" in saved.read_text()
 

@@ -29,6 +29,17 @@ def test_every_bug_can_be_planted(planted: Planted) -> None:
             pass
 
 
+@pytest.mark.parametrize("name", ["k8s#24597", "k8s#55587"])
+def test_a_scenario_shows_its_bug_and_holds_without_it(name: str) -> None:
+    """One by a goal, one by an oracle; ``kactors corpus`` hunts all."""
+    (planted,) = (planted for planted in PLANTED if planted.id == name)
+    scenario = load(planted.scenario).scenario
+
+    with planted.apply():
+        assert planted.is_shown_by(scenario.run())
+    assert scenario.run().violations == ()
+
+
 def test_every_oracle_has_a_bug_that_it_objects_to() -> None:
     """An oracle that objects to no known bug may as well be blind."""
     names = {SameEnd.name, *(oracle.name for oracle in ORACLES)}

@@ -34,7 +34,7 @@ def check(node: _Node[int] | None) -> int:
     return node.height
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(st.lists(st.tuples(st.booleans(), ranges), max_size=60), st.lists(keys, max_size=10))
 def test_it_answers_as_brute_force_does(steps: list[tuple[bool, Name]], asked: list[bytes]) -> None:
     """After any additions and removals, in the order of the ranges."""

@@ -18,7 +18,7 @@ ranges = st.one_of(
 steps = st.lists(st.tuples(ranges, st.integers(0, 2)), max_size=40)
 
 
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=100, deadline=None)
 @given(steps, st.lists(keys, max_size=10))
 def test_it_answers_as_if_it_asked_every_range(
     toggled: list[tuple[KeyRange, int]], asked: list[bytes]

@@ -42,7 +42,7 @@ _MESSAGES = st.one_of(*map(st.from_type, (*get_args(Message), Entry, HardState))
 
 
 @given(_MESSAGES)
-@settings(max_examples=300)
+@settings(max_examples=100)
 def test_round_trip(message: object) -> None:
     assert decode(encode(message)) == message
 

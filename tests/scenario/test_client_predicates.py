@@ -25,13 +25,19 @@ from tests.scenario.oracles.stage import Stage
 SECOND = 1_000_000_000
 
 
-@pytest.fixture
-def view() -> View:
-    """Give a view at ten seconds of true time, of a cluster that nobody uses."""
+@pytest.fixture(scope="module")
+def stage() -> Stage:
+    """Return a cluster that nobody uses, at ten seconds of true time."""
     stage = Stage(StoreAgreement)
     stage.cluster.world.simulation.run_for(10.0)
+    return stage
+
+
+@pytest.fixture
+def view(stage: Stage) -> View:
+    """Return a view without calls and operations."""
     clock = ScenarioClock(stage.cluster, stage.truth)
-    return View(stage.cluster, stage.truth, clock, ("m1",), {}, stage.scene.operations)
+    return View(stage.cluster, stage.truth, clock, ("m1",), {}, [])
 
 
 def calls(view: View, *outcomes: tuple[float, CallOutcome]) -> View:

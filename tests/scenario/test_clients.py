@@ -110,6 +110,4 @@ LOST = edited(
 def test_a_planted_bug_of_the_apiserver_is_objected_to(planted: object) -> None:
     assert callable(planted)
     with planted():
-        outcomes = [run(BUSY, seed)[0] for seed in range(2)]
-
-    assert SIGNATURE in {outcome.signature for outcome in outcomes}
+        assert SIGNATURE in (run(BUSY, seed)[0].signature for seed in range(2))

@@ -120,7 +120,8 @@ def test_what_cannot_be_perturbed_is_named() -> None:
 )
 def test_bugs_of_the_corpus_are_found(bug: str, component: str, pattern: str) -> None:
     planted = next(each for each in load_planted("tests.corpus") if each.id == bug)
-    scenario = load(shipped_scenarios()["lifecycle"]).scenario
+    lifecycle = load(shipped_scenarios()["lifecycle"]).scenario
+    scenario = attrs.evolve(lifecycle, topology=Topology.of(masters=1, nodes=3, dns_replicas=0))
 
     def is_found(seed: int) -> bool:
         shown = planted.is_shown_by

@@ -8,6 +8,7 @@ import pytest
 from kactors.api.objects import Object
 from kactors.client import Controller
 from kactors.evidence.delta_debugging import ddmin
+from kactors.scenario.campaigns import planted_bugs
 from kactors.scenario.campaigns.planted_bugs import Planted, catching
 from kactors.testing.mutants import Edit, edited
 
@@ -56,8 +57,11 @@ SCENARIO = """
 
 
 @pytest.mark.slow
-def test_a_bug_is_found_by_perturbing_its_component(tmp_path: Path) -> None:
-    """The controller trusts its cache after a restart; the replay file shows it each time."""
+def test_a_bug_is_found_by_perturbing_its_component(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The controller trusts its cache after a restart; the replay file shows it again."""
+    monkeypatch.setattr(planted_bugs, "REPLAYS", 1)  # `tests.cli.test_corpus` has all three
     file = tmp_path / "news.py"
     file.write_text(dedent(SCENARIO))
     planted = Planted(

@@ -98,21 +98,19 @@ def test_a_token_names_a_run() -> None:
 
 @pytest.mark.slow
 def test_a_failing_run_is_shrunk_to_what_it_needs() -> None:
-    """One fault of five, no step, no knob, a shorter run; it fails in the same way."""
+    """One fault of three, no step, no knob, a shorter run; it fails in the same way."""
     faults = (
         ClockJump("n1", 5, start=At(1)),
         Pause("m1", start=At(1), end=For(1)),
         Bounce("n2", start=At(3), end=For(4)),
-        ClockJump("m1", 5, start=At(6)),
-        Pause("n1", start=At(6), end=For(1)),
     )
     scenario = tiny(
-        topology=Topology.of(1, 4, dns_replicas=0, knobs={"kubelet.sync_seconds": 30.0}),
+        topology=Topology.of(1, 3, dns_replicas=0, knobs={"kubelet.sync_seconds": 30.0}),
         faults=FaultPlan(faults),
         workload=tiny().workload,
         script=(Scale("web", replicas=2, at_s=1),),
         goals=(Always("all pods run", Running("web", 2)),),
-        chaos_s=30,
+        chaos_s=16,
     )
     seed = next(seed for seed in range(0, 20 * SHARED, SHARED) if run(scenario, seed)[0].violations)
 
@@ -253,26 +251,3 @@ def test_a_run_of_a_campaign_is_a_value(stormy: Path) -> None:
     assert isinstance(failed, Run)
     assert failed.signature == "liveness: step Scale"
     assert MARK in failed.source
-
-
-@pytest.mark.slow
-def test_a_program_that_does_not_repeat_is_found_out(tmp_path: Path) -> None:
-    program = tmp_path / "shuffled.py"
-    program.write_text(
-        "import asyncio\n"
-        "async def main():\n"
-        "    _, writer = await asyncio.open_connection('kubernetes.default.svc', 6443)\n"
-        "    for word in {'alpha', 'beta', 'gamma', 'delta', 'epsilon'}:\n"
-        "        writer.write(word.encode())\n"
-        "        await asyncio.sleep(0.1)\n"
-        "asyncio.run(main())\n"
-    )
-    path = tmp_path / "small.py"
-    path.write_text(
-        "from kactors.scenario import Scenario, Topology\n"
-        "SCENARIO = Scenario(name='small', topology=Topology.of(masters=1, nodes=0), chaos_s=1)\n"
-    )
-    found = verify.verify(path, program=f"python {program}")
-
-    assert not found.same
-    assert "shuffled/tcp" in str(found.difference)

@@ -32,6 +32,7 @@ from kactors.scenario import (
     Topology,
     View,
     deployment,
+    pod_template,
     service,
 )
 from kactors.scenario.assertions.predicates import Predicate
@@ -152,10 +153,14 @@ def test_callers_are_judged_by_the_time_in_which_a_goal_is() -> None:
     assert again.at_s > 8, "the node was away until then"
 
 
+def crowded(replicas: int) -> dict[str, Any]:
+    """Return a Deployment of whose pods a node has room for two."""
+    container = {"name": "web", "image": "web:1", "resources": {"requests": {"cpu": "1900m"}}}
+    return deployment("web", replicas, template=pod_template("web", containers=[container]))
+
+
 def test_a_cluster_that_never_comes_up_is_told_so() -> None:
-    outcome = outcome_of(
-        workload=(deployment("web", 200),), come_up_s=20, budget="beyond", goals=()
-    )
+    outcome = outcome_of(workload=(crowded(3),), come_up_s=20, budget="beyond", goals=())
     assert outcome.signature == "liveness: never came up, deployments"
     assert "deployments/web" in outcome.violations[0].text
 
@@ -177,7 +182,8 @@ def test_the_namespace_of_an_object_that_cannot_have_one_is_ignored() -> None:
 
 def test_a_cluster_must_settle_in_time() -> None:
     fields: dict[str, Any] = {
-        "script": (Scale("web", replicas=200, at_s=1),), "converge_s": 15, "goals": (),
+        "workload": (crowded(2),), "script": (Scale("web", replicas=3, at_s=1),),
+        "converge_s": 15, "goals": (),
     }  # fmt: skip
     outcome = outcome_of(**fields)
     assert outcome.signature == "liveness: did not settle, deployments"
@@ -328,9 +334,9 @@ def test_work_is_given_to_a_cluster_whose_nodes_are_there() -> None:
     """So it is spread over all of them; with this seed two nodes are ready before the others."""
     scenario = tiny(
         topology=Topology.of(masters=3, nodes=6),
-        workload=(deployment("web", 36), service("web")),
+        workload=(deployment("web", 12), service("web")),
         faults=FaultPlan(),
-        goals=(Always("spread", NoMoreThan(9, "web")),),
+        goals=(Always("spread", NoMoreThan(3, "web")),),
         chaos_s=2,
     )
 

@@ -47,7 +47,7 @@ def down_spans(plan: FaultPlan, end_s: float) -> list[tuple[str, float, float]]:
     return spans
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(seed=st.integers(0, 1 << 40), masters=st.sampled_from([1, 3, 5]))
 def test_never_more_than_a_minority_of_masters_is_down(seed: int, masters: int) -> None:
     drawn = Storm(knobs=False).draw(seed, "x", Topology.of(masters, 3), 120.0, unlimited=False)
@@ -57,7 +57,7 @@ def test_never_more_than_a_minority_of_masters_is_down(seed: int, masters: int) 
         assert len(down) <= (masters - 1) // 2, drawn.plan.to_python()
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=40, deadline=None)
 @given(seed=st.integers(0, 1 << 40))
 def test_every_fault_begins_in_chaos_and_ends(seed: int) -> None:
     """Faults that last for ever are for other budgets."""

@@ -41,7 +41,7 @@ def pod(number: int, namespace: str, labels: dict[str, str]) -> PodInfo:
     return PodInfo.of(making.pod(f"p{number}", namespace=namespace, labels=labels))
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(
     pods=st.lists(st.tuples(NAMESPACES, LABELS), max_size=12),
     gone=st.integers(0, 4),

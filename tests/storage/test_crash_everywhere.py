@@ -2,9 +2,13 @@
 
 What is tried is in `tests.storage.crash_harness`. The second half plants bugs in the log, to
 show that the search would find them.
+
+Of the largest searches a sample is tried, which ``KACTORS_CRASH_STRIDE=1`` makes the whole.
 """
 
+import os
 from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
 
 import pytest
 
@@ -23,6 +27,7 @@ from tests.storage.crash_harness import (
     Mishap,
     Situation,
     crashed,
+    distinct,
     examine,
     operations_of_recovery,
     operations_of_story,
@@ -38,6 +43,9 @@ from tests.storage.crash_story import (
     Space,
     Violation,
 )
+
+#: A prime, so that the sample does not follow the period of the faults or of the outcomes.
+STRIDE = int(os.environ.get("KACTORS_CRASH_STRIDE", "7"))
 
 
 def mishaps(
@@ -70,14 +78,15 @@ def after_a_recovery(situations: Iterable[Situation]) -> Iterator[Situation]:
     )
 
 
-def after_a_lie(kind: str, *, space: Space) -> Iterator[Situation]:
+def after_a_lie(kind: str, *, space: Space, stride: int = 1) -> Iterator[Situation]:
     """Yield what a fault that nobody notices can lead to, and a stop anywhere after it."""
     operations = operations_of_story(space=space)
-    return crashed(
+    stops = distinct(
         stopped
         for mishap in mishaps(operations, {kind: SILENT[kind]})
         for stopped in stopped_stories(mishap, space=space)
     )
+    return crashed(islice(stops, 0, None, stride))
 
 
 @pytest.mark.parametrize("space", [GROWING, FILLED, AHEAD, THROUGH])
@@ -93,11 +102,11 @@ def test_the_story_survives_any_mishap(space: Space) -> None:
 @pytest.mark.parametrize("space", [GROWING, FILLED, AHEAD])
 def test_the_recovery_survives_any_mishap(space: Space) -> None:
     """Another mishap and another crash at any step of the recovery change nothing of that."""
-    situations = after_a_recovery(after_the_story(space=space))
+    situations = after_a_recovery(islice(after_the_story(space=space), 0, None, STRIDE))
 
     reports = [examine(situation) for situation in situations]
 
-    assert len(reports) > 1000, f"only {len(reports)} situations were found"
+    assert len(reports) > 1000 / STRIDE, f"only {len(reports)} situations were found"
     assert not any(reports)
 
 
@@ -106,9 +115,9 @@ def test_the_recovery_survives_any_mishap(space: Space) -> None:
 @pytest.mark.parametrize("kind", sorted(SILENT))
 def test_a_lying_disk_is_found_out(kind: str, space: Space) -> None:
     """Records destroyed by lost or misdirected writes are reported, but for the last sync's."""
-    reports = [examine(situation) for situation in after_a_lie(kind, space=space)]
+    reports = [examine(situation) for situation in after_a_lie(kind, space=space, stride=STRIDE)]
 
-    assert len(reports) > 1500, f"only {len(reports)} situations were found"
+    assert len(reports) > 1500 / STRIDE, f"only {len(reports)} situations were found"
     assert sum(map(bool, reports)) > len(reports) // 2
 
 

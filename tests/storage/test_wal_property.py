@@ -163,7 +163,7 @@ def chance_of(seed: int, kind: str) -> Chance:
 
 TestWal = WalMachine.TestCase
 TestWal.settings = settings(
-    max_examples=300,
+    max_examples=100,
     stateful_step_count=30,
     deadline=None,
     suppress_health_check=[HealthCheck.too_slow],

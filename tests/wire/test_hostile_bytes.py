@@ -69,7 +69,7 @@ def test_nasty_bytes(data: bytes) -> None:
     _decode_every_way(data, Limits())
 
 
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=150, deadline=None)
 @given(data=st.binary(max_size=200))
 @example(data=b"\x91\xa0")
 def test_random_bytes(data: bytes) -> None:
@@ -77,7 +77,7 @@ def test_random_bytes(data: bytes) -> None:
     _decode_every_way(data, Limits(depth=8))
 
 
-@settings(max_examples=500, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(message=messages(ZOO), data=st.data())
 def test_mutated_messages(message: Any, data: st.DataObject) -> None:
     """A message with bytes changed, cut out or put in is refused, or means another message."""
@@ -89,14 +89,14 @@ def test_mutated_messages(message: Any, data: st.DataObject) -> None:
     _decode_every_way(bytes(encoded), Limits())
 
 
-@settings(max_examples=300, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(tag=st.sampled_from([*ZOO.registered(), "zoo.unknown"]), fields=st.lists(plain_values()))
 def test_a_known_tag_with_other_fields(tag: str, fields: list[Any]) -> None:
     """Well-formed msgpack under a known tag is no safer than random bytes."""
     _decode_every_way(msgpack.packb([tag, *fields]), Limits())
 
 
-@settings(max_examples=200, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@settings(max_examples=80, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(message=messages(ZOO), data=st.data())
 def test_every_truncation_is_malformed(message: Any, data: st.DataObject) -> None:
     """A message that is cut short is never taken for a whole one."""

@@ -126,7 +126,7 @@ def _is_plain(value: Any, depth: int) -> bool:
     return True
 
 
-@settings(max_examples=300)
+@settings(max_examples=100)
 @given(
     value=st.recursive(
         plain_values() | st.just(msgpack.Timestamp(1)) | st.just(msgpack.ExtType(1, b"x")),

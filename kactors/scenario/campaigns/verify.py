@@ -1,9 +1,8 @@
 """Verifies that a run is reproducible, in other interpreters and with separate decoding.
 
-``python -m kactors.scenario.campaigns.verify`` reads a request as a line of JSON from standard
-input, and writes a `Fingerprint` as JSON to standard output. It is killed when its input ends.
-Another interpreter is necessary because strings have other hashes there, which reveals runs that
-depend on them.
+Each interpreter reads a request as a line of JSON from standard input, and writes a `Fingerprint`
+as JSON to standard output. It is killed when its input ends. Another interpreter is necessary
+because strings have other hashes there, which reveals runs that depend on them.
 """
 
 import json
@@ -22,6 +21,18 @@ from kactors.evidence.forked_process import end_with_parent, leave_signals_to_pa
 from kactors.scenario.errors import BrokenFile, ScenarioError
 from kactors.scenario.loader import load, located
 from kactors.scenario.runner.run import Options, run
+
+#: Not ``-m``: garbage collection and generated code would double the time of the imports and exit.
+_PROGRAM: Final = """
+import gc
+gc.disable()
+from kactors.wire.compiled_code import keep_compiled
+keep_compiled("verified-run")
+from kactors.scenario.campaigns.verify import _answer_request
+gc.freeze()
+gc.enable()
+_answer_request()
+"""
 
 
 @attrs.frozen(kw_only=True)
@@ -80,8 +91,8 @@ def fingerprints(
     """
     children, inputs = [], []
     for way in ways:
-        child = subprocess.Popen(
-            [sys.executable, "-m", "kactors.scenario.campaigns.verify"],
+        child = subprocess.Popen(  # noqa: S603 - no text of a user is in it
+            [sys.executable, "-c", _PROGRAM],
             env={**os.environ, "PYTHONHASHSEED": str(way.hash_seed)},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -242,7 +253,7 @@ def _unrepeated_difference(window: tuple[int, int]) -> Difference:
     return Difference(window[0], text, remedy, (), ())
 
 
-if __name__ == "__main__":
+def _answer_request() -> None:
     leave_signals_to_parent()
     asked = json.loads(sys.stdin.readline())
     end_with_parent(sys.stdin.fileno())

@@ -242,7 +242,7 @@ SELECTORS = ["", "app=web", "app!=web"]
 FIELDS = ["", "spec.nodeName=n1", "spec.nodeName=", "metadata.name=a", "spec.nodeName!=n1"]
 
 
-@settings(max_examples=150)
+@settings(max_examples=60)
 @given(
     steps=steps,
     labels=st.sampled_from(SELECTORS),

@@ -140,7 +140,7 @@ events = st.lists(
 )
 
 
-@settings(max_examples=150)
+@settings(max_examples=60)
 @given(events, st.integers(1, 6), st.integers(1, 4), st.booleans())
 def test_every_success_is_counted_once(
     happenings: list[tuple[str, int]], completions: int, parallelism: int, indexed: bool

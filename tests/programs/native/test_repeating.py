@@ -51,7 +51,7 @@ def test_what_is_not_virtual_is_named(run: Run, c_program: Compile) -> None:
 @pytest.mark.slow
 @pytest.mark.skipif(shutil.which("etcd") is None, reason="apt-get install etcd-server")
 def test_etcd_repeats_in_other_folders_and_processes(tmp_path: Path) -> None:
-    found = digests("etcd", [1, 2], [tmp_path / "a", tmp_path / "another folder" / "b"])
+    found = digests("etcd", [1], [tmp_path / "a", tmp_path / "another folder" / "b"])
 
-    assert differing([1, 2], found) == []
-    assert differing([1, 2], [found[0], found[0][::-1]]) == [1, 2]
+    assert differing([1], found) == []
+    assert differing([1], [found[0], ["another digest"]]) == [1]

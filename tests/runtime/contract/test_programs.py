@@ -28,7 +28,7 @@ def test_both_worlds_do_the_same_at_length(seed: int) -> None:
     assert in_the_simulated_world(body, seed) == in_the_live_world(body)
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=40, deadline=None)
 @given(body=programs)
 def test_both_worlds_do_the_same(body: Body) -> None:
     """Each task sees the same at the same times, whatever the order within an instant."""

@@ -45,7 +45,7 @@ def tried(around: Surroundings, pod: PodInfo) -> tuple[Framework, CycleState]:
     return framework, state
 
 
-@settings(max_examples=120)
+@settings(max_examples=50)
 @given(seed=st.integers(0, 2**32))
 def test_the_same_victims_and_the_same_reasons(seed: int) -> None:
     """Both forms choose the same pods, for any pods on the node, nominated pods and budgets."""

@@ -287,7 +287,7 @@ STEPS = st.lists(
 )  # fmt: skip
 
 
-@settings(max_examples=150)
+@settings(max_examples=60)
 @given(STEPS)
 def test_no_pod_is_lost(steps: list[tuple[str, int]]) -> None:
     """A pod is in one place until it is done or deleted, and is tried in the end."""

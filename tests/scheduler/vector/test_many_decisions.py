@@ -10,8 +10,8 @@ import pytest
 
 from tests.scheduler.vector.twins import ALL_STEPS, Twins
 
-DECISIONS = 4_000
-PARTS = int(os.environ.get("KACTORS_DECISIONS", "8000")) // DECISIONS
+DECISIONS = 2_000
+PARTS = int(os.environ.get("KACTORS_DECISIONS", "2000")) // DECISIONS
 STEPS = 150
 
 

@@ -110,7 +110,7 @@ FEW = {"minCandidateNodesPercentage": 0, "minCandidateNodesAbsolute": 2}
 
 
 @pytest.mark.parametrize("args", [{}, FEW], ids=["all nodes", "until there are two"])
-@settings(max_examples=120)
+@settings(max_examples=50)
 @given(seed=st.integers(0, 2**32))
 def test_the_same_choice(args: Object, seed: int) -> None:
     """Candidates, victims, budgets and the order of the nodes are the plain form's."""

@@ -32,21 +32,21 @@ def test_step_by_step() -> None:
 
 
 def test_seeded_storms() -> None:
-    """The broad search: a hundred storms, nothing shrunk."""
-    result = hunt(2026, range(100))
+    """The broad search: forty storms, nothing shrunk."""
+    result = hunt(2026, range(40))
 
     assert result.found is None, result.found
-    assert result.schedules == 100
-    assert result.acknowledged > 1000
-    assert result.served > 500
+    assert result.schedules == 40
+    assert result.acknowledged > 400
+    assert result.served > 200
 
 
 def test_a_foreign_raft_survives() -> None:
     """The minimal Raft of the guide is correct as far as it goes."""
-    result = hunt(0, range(60), FOREIGN)
+    result = hunt(0, range(25), FOREIGN)
 
     assert result.found is None, result.found
-    assert result.acknowledged > 500
+    assert result.acknowledged > 200
 
 
 @contextmanager

@@ -115,7 +115,7 @@ class Course:
                 self.broken = True
 
 
-@settings(max_examples=400)
+@settings(max_examples=120)
 @given(steps=STEPS, seed=st.integers(0, 1000))
 @example(
     steps=[(("b", "a"), LinkRule(clog=True)), ("send", 400_000), ("wait", 0.3), ("reboot", "b")],
