@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 EventT = TypeVar("EventT")
 
 GRANT_BYTES: Final = KEPT_BYTES_MAX // 4
-"""A reader that has consumed so many bytes grants new credit, however few events they held."""
+"""Bytes that a reader consumes before it grants new credit, however few events they held."""
 
 # Looked up once: a member of an enumeration costs more than all else in a line.
 _EVENT, _HEARTBEAT = Kind.STREAM_EVENT, Kind.STREAM_HEARTBEAT

@@ -54,10 +54,10 @@ class Restart(Enum):
     """The conditions under which an actor is restarted."""
 
     PERMANENT = "permanent"
-    """After every end, also when it has stopped by itself."""
+    """Restart after every end, even a regular stop."""
 
     TRANSIENT = "transient"
-    """After a failure, not after it has stopped by itself."""
+    """Restart after a failure, but not after a regular stop."""
 
     TEMPORARY = "temporary"
     """Never; its failure is noted and goes no further."""

@@ -45,7 +45,7 @@ AnswerT = TypeVar("AnswerT")
 EventT = TypeVar("EventT")
 
 DRAIN_SECONDS: Final = 1.0
-"""Seconds that what was sent last may take to leave when a system is stopped."""
+"""Seconds for sending queued messages when a system stops."""
 
 
 class System:

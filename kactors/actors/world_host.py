@@ -151,7 +151,7 @@ class WorldHost:
 
 
 PROGRAM_POLICY: Final = RestartPolicy(intensity=1_000_000, backoff_max=10.0)
-"""Of actors that run programs: they are started again, however often they fail."""
+"""The policy of actors that run programs: they are restarted however often they fail."""
 
 
 class ProgramActor(Actor):

@@ -47,7 +47,7 @@ _MONTHS: Final = (
     "dec",
 )
 _DAYS: Final = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
-#: Of durations, in seconds, and the digits of a number of 64 bits.
+#: The longest duration in seconds, and the number of digits of a 64-bit integer.
 _LONGEST: Final = 2.0**63 / 1e9
 _DIGITS_MAX: Final = 19
 _HORIZON: Final = timedelta(days=5 * 366)

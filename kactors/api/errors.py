@@ -26,7 +26,7 @@ from kactors.api.go_text import printed
 from kactors.api.objects import Object
 from kactors.errors import KactorsError
 
-#: No more characters of the causes of a failure are shown: a request may have any number.
+#: Maximum characters of causes in an error message: a request may have any number.
 _SHOWN_MAX = 1 << 20
 
 

@@ -15,11 +15,11 @@ from kactors.api.errors import MalformedSelector
 from kactors.api.objects import Object
 
 _OPERATOR = re.compile("!=|==?")
-#: Longer selectors are rare, and would fill the memory if thousands of them were remembered.
+#: Maximum length of a cached selector: thousands of longer ones would fill the memory.
 _REMEMBERED_MAX = 4096
 
 Getter = Callable[[Object], str]
-"""Reads one field of an object as text; what is missing is empty."""
+"""Reads one field of an object as text; a missing field is empty."""
 
 
 @attrs.frozen
@@ -46,7 +46,7 @@ class FieldSelector:
     """A field selector: comparisons that must all be true."""
 
     terms: tuple[FieldTerm, ...] = ()
-    #: For each field the values that it must have, of which there may be but one, and may not have.
+    #: For each field, its required values (more than one cannot match) and its forbidden ones.
     _fields: tuple[tuple[str, frozenset[str], frozenset[str]], ...] = attrs.field(
         init=False, eq=False, repr=False
     )

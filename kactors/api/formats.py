@@ -30,7 +30,7 @@ from kactors.errors import KactorsError
 _REMEMBERED_CHARACTERS: Final = 256
 
 
-#: What RE2 says of malformed patterns, and what Go says.
+#: RE2's messages for malformed patterns, with Go's equivalents.
 _MESSAGES: Final[Mapping[str, str]] = {
     "missing ]": "missing closing ]",
     "missing )": "missing closing )",
@@ -284,7 +284,7 @@ def _is_duration(text: str) -> bool:
     return True
 
 
-#: By their names without dashes.
+#: The checks of formats, by name without dashes.
 FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
     "bsonobjectid": _pattern_predicate("^[0-9a-fA-F]{24}$"),
     "byte": _pattern_predicate(

@@ -234,7 +234,7 @@ _SIGNS = {"=": "=", "==": "==", "!=": "!=", "gt": ">", "lt": "<"}
 _MANY = 64
 
 
-#: Longer selectors are rare, and would fill the memory if thousands of them were remembered.
+#: Maximum length of a cached selector: thousands of longer ones would fill the memory.
 _REMEMBERED_MAX = 4096
 
 

@@ -44,11 +44,11 @@ _ANSWER_SECONDS: Final = 60.0
 _CHECK_SECONDS: Final = 5.0
 #: Between two checks of servers that do not answer, and of those that do.
 _PAUSES: Final = (2.0, 30.0)
-#: Who reads the documents of the servers.
+#: The user who reads the documents of aggregated servers.
 _AGGREGATOR: Final = User("system:aggregator")
 #: The headers of a document that its reader has to know.
 _DOCUMENT: Final = (b"etag", b"vary", b"cache-control", b"expires", b"location")
-#: What may go wrong with a server.
+#: The errors that a call to an aggregated server may raise.
 _TROUBLE: Final = (KactorsError, OSError, ValueError)
 
 

@@ -18,7 +18,7 @@ from kactors.apiserver.storage import Storage, Stored, key_of, name_in, prefix_o
 from kactors.apiserver.webhook_client import ResolveService
 from kactors.runtime import Random
 
-#: How long a read may wait for the cache to come up to a revision; upstream's ``blockTimeout``.
+#: Maximum wait of a read for the cache to reach a revision; upstream's ``blockTimeout``.
 FRESH_SECONDS = 3.0
 
 

@@ -16,7 +16,7 @@ from kactors.apiserver.filters import Handlers
 from kactors.apiserver.flow_control.flow_control import RequestAttributes
 from kactors.apiserver.messages import CachedRead
 
-#: The answer to what an `ApiRequest` is needed for.
+#: The response to a read that needs a full `ApiRequest`.
 NOT_AT_ONCE = ApiResponse(0)
 
 

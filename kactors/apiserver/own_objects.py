@@ -118,7 +118,7 @@ class KubernetesService:
             await self._store.update(write, change)
 
 
-#: What is kept as it should be; of the Service, that it is there.
+#: The fields that are reconciled; the Service only has to exist.
 _KEPT: Final = ("subsets", "endpoints", "ports")
 
 

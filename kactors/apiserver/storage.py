@@ -260,7 +260,7 @@ def stored(kv: KeyValue) -> Stored:
     return Stored(kv.key, kv.value, kv.mod_revision, kv.lease)
 
 
-#: What a call of `EtcdClient` may raise.
+#: The errors that a call of `EtcdClient` may raise.
 ETCD_ERRORS: Final = (ClusterUnavailable, OutcomeUnknown, EtcdError)
 
 

@@ -51,7 +51,7 @@ from kactors.scheduler.schedule_one import SchedulingAttempt
 
 #: Unschedulable pods are flushed every five minutes; pods still pending after two stay so.
 _PATIENCE_NS: Final = 700_000_000_000
-#: Attempts between two looks at the clock and at what happens beside.
+#: Attempts between two checks of the clock and of background operations.
 _TURN: Final = 64
 #: Pods with which the plain form is measured; more would take longer than the rest.
 _BASELINE_PODS: Final = 20

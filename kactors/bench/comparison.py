@@ -15,9 +15,9 @@ from typing import Final
 
 import attrs
 
-#: Differences that chance makes less often than this are believed.
+#: The significance level for a difference.
 _BELIEVED: Final = 0.05
-#: With so many rounds on each side, a difference can be told from noise.
+#: Rounds on each side that are needed to distinguish a difference from noise.
 ROUNDS_ENOUGH: Final = 4
 
 

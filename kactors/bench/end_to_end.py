@@ -54,9 +54,9 @@ from kactors.client.rest import Client
 from kactors.runtime import current_time_ns, move_on_after, open_nursery, sleep, sleep_forever
 from kactors.scheduler.config import SchedulerConfig
 
-#: Upstream creates pods with so many.
+#: The number of workers with which upstream creates pods.
 _WORKERS: Final = 30
-#: Upstream waits so long for pods to be scheduled.
+#: Upstream's timeout for pods to be scheduled, in seconds.
 _PATIENCE: Final = 600.0
 _BASELINE_PUTS: Final = 2000
 _BASELINE_BYTES: Final = 900

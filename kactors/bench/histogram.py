@@ -8,7 +8,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Final
 
-#: Those that perfdash shows.
+#: The percentiles that perfdash shows.
 PERCENTILES: Final = (50, 90, 95, 99)
 #: Upstream's smallest bucket for an attempt is a millisecond, in which twenty of ours have room.
 _BOUNDS: Final = tuple(1e-6 * 2**power for power in range(30))

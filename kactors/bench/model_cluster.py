@@ -22,7 +22,7 @@ from kactors.scheduler.core import SchedulerCore
 
 Key = tuple[str, str]
 
-#: What an update leaves as it is, whatever the object says.
+#: The metadata that an update cannot change.
 _OF_SERVER: Final = frozenset(
     {"creationTimestamp", "deletionTimestamp", "generation", "resourceVersion", "uid"}
 )

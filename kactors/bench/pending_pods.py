@@ -105,7 +105,7 @@ class PendingPods:
         ]
 
 
-#: How many pods are counted between two words about the progress.
+#: Pods between two progress reports.
 _EVERY = 50
 
 

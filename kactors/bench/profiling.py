@@ -18,7 +18,7 @@ _METHODS: Final = {
     "score": ("score", "normalize_scores"), "reserve": ("reserve", "unreserve"),
     "permit": ("permit",), "preBind": ("pre_bind",), "bind": ("bind",), "postBind": ("post_bind",),
 }  # fmt: skip
-#: Steps of the vector form, with what they stand for.
+#: The steps of the vector form, with their names in reports.
 _STEPS: Final = {
     "refresh": "all nodes at once: changes of nodes and pods",
     "signature": "all nodes at once: room, taints, affinity, scores",

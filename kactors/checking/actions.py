@@ -10,7 +10,7 @@ from typing import TypeAlias
 import attrs
 
 Key: TypeAlias = str | bytes
-#: What a key can hold; ``None`` stands for a key that is absent.
+#: The value of a key; ``None`` stands for a missing key.
 Value: TypeAlias = str | int | bytes
 
 
@@ -91,7 +91,7 @@ class Txn:
         return f"txn if {conditions} then {success} else {failure}"
 
 
-#: What may stand in a branch of a transaction.
+#: The actions allowed in a branch of a transaction.
 Simple: TypeAlias = Put | Get | Delete
 Action: TypeAlias = Put | Get | Delete | Cas | Txn
 

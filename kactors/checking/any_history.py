@@ -25,7 +25,7 @@ from kactors.checking.model import action_of
 from kactors.checking.object_models import OBJECT_MODELS, Call
 from kactors.checking.operation import Operation
 
-#: The fields by which lines of JSON are told apart.
+#: The fields that distinguish the JSON formats.
 _FIELDS: Final = {
     "operations, one on each line": ("client", "op", "key", "value", "call", "return", "result"),
     "events, one on each line": ("process", "type", "f", "value", "time", "index"),

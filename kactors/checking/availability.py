@@ -6,7 +6,7 @@ from typing import Any, Final
 import attrs
 
 _MOST_CLIENTS: Final = 3
-#: How many problems of a service are told.
+#: Maximum problems reported for a service.
 _PROBLEMS_MAX: Final = 3
 
 

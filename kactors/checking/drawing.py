@@ -16,7 +16,7 @@ from kactors.checking.layout import LANE, Bar, Layout, lay_out
 from kactors.checking.linearizability import Check, Failure, Verdict
 from kactors.checking.transactions import Anomaly
 
-#: Of a longer prefix the operations that end last are drawn, and the last ones in order listed.
+#: Maximum operations drawn (those that end last), and maximum listed.
 MOST_DRAWN = 160
 MOST_LISTED = 40
 _BAR = LANE - 12

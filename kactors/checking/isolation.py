@@ -33,7 +33,7 @@ LEVEL_OF: Final[Mapping[str, str]] = {
 }
 """Names of consistency models that Elle knows, and the levels that decide about them."""
 
-#: From how many transactions of a knot the shortest way round is looked for.
+#: Maximum transactions of a component from which the shortest cycle is searched.
 _STARTS_MAX: Final = 200
 _Edges = Mapping[Any, Iterable[Any]]
 

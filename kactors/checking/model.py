@@ -38,7 +38,7 @@ class Refused(enum.Enum):
     REFUSED = "refused"
 
 
-#: What `Model.step` returns where an operation is impossible.
+#: The result of `Model.step` for an impossible operation.
 REFUSED: Final = Refused.REFUSED
 Impossible: TypeAlias = Literal[Refused.REFUSED]
 

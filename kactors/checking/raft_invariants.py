@@ -98,7 +98,7 @@ class RaftObserver:
         self.highest = 0
         self._seen: dict[int, _Seen] = {}
         self._disks: dict[int, DurableState] = {}
-        #: Disks that were wiped: what they held counted while they held it.
+        #: Wiped disks, whose entries counted towards quorums while they existed.
         self._graves: dict[int, list[DurableState]] = {}
         self._durable: dict[int, tuple[int, int | None, int]] = {}
         #: ``{(index, term): (term before, payload)}`` of every entry in any log ever.

@@ -88,7 +88,7 @@ class Specification:
         self._members: dict[str, SpecMember] = {}
         #: The terms of the entries that were committed.
         self._decided: list[int] = []
-        #: What was sent: its entries, and what its sender had written by then.
+        #: Sent messages: their entries, and what the sender had written by then.
         self._messages: dict[Key, tuple[tuple[SpecEntry, ...], int]] = {}
 
     def step(self, event: Fields) -> None:

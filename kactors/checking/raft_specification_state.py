@@ -10,7 +10,7 @@ CANDIDATE: Final = "StateCandidate"
 LEADER: Final = "StateLeader"
 NOBODY: Final = "0"
 Key = tuple[Hashable, ...]
-"""The fields by which a message is told from others."""
+"""The fields that identify a message."""
 
 
 class Refused(Exception):

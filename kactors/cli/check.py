@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 #: The exit status for each verdict; 2 is left to wrong usage and unreadable histories.
 EXIT_STATUS = {Verdict.LINEARIZABLE: 0, Verdict.NOT_LINEARIZABLE: 1, Verdict.UNKNOWN: 3}
-#: The search ends by itself when the time is over; other work is interrupted so much later.
+#: Delay before other work is interrupted; the search itself stops at the time limit.
 _GRACE_S: Final = 0.5
 
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from kactors.scenario.comparison import Comparison
     from kactors.scenario.runner.run_environment import RunEnvironment
 
-#: How many objects with the same difference are named, and how much of a value is shown.
+#: Maximum objects named for one difference, and maximum characters of a value.
 _NAMED: Final = 3
 _LONG: Final = 200
 

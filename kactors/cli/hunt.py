@@ -33,9 +33,9 @@ if TYPE_CHECKING:
 
 #: Seeds of a hunt that ends with its time limit.
 _SEEDS_OF_A_TIME_LIMIT = 10_000
-#: What workers import once for all of them.
+#: The modules that are imported once for all workers.
 _PRELOAD: Final = ("kactors.cli.shrinking",)
-#: A short hunt misses most probes: so many are named.
+#: Maximum missed probes that are named; a short hunt misses most.
 _PROBES_SHOWN = 5
 
 

@@ -36,11 +36,11 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
-#: With a time limit it, and not the number of schedules, ends a hunt.
+#: The number of schedules if a time limit ends the hunt.
 _UNLIMITED: Final = 1_000_000
-#: At least so many groups of runs for each core.
+#: Minimum groups of runs for each core.
 _GROUPS_EACH: Final = 4
-#: What is said of a run whose worker has died, the first and the second time.
+#: The messages for a run whose worker has died, the first and the second time.
 _DEATHS: Final = ("and is run once more", "again: this run is missing")
 
 _GIVEN: Final = ("jobs", "resume", "json_file", "junit", "report")

@@ -18,7 +18,7 @@ from kactors.cli.scenarios import ScenarioFile, broken_files_end
 if TYPE_CHECKING:
     from kactors.scenario.reference import ReferenceEntry
 
-#: Those of `kactors.scenario.reference`, which is loaded when the command runs.
+#: A copy of the topics of `kactors.scenario.reference`, which is imported late.
 TOPICS: Final = (
     "goals", "steps", "faults", "times", "workloads", "behaviours", "clients", "clusters", "knobs",
     "oracles", "words",

@@ -25,7 +25,7 @@ CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
 #: Certificates for clients are called so, with a number: each running client needs its own.
 CLIENT_PREFIX: Final = "client-"
-#: How members are written on the command line.
+#: The format of members on the command line.
 ENDPOINTS: Final = "NAME=ADDRESS:PORT,..."
 
 _DURATION: Final = re.compile(r"(\d+(?:\.\d+)?)(s|m|h|d)")

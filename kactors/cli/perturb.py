@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 __all__ = ["PATTERNS", "as_json", "perturb"]
 
-#: Those of `kactors.scenario.perturbation`, which is loaded when the command runs.
+#: A copy of the patterns of `kactors.scenario.perturbation`, which is imported late.
 PATTERNS: Final = ("crash", "stale", "unseen", "reordered", "late", "slow", "conflict", "leaders")
 _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload")
 

@@ -14,7 +14,7 @@ from kactors.cli.scenarios import images_option
 if TYPE_CHECKING:
     from kactors.play.opening import Opening
 
-#: What `kactors play` runs when it is given no command.
+#: The default command of `kactors play`.
 _START: Final = "start"
 
 

@@ -24,7 +24,7 @@ from kactors.cluster.live.events import (
 )
 from kactors.cluster.live.settings import NODES_PROCESS
 
-#: What events are called in JSON.
+#: The names of events in JSON.
 EVENT_NAMES = {
     ProcessStarted: "started",
     ProcessEnded: "ended",

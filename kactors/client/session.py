@@ -79,7 +79,7 @@ _AT_FAULT: Final = (ActorFailedError, AnswerTooLargeError, MessageTooLargeError)
 UNKNOWN_CODES: Final = (502, 504)
 _PAUSE_FIRST: Final = 0.05
 _PAUSE_LONGEST: Final = 1.0
-#: Of a read that is answered without asking the store.
+#: The query of a read that is served from the cache.
 _BY_HEART: Final = {"resourceVersion": "0"}
 
 

@@ -32,7 +32,7 @@ DNS_IP: Final = "10.96.0.10"
 _DNS_PLACE: Final = 10
 
 
-#: From which a cloud controller manager gives each node its range; below the Services'.
+#: The range from which a cloud controller manager allocates pod CIDRs; below the Services'.
 PODS_CIDR: Final = "10.0.0.0/10"
 _PODS: Final = {IPV4: PODS_CIDR, IPV6: "fd00:10::/48"}
 _SERVICES: Final = {IPV4: SERVICE_CIDR, IPV6: "fd00:10:96::/112"}

@@ -45,13 +45,13 @@ if TYPE_CHECKING:
 #: Below ``/var`` a program never sees the machine's own files.
 _FOLDER: Final = "/var/run/kubernetes"
 _USERS: Final = {CONTROLLER_MANAGER: KUBE_CONTROLLER_MANAGER, SCHEDULER: KUBE_SCHEDULER}
-#: Of the fronts, at the loopback address.
+#: The loopback ports of the HTTP front ends.
 _PORTS: Final = {CONTROLLER_MANAGER: 6444, SCHEDULER: 6445}
 _RESTART_SECONDS: Final = 1.0
-#: After so many ends, or so much virtual time, a program that has never led is another one.
+#: Exits, and virtual seconds, after which a program that has never led counts as the wrong one.
 _ENDS_MAX: Final = 3
 _LEADS_SECONDS: Final = 90.0
-#: What drives simulated volumes; other clusters have it from the vendors of their storage.
+#: The controllers of simulated volumes, which stand in for a storage driver.
 _VOLUME_CONTROLLERS: Final = "simulated-volume-controllers"
 
 

@@ -14,7 +14,7 @@ COREDNS_NAME: Final = "coredns"
 _NAMESPACE: Final = "kube-system"
 _IMAGE: Final = f"{COREDNS}:v1.12.1"
 _LABELS: Final = {"k8s-app": "kube-dns"}
-#: A simulated server answers for five seconds after it was told to stop, as the Corefile says.
+#: A simulated server keeps answering for five seconds after SIGTERM, as in the Corefile.
 _LAMEDUCK: Final = {"behaviour.kactors.dev/stop-seconds": "5"}
 _COREFILE: Final = """.:53 {
     errors

@@ -69,7 +69,7 @@ SERVICE_NAMES: Final = (
     f"{APISERVERS}.cluster.local",
 )
 SERVICE_PORT: Final = 443
-#: What a pod's environment says of them.
+#: The environment variables with the apiservers' address in a pod.
 IN_CLUSTER: Final = {
     "KUBERNETES_SERVICE_HOST": APISERVERS,
     "KUBERNETES_SERVICE_PORT": str(SERVICE_PORT),
@@ -96,7 +96,7 @@ def serve_http(world: World, blueprint: Blueprint) -> None:
         names.add(name, *masters)
 
 
-#: Where pods find the identity of their service account.
+#: The directory of the service account's files in pods.
 _ACCOUNT: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 

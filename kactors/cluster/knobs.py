@@ -134,7 +134,7 @@ KNOBS: Final[Mapping[str, Knob]] = {
     name: Knob(name, extremes) for name, extremes in _EXTREMES.items()
 }
 
-#: What stands before the first dot of a knob's name.
+#: The prefixes of knob names.
 COMPONENTS: Final = tuple(_CONFIGS)
 
 

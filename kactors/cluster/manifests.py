@@ -283,7 +283,7 @@ _RETRY_SECONDS: Final = 1.0
 _START_SECONDS: Final = 3.0
 
 
-#: Nodes that start together with the masters get so much time until they take pods.
+#: Maximum wait for nodes that start with the masters to accept pods.
 _NODES_SECONDS: Final = 10
 _NODES_LOOKED_AT: Final = 100
 

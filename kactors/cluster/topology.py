@@ -14,13 +14,13 @@ import attrs
 from kactors.cluster.errors import InvalidTopology
 from kactors.node.capacity import DEFAULT_CAPACITY
 
-#: etcd's own advice, and what a quorum can bear.
+#: The maximum that etcd recommends.
 ETCD_MEMBERS_MAX: Final = 7
-#: Of addresses, as `kactors.api.service_addresses` has them.
+#: The IP families, as in `kactors.api.service_addresses`.
 FAMILIES: Final = ("IPv4", "IPv6")
 #: Components that a control plane can do without, where the API alone is wanted.
 OPTIONAL: Final = ("kube-controller-manager", "kube-scheduler")
-#: As many ranges of 256 pod addresses as there are in 10.0.0.0/8, but for those of Services.
+#: The number of /24 pod ranges in 10.0.0.0/8, without those of Services.
 NODES_MAX: Final = 50_000
 
 

@@ -40,9 +40,9 @@ _POD: Final = "pod:"
 """The prefix of pods' keys in the queue, whose other keys are those of budgets."""
 
 Scale = tuple[str, int]
-"""The uid of what controls a pod, and how many it should have."""
+"""The uid of a pod's controller, and its desired replicas."""
 ScaleOf = Callable[[Object], Scale | str]
-"""Returns the scale of what controls a pod, or why it is not known."""
+"""Returns the scale of a pod's controller, or why it is unknown."""
 
 
 @attrs.frozen

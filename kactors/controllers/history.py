@@ -31,7 +31,7 @@ REVISIONS: Final = GroupVersionResource("apps", "v1", "controllerrevisions")
 HASH_LABEL: Final = "controller-revision-hash"
 
 
-#: Of revisions of StatefulSets; those of DaemonSets have the label of their pods.
+#: The label of StatefulSet revisions; those of DaemonSets use the label of their pods.
 _REVISION_HASH_LABEL: Final = "controller.kubernetes.io/hash"
 
 

@@ -112,7 +112,7 @@ def _format_counts(counts: Mapping[str, int], text: str) -> str:
 
 
 KUBERNETES: Final = "kubernetes"
-"""The finalizer that stands for everything in a namespace."""
+"""The finalizer for the contents of a namespace."""
 
 
 GRACE_SECONDS: Final = 5.0

@@ -32,7 +32,7 @@ from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.pods import SECOND
 
 RESYNC_SECONDS: Final = 300.0
-"""After how long everything is counted anew; source: ``ResourceQuotaSyncPeriod``."""
+"""The period of full recounts; source: ``ResourceQuotaSyncPeriod``."""
 
 BEHIND_SECONDS: Final = 1.0
 MOST_DOUBTS: Final = 5

@@ -4,7 +4,7 @@ from typing import Final
 
 from kactors.errors import KactorsError
 
-#: What to do with a member whose disk cannot be trusted.
+#: The remedy for a member whose disk cannot be trusted.
 REPLACE_MEMBER: Final = (
     "remove this member from the cluster, empty its disk, and add it as a new one (a copy of "
     "another member's directory, or an older one of its own, must not take the place of this one: "

@@ -62,7 +62,7 @@ def prefix_end(prefix: bytes) -> bytes:
 _PAGE: Final = 4096
 
 
-#: How often a read of the present begins anew because its revision was compacted meanwhile.
+#: Attempts of a read whose revision is compacted meanwhile.
 _TRIES: Final = 3
 
 

@@ -7,7 +7,7 @@ from io import StringIO
 from pathlib import Path
 from typing import Final
 
-#: Below these a name stands for an open file, a device or a pipe, which cannot be replaced.
+#: Directories of open files, devices and pipes, which cannot be replaced atomically.
 _DEVICES: Final = ("/dev", "/proc")
 
 

@@ -25,7 +25,7 @@ KUBELET_PORT: Final = 10250
 _IMAGES_MAX: Final = 50
 #: Volumes are attached by the controller, not by the kubelet.
 _ATTACHED_BY_CONTROLLER: Final = {"volumes.kubernetes.io/controller-managed-attach-detach": "true"}
-#: What pods may need that not every kubelet has; schedulers look for it.
+#: The optional features that this kubelet declares, for schedulers.
 _FEATURES: Final = ("RestartAllContainersOnContainerExits",)
 
 

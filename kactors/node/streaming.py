@@ -31,7 +31,7 @@ _ENDED_MAX: Final = 1000
 _PIECE: Final = 256 * 1024
 #: Bytes that may wait for a command to read them.
 _WAITING_MAX: Final = 1 << 20
-#: How often a log that is followed is looked at for the end of its container.
+#: The period at which a followed log is checked for the end of its container.
 _LOOK_SECONDS: Final = 1.0
 
 

@@ -27,7 +27,7 @@ from kactors.transport.envelope import Address
 from kactors.transport.http.messages import Response
 from kactors.transport.http.server import Exchange, HttpLimits
 
-#: Where the apiservers serve clients from outside; programs of the scenario use the usual port.
+#: The apiservers' port for external clients; programs of the scenario use the usual port.
 PLAYED_PORT: Final = 6444
 
 #: Clients live in real time, so how long they take in virtual time means nothing.

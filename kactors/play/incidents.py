@@ -27,9 +27,9 @@ if TYPE_CHECKING:
 
 _NODES: Final = tuple(f"n{number}" for number in range(1, 7))
 _BREAKS_S: Final = 5.0
-#: How long calls must be served until an incident counts as mended.
+#: Time for which calls must be served until an incident counts as repaired.
 _HELD_S: Final = 10.0
-#: How long an incident has lasted when people are told of it.
+#: The age of an incident when the player is alerted.
 AHEAD_S: Final = 45.0
 
 

@@ -33,7 +33,7 @@ from kactors.scenario.why.records import Records
 from kactors.transport.endpoint import split_endpoint
 from kactors.transport.streams import network_of
 
-#: What is followed: enough for the map, the lists, and the scheduler's answers.
+#: The watched resources: enough for the map, the lists, and the scheduler's answers.
 _FOLLOWED: Final = (
     "nodes", "pods", "events", "deployments", "replicasets", "statefulsets", "daemonsets", "jobs",
     "services", "configmaps", "persistentvolumes", "persistentvolumeclaims", "storageclasses",

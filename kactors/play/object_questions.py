@@ -17,7 +17,7 @@ from kactors.scenario.why.records import Records
 from kactors.whatif.cluster import DumpedCluster
 from kactors.whatif.dump import Dump
 
-#: How many rows an answer has at most.
+#: Maximum rows in an answer.
 LISTED_MAX: Final = 200
 
 

@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from kactors.play.incidents import Incident
 
 _COME_UP_S: Final = 900.0
-#: Of files that hold a dump, not a scenario.
+#: The suffixes of dumps, as opposed to scenarios.
 _DUMPS: Final = (".yaml", ".yml", ".json", ".gz")
-#: When the pods of a dump are created, and their owners: each needs what came before.
+#: The times at which a dump's pods are created, and their owners; each needs the earlier objects.
 _PODS_S, _OWNERS_S = 2.0, 3.0
 _STORM_S: Final = 600.0
 #: Nodes that call the Service of a plain cluster; thousands of calls a second would slow it down.

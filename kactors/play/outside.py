@@ -16,7 +16,7 @@ from kactors.runtime import Waiter, current_host, open_nursery, waiter
 from kactors.transport.http.messages import Request
 from kactors.transport.streams import ByteStream, StreamError, network_of
 
-#: A connection in another protocol than HTTP may answer for so long after the client's bytes.
+#: Time after the client's last bytes in which a non-HTTP connection is expected to reply.
 _REPLY_NS: Final = 300_000_000
 
 Answered = Callable[[Request, int], None]

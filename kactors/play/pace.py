@@ -20,7 +20,7 @@ import attrs
 IDLE: Final = 0.0
 #: Steps in which a stopped or idle cluster answers.
 _ANSWER_NS: Final = 1_000_000
-#: How long a client must have been silent to count as waiting, in real seconds.
+#: Real seconds of silence after which a client counts as waiting.
 _QUIET_S: Final = 0.05
 _DEBT_S: Final = 0.25
 _NS: Final = 1e9

@@ -88,7 +88,7 @@ def _describe_payload(payload: bytes) -> str:
 
 _LOOK_NS: Final = NANOSECONDS
 _FOREVER_NS: Final = 1 << 62
-#: Of how many pods the report says what became of them.
+#: Maximum pods that the report explains.
 _PODS_MAX: Final = 50
 
 

@@ -27,15 +27,15 @@ from kactors.scenario.script.steps import (
 )
 from kactors.transport.http.messages import Request
 
-#: So many requests are kept for lists; writes are all kept.
+#: Maximum requests kept for lists; all writes are kept.
 _KEPT: Final = 500
 _WRITES: Final = frozenset({"POST", "PUT", "PATCH", "DELETE"})
 #: Questions in the form of a POST, which change nothing.
 _QUESTIONS: Final = ("accessreviews", "rulesreviews", "tokenreviews", "selfsubjectreviews")
-#: Signs of life of operators, which nobody wants to repeat.
+#: The resources of operators' heartbeats, which a saved scenario does not repeat.
 _QUIET: Final = ("leases", "events")
 _APPLY: Final = "application/apply-patch+yaml"
-#: What the apiserver writes into objects: no part of what was wanted.
+#: The metadata that the apiserver sets, which is not part of a manifest.
 _WRITTEN: Final = ("creationTimestamp", "generation", "managedFields", "resourceVersion", "uid")
 
 

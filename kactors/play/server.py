@@ -36,7 +36,7 @@ from kactors.transport.streams import ByteStream, Listener, StreamError, network
 _READ: Final = 65_536
 _LINE_MAX: Final = 1 << 20
 _MODE: Final = 0o600
-#: A client that does not read is disconnected after so many pieces.
+#: Maximum unread pieces before a client is disconnected.
 _UNREAD_MAX: Final = 20_000
 
 

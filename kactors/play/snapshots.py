@@ -21,7 +21,7 @@ from kactors.runtime.clock import NANOSECONDS
 _READ: Final = 1 << 18
 #: Clients may have seen later revisions than those that were reported last.
 _REVISIONS_AHEAD: Final = 100_000
-#: How long the simulation may take to leave its first copy, and a woken snapshot another.
+#: Timeout for the simulation, or a resumed snapshot, to fork its first copy.
 _COPY_MAX_S: Final = 30.0
 
 

@@ -19,11 +19,11 @@ from kactors.programs.errors import NotSimulated
 
 _LOOK_SECONDS: Final = 0.25
 _LOOKS: Final = 20
-"""So often in a row the program has to be found asleep: it takes five seconds."""
+"""Consecutive checks that must find the program asleep; together they take five seconds."""
 
 _SIGNAL: Final = signal.SIGURG
 _ORIGINALS: Final[dict[str, Any]] = {"kill": signal.pthread_kill, "open": os.open}
-"""In a dict, where the patches do not find them."""
+"""Stored in a dict, where the patches do not find them."""
 
 
 class _Watch:

@@ -48,7 +48,7 @@ _OWN: Final = tuple(
 )
 
 HIDDEN: Final = ("uvloop",)
-"""Modules with event loops that know nothing of virtual time; programs get stand-ins."""
+"""Modules whose event loops ignore virtual time; programs get replacements."""
 
 _ABSENT: Final = object()
 

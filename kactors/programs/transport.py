@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from kactors.transport.streams.sim.endpoint import Endpoint
 
 READ_BYTES: Final = 262_144
-"""As much as asyncio reads at one time."""
+"""The size of asyncio's reads."""
 
 HIGH_WATER: Final = 65_536
 

@@ -39,7 +39,7 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.storms.program_faults import Writer
 from kactors.scenario.storms.program_steps import ProgramSteps
 
-#: For so long nothing must be pending until a cluster has settled.
+#: Time without pending activity after which a cluster has settled.
 _QUIET_S: Final = 3.0
 #: kopf and others repeat what has failed after a minute, and may do so several times.
 _TIMEOUT_S: Final = 600.0

@@ -96,7 +96,7 @@ class Running:
     replay: Replay
     with_report: bool
     cluster: Cluster | None = None
-    #: Of an example of hypothesis, which has run in a copy of its own.
+    #: The facts of a hypothesis example, which has run in a copy of its own.
     facts: Facts | None = None
     aim: Aim = attrs.field(factory=Aim)
 

@@ -18,7 +18,7 @@ from kactors.scenario.storms.program_faults import Writer, program_faults
 from kactors.scenario.storms.program_steps import ProgramStep
 from kactors.scenario.storms.storm import Storm
 
-#: So many seeds at most are aimed.
+#: Maximum seeds with aimed faults.
 _AIMED: Final = 16
 
 Place = tuple[int, int]

@@ -25,7 +25,7 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 
 #: Callbacks of timers that end the wait of a task.
 _WAITS: Final = ("_set_result_unless_cancelled", "_release_waiter", "_on_timeout")
-#: Where a task pauses; one that waits elsewhere waits for a connection, which a timer guards.
+#: The functions in which a task sleeps; elsewhere it waits for a connection, guarded by a timer.
 _PAUSES: Final = tuple(
     f"asyncio/{name}.py" for name in ("locks", "queues", "tasks", "timeouts", "events", "futures")
 )

@@ -87,7 +87,7 @@ class RaftLog:
         self._snapshot_handed = False
         self.change_indexes: deque[int] = deque()
         self._writes: deque[Write] = deque()
-        #: (last index, bytes) of what is being applied.
+        #: (last index, bytes) of each batch that is being applied.
         self._applying: deque[tuple[int, int]] = deque()
         self._applying_bytes = 0
         self._max_applying_bytes = max_applying_bytes

@@ -11,7 +11,7 @@ from typing import TypeAlias
 from kactors.raft.configuration import ConfChange, Configuration
 from kactors.wire import message
 
-#: What an entry costs on the wire beyond its data, roughly; used by byte limits.
+#: Approximate size of an entry on the wire beyond its data; used by byte limits.
 ENTRY_OVERHEAD_BYTES = 16
 
 

@@ -72,7 +72,7 @@ _BECAME: Final = {
     Role.CANDIDATE: "BecomeCandidate",
     Role.LEADER: "BecomeLeader",
 }
-#: Message type -> (upstream's name of it, what the specification sends or receives).
+#: Message type -> (upstream's name, the specification's message).
 _TRACED: Final[dict[type[Message], tuple[str, str]]] = {
     RequestVote: ("MsgVote", "RequestVoteRequest"),
     RequestVoteReply: ("MsgVoteResp", "RequestVoteResponse"),

@@ -14,7 +14,7 @@ from typing import Any, Final, cast
 #: The size of the first block of a `BlockStream`, and of the later ones.
 _FIRST_BLOCK: Final = 16
 _BLOCK: Final = 64
-#: From this draw on a small stream keeps its generator.
+#: The number of draws after which a small stream keeps its generator.
 _KEPT_AFTER: Final = 16
 #: A stream with more draws than this keeps its generator.
 _FEW: Final = 1024

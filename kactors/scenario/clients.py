@@ -28,7 +28,7 @@ _NAMESPACE: Final = "default"
 HISTORIES: Final = "history-"
 """The ConfigMaps of these clients have names that begin so."""
 
-#: Of ten operations so many are reads, and so many writes whatever is there.
+#: Reads, and unconditional writes, among ten operations.
 _READS: Final = 5
 _PUTS: Final = 3
 
@@ -167,7 +167,7 @@ class _Client:
         self._chance = chance
         self._operations = operations
         self._count = 0
-        #: What it read last of each key: value and resource version.
+        #: The last read of each key: value and resource version.
         self._read: dict[str, tuple[str | None, str]] = {}
 
     async def act(self, key: str) -> None:

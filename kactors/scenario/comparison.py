@@ -27,7 +27,7 @@ from kactors.scenario.why.objects import thing
 
 #: Signs of life, and messages, which are compared by their reasons.
 _LEFT_OUT: Final = ("events", "leases")
-#: Fields that chance, time or made-up names decide, wherever they are.
+#: Fields that depend on randomness, time or generated names, at any depth.
 _MASKED: Final = (
     "addresses",
     "batch.kubernetes.io/controller-uid",
@@ -79,11 +79,11 @@ _MASKED_ENDS: Final = ("At", "Time", "Timestamp", "-at", "-time")
 _MADE_UP: Final = re.compile(
     "(?<=kube-api-access-)[a-z0-9]{5}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 )
-#: What names the items of a list.
+#: The fields that identify the items of a list.
 _KEYS: Final = ("type", "name", "key", "containerPort", "port")
-#: Never replaced: what they report depends on where pods and leaders are.
+#: Components that are never replaced: their events depend on where pods and leaders are.
 _IN_BOTH: Final = ("kubelet", "kube-proxy", "simulated-volume-controllers")
-#: Report on pods what has happened to their nodes. Which pods a node has is chance.
+#: Components whose pod events depend on the pod's node, which is random.
 _OF_NODES: Final = ("attachdetach-controller", "node-controller", "taint-eviction-controller")
 
 
@@ -154,7 +154,7 @@ class EndObserver(Oracle):
         super().__init__(scene)
         self._warnings = warnings
         self.end: End | None = None
-        #: What stands for each object that there ever was, by uid.
+        #: The label under which each object is compared, by uid.
         self._places: dict[str, str] = {}
         #: The same by kind and name, as some Events have no uid.
         self._named: dict[str, str] = {}

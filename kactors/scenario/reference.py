@@ -192,7 +192,7 @@ def _knob_entry(knob: Knob) -> ReferenceEntry:
     return ReferenceEntry(knob.name, f"{component}: {text}", (value,), example)
 
 
-#: Topic -> its title in the manual, and what returns its entries.
+#: Topic -> its title in the manual, and the function that returns its entries.
 TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[ReferenceEntry, ...]]]]] = {
     "goals": (
         "Goals: what must hold",
@@ -272,7 +272,7 @@ def phrase(parameter: Parameter) -> str:
     return f"{parameter.name}{unit}: {parameter.text}{default}"
 
 
-#: Defaults that say nothing: none, or what is needed for the meaning to be optional.
+#: Defaults that are not shown, because they only mark a parameter as optional.
 _SILENT: Final = (None, "", "None", "''", "False", "()")
 
 

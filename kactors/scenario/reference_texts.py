@@ -193,7 +193,7 @@ EXAMPLES: Final[Mapping[str, str]] = {
     "service": "service('web', type='NodePort')",
     "stateful_set": "stateful_set('db', 3)",
 }
-#: Values for examples, where the default says nothing.
+#: Values for examples, where the default is not instructive.
 BEHAVIOURS: Final[Mapping[str, Any]] = {
     "pull-seconds": 10, "pull-failure": 0.2, "ready-seconds": 5, "run-seconds": 60, "exit-code": 1,
     "term-exit-code": 1, "hang-seconds": 30, "liveness-failure": 0.1, "readiness-failure": 0.1,

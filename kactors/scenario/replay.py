@@ -18,7 +18,7 @@ from kactors.scenario.build import build_id
 from kactors.scenario.loader import LoadedScenario, modules_beside
 from kactors.scenario.scenario import Scenario
 
-#: What begins the end of a replay file.
+#: The marker that begins the last section of a replay file.
 MARK: Final = "# -- as it was run "
 
 

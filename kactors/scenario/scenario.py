@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 __all__ = ["ROLES", "Budget", "Core", "Scenario"]
 
 Budget = Literal["recoverable", "beyond"]
-"""True if faults stay within what the design promises to survive, or may go beyond it."""
+"""Faults stay within what the design promises to survive, or may go beyond it."""
 
 Core = Literal["everything", "random"]
 """The hosts that are healed in the end: all, or a core that is drawn from the seed."""

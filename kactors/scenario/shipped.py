@@ -16,7 +16,7 @@ from typing import Final
 import kactors
 from kactors.scenario.errors import BrokenFile
 
-#: Where an installation keeps them, below its own root.
+#: The folder of the built-in scenarios, relative to the installation's root.
 _DATA: Final = "share/kactors/scenarios/"
 
 

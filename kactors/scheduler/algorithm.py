@@ -29,7 +29,7 @@ from kactors.scheduler.plugins.default_preemption import DefaultPreemption
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.record import record
 
-#: With fewer nodes than these, every node is looked at.
+#: In clusters with fewer nodes, every node is checked.
 MIN_FEASIBLE_NODES: Final = 100
 
 

@@ -49,7 +49,7 @@ class Cache:
             use it, by uid.
     """
 
-    #: With more changes than these, they are forgotten.
+    #: Maximum length of the list of changes, which is cleared beyond it.
     CHANGES_MAX: Final = 20_000
     #: Without effect: pods are found by an index. Programs may still read it.
     SCANS_MAX: Final = 8

@@ -67,7 +67,7 @@ class ClusterView:
             "VolumeAttachment",
         }
     )
-    #: With more changes than these, they are forgotten.
+    #: Maximum length of the list of changes, which is cleared beyond it.
     CHANGES_MAX: ClassVar[int] = 50_000
 
     def __init__(self) -> None:

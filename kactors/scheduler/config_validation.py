@@ -31,7 +31,7 @@ from kactors.scheduler.errors import ConfigurationError
 
 
 Check = Callable[[str, Any], Iterator[str]]
-"""From a path and the value there to what is wrong with it; null is as good as nothing."""
+"""Yields the errors of the value at a path; null counts as missing."""
 
 
 def _type_check(words: str, holds: Callable[[Any], bool]) -> Check:

@@ -29,7 +29,7 @@ from kactors.scheduler.effects import (
 from kactors.scheduler.errors import VolumesNotBound
 from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed, ExtenderRequest
 
-#: A binding of unknown outcome is written so often without a pause; each try has its timeout.
+#: Attempts without a pause for a binding of unknown outcome; each has its own timeout.
 _TRIES_AT_ONCE: Final = 3
 _PAUSE_SECONDS: Final = 1.0
 

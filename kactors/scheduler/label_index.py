@@ -16,7 +16,7 @@ Pair = tuple[str, str]
 #: A namespace, perhaps with a label.
 Key = tuple[str, ...]
 
-#: Operators of requirements that only pods with one of the values meet.
+#: The operators of requirements that only match pods with one of the values.
 _EXACT: Final = frozenset({"in", "=", "=="})
 
 
@@ -83,7 +83,7 @@ def _index_keys(pod: PodInfo) -> Iterator[Key]:
 class SelectorIndex(Generic[T]):
     """An index of items with selectors, by the labels that these require."""
 
-    #: Up to so many are not worth being looked up.
+    #: Up to this number of items, a scan is faster than a lookup.
     FEW: Final = 4
 
     def __init__(self) -> None:

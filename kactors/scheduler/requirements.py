@@ -26,7 +26,7 @@ from kactors.scheduler.resources import Resources, Scored, images_of_pod, pod_re
 
 
 NamespaceLabels = Callable[[str], Mapping[str, str]]
-"""From the name of a namespace to its labels."""
+"""Returns the labels of a namespace."""
 
 
 @attrs.frozen
@@ -165,7 +165,7 @@ def _spread_constraints(constraints: Iterable[Object]) -> Iterable[SpreadConstra
         )
 
 
-#: How many different sets of requirements are remembered before all are forgotten.
+#: Maximum cached sets of requirements; the cache is cleared beyond it.
 REMEMBERED_COUNT_MAX = 10_000
 
 

@@ -17,7 +17,7 @@ from kactors.api.objects import Object
 from kactors.api.pods import Amounts, container_requests, is_pod_level, total_requests
 from kactors.api.quantity import milli_value, value
 
-#: What a container without a request counts for in scores: a tenth of a core, 200 MiB.
+#: The default request of a container in scores: a tenth of a core, 200 MiB.
 DEFAULT_CPU_MILLI = 100
 DEFAULT_MEMORY_BYTES = 200 * 1024 * 1024
 _DEFAULTS: Final = {"cpu": DEFAULT_CPU_MILLI, "memory": DEFAULT_MEMORY_BYTES}

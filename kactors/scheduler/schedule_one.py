@@ -29,7 +29,7 @@ from kactors.scheduler.queue.nominator import Nominator, QueuedPod
 from kactors.scheduler.queue.scheduling_queue import SchedulingQueue
 from kactors.scheduler.record import record
 
-#: An event's message has at most so many bytes.
+#: Maximum bytes of an event's message.
 NOTE_BYTES_MAX: Final = 1024
 
 

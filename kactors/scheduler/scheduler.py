@@ -111,7 +111,7 @@ STORAGE: Final = {
 }
 
 
-#: Those of the coscheduling plugin, which users install.
+#: The PodGroups of the coscheduling plugin, which users install.
 POD_GROUPS: Final = GroupVersionResource("scheduling.x-k8s.io", "v1alpha1", "podgroups")
 
 
@@ -119,7 +119,7 @@ POD_GROUPS: Final = GroupVersionResource("scheduling.x-k8s.io", "v1alpha1", "pod
 LIVE_PODS: Final = "status.phase!=Succeeded,status.phase!=Failed"
 
 
-#: How many pods are tried before other tasks have their turn.
+#: Pods that are scheduled before other tasks get their turn.
 TURN: Final = 64
 #: A scheduler on standby never reads its cache's changes, which keep old versions of pods alive.
 STANDBY_CHANGES_MAX: Final = 200
@@ -203,7 +203,7 @@ class Scheduler(Actor):
         recorder: writes the events, beside the bindings.
     """
 
-    #: So many events may wait: as many pods as a cluster has may be scheduled in a moment.
+    #: Maximum queued events: all pods of a cluster may be scheduled in a moment.
     EVENTS_MAX: ClassVar[int] = 200_000
     #: Upstream's scheduler writes each event in a goroutine of its own.
     EVENT_WRITERS: ClassVar[int] = 16

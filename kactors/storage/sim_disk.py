@@ -25,7 +25,7 @@ from kactors.storage.names import Names
 _NS_PER_S: Final = 1_000_000_000
 
 Observer = Callable[[DiskOperation, str], None]
-"""Called with each operation and its path before it takes effect; what it raises fails it."""
+"""Called with each operation and its path before it takes effect; an exception fails it."""
 
 
 class SimDisk:

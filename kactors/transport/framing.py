@@ -26,10 +26,10 @@ FRAME_BYTES_MAX: Final = 16 * 2**20
 """The default bound of a frame's body."""
 
 HOST_LENGTH_MAX: Final = 253
-"""In characters; what DNS allows."""
+"""Maximum characters of a host name, as in DNS."""
 
 NAME_LENGTH_MAX: Final = 1024
-"""In characters, of an actor's name."""
+"""Maximum characters of an actor's name."""
 
 # Wide enough for nanoseconds and counters, and a signed 64-bit integer in every language.
 _INTEGER_MAX: Final = 2**63 - 1

@@ -183,7 +183,7 @@ def _zone_skew(
     return sum(skews) / len(skews) if names and skews else 0.0
 
 
-#: What each figure is called, with its unit: nodes, pods, or a share in per cent.
+#: The label and the unit of each figure: nodes, pods, or a percentage.
 FIGURES: Final[Mapping[str, tuple[str, str]]] = {
     "nodes_used": ("nodes with pods", "nodes"),
     "cpu": ("CPU requested", "%"),

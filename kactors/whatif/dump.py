@@ -24,7 +24,7 @@ from kactors.whatif.kinds import (
 
 _PROGRESS_EVERY: Final = 5_000
 _KUBECTL: Final = "kubectl get nodes,pods,deployments,pdb,pv,pvc -A -o yaml"
-#: Of what is left out, these concern no answer, whatever is in them.
+#: Ignored kinds that cannot affect any answer.
 _HARMLESS: Final = frozenset({"Event", "Lease", "Endpoints", "EndpointSlice", "ControllerRevision"})
 
 _WITHOUT_SPEC: Final = frozenset(

@@ -23,7 +23,7 @@ from kactors.whatif.workloads import WORKLOADS, expand
 if TYPE_CHECKING:
     from kactors.whatif.cluster import DumpedCluster
 
-#: More pods than these are not counted.
+#: Maximum pods that are counted.
 _COUNT_MAX: Final = 10_000
 
 

@@ -29,11 +29,11 @@ from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
 from kactors.whatif.scheduling import place, scheduler_of
 from kactors.whatif.selection import nodes_of, one_node
 
-#: From the creation of a pod until it is ready, if its image is there.
+#: Time from a pod's creation until it is ready, if its image is present.
 _START_S: Final = 3.0
-#: After this, `kubectl drain` tries an eviction again that was refused.
+#: The pause after which `kubectl drain` retries a refused eviction.
 _EVICT_AGAIN_S: Final = 5.0
-#: Admission gives it to pods that say nothing of silent nodes.
+#: The toleration for unreachable nodes that admission adds by default.
 _TOLERATED_S: Final = 300.0
 _UNREACHABLE: Final = {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}
 

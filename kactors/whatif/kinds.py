@@ -148,7 +148,7 @@ def _slice(resource_slice: Object) -> Object:
     return replaced(resource_slice, devices, "spec", "devices") if devices else resource_slice
 
 
-#: By kind and version; an empty version stands for all that are not today's.
+#: Converters by kind and version; an empty version stands for all old ones.
 _CONVERSIONS: Final[Mapping[tuple[str, str], Callable[[Object], Object]]] = {
     ("PodDisruptionBudget", "v1beta1"): _budget,
     ("DaemonSet", ""): _workload,

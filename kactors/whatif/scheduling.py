@@ -23,7 +23,7 @@ from kactors.whatif.dump import Dump
 from kactors.whatif.errors import BadDump
 from kactors.whatif.storage import use_capacity
 
-#: So often pods that found no place are tried again after others have changed the cluster.
+#: Maximum rounds in which unschedulable pods are retried after others were placed.
 _ROUNDS_MAX: Final = 10
 #: Reasons that another pod's place can remove.
 _OF_OTHER_PODS: Final = ("pod affinity rules", "topology spread constraints")

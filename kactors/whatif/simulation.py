@@ -38,7 +38,7 @@ _STEP_S: Final = 5.0
 _CLOCK_STEP_S: Final = 1e-9
 
 Progress = Callable[[str, float], None]
-"""Is given what goes on, and the virtual seconds since its beginning."""
+"""Receives the present activity, and the virtual seconds since its beginning."""
 
 
 def lose(

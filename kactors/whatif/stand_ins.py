@@ -27,7 +27,7 @@ HOSTNAME: Final = "kubernetes.io/hostname"
 #: Resources that the simulated kubelet offers.
 _CAPACITY: Final = ("cpu", "memory", "ephemeral-storage", "pods")
 _CONTAINER: Final = ("image", "name", "ports", "resources", "restartPolicy")
-#: For containers without one, which a dump that was edited may have.
+#: The image for containers without one, which an edited dump may have.
 _IMAGE: Final = {"image": "unknown"}
 _SPEC: Final = (
     "affinity", "hostNetwork", "nodeSelector", "overhead", "preemptionPolicy", "priority",

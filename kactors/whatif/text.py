@@ -13,7 +13,7 @@ from kactors.whatif.table import Table
 Answer = DrainReport | EvictionReport | FitReport | LoadReport | OutageReport | Table
 """The results of `kactors.whatif.DumpedCluster`'s questions."""
 
-#: So many rows are shown; the worst stand first.
+#: Maximum rows shown, the worst first.
 _ROWS_MAX: Final = 40
 _CONSUMERS_MAX: Final = 10
 _BAR_WIDTH: Final = 20

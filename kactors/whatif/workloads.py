@@ -15,7 +15,7 @@ from kactors.controllers.job.controller import pod_template
 from kactors.controllers.statefulset.identity import claims_of, first_ordinal, new_pod
 from kactors.whatif.errors import WhatIfError
 
-#: The kinds that stand for pods.
+#: The kinds that create pods.
 WORKLOADS: Final = (
     "CronJob", "DaemonSet", "Deployment", "Job", "Pod", "ReplicaSet", "ReplicationController",
     "StatefulSet",

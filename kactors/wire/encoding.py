@@ -145,7 +145,7 @@ def _union_precedence(shape: Shape) -> int:
             return 3
 
 
-#: What msgpack may raise for the outcome of an encoder, and Python for one that has no end.
+#: The errors of msgpack for an encoder's result, and of Python for endless recursion.
 FAILURES: Final = (ValueError, OverflowError, RecursionError)
 
 

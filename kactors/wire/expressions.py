@@ -30,7 +30,7 @@ from kactors.wire.source import Source
 from kactors.wire.tables import Tables
 
 Refuse = Callable[[str, str, object], NoReturn]
-"""Raises an error: where it is, what is declared there, and what was found."""
+"""Raises an error, given the field's path, its declared type, and the actual value."""
 
 
 class ExpressionWriter(ABC):

@@ -31,7 +31,7 @@ DEFAULT_LIMITS: Final = Limits()
 Buffer = bytes | bytearray | memoryview
 
 
-#: What msgpack may raise for bytes from outside.
+#: The errors that msgpack may raise for untrusted bytes.
 FAILURES: Final = (ValueError, UnpackException, MemoryError)
 
 

@@ -10,11 +10,11 @@ Fail = Callable[[object], NoReturn]
 """Raises the error that suits the caller, about the value given."""
 
 
-#: What errors call it.
+#: The description of plain values in error messages.
 PLAIN: Final = "None, bool, int, float, str, bytes, or a list or a dict with str keys of these"
 
 
-#: What a plain value is made of, beside lists and dicts with keys of type ``str``.
+#: The types of plain values, beside lists and dicts with keys of type ``str``.
 LEAVES: Final = frozenset({NoneType, bool, int, float, str, bytes})
 
 

@@ -29,7 +29,7 @@ _REMEMBERED: Final = 4096
 
 _MESSAGE_BYTES_MAX: Final = 65536
 _MESSAGES_MAX: Final = 256
-"""Half of the messages that are remembered; most arrive within a millisecond."""
+"""Half the size of the message cache; most messages arrive within a millisecond."""
 
 
 def shared(data: bytes) -> bytes:

@@ -10,10 +10,10 @@ from typing import Any
 import attrs
 
 Encoder = Callable[[Any, int], Any]
-"""Turns an object into what msgpack packs; the number is how many arrays and maps may nest."""
+"""Converts an object for msgpack; the number is the remaining depth of arrays and maps."""
 
 Decoder = Callable[[Any, int], Any]
-"""Turns what msgpack unpacked into an object; the number is as in `Encoder`."""
+"""Converts msgpack's result to an object; the number is as in `Encoder`."""
 
 
 @attrs.frozen(eq=False)

@@ -11,7 +11,7 @@ from kactors.api.go_text import printed
 from kactors.api.objects import Object
 
 NumberFault = tuple[Any, str]
-"""The value that is shown, and what is wrong; without a value the message is the whole error."""
+"""The value to show, and the problem; without a value, the message is the whole error."""
 
 _RANGES: Final = {
     "int32": (-(2**31), 2**31 - 1),

@@ -308,7 +308,7 @@ def _most_items(schema: Object) -> int | None:
 _ANYTHING: Final = struct("object")
 
 
-#: By the letters of `kactors.api.schema.types`.
+#: The plain types, by the letters of `kactors.api.schema.types`.
 _PLAIN: Final = {
     "s": STRING, "i": INT, "l": INT, "f": DOUBLE, "b": BOOL, "y": BYTES, "t": TIMESTAMP,
     "u": TIMESTAMP, "x": DYN, "*": _ANYTHING,

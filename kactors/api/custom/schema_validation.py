@@ -22,7 +22,7 @@ _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
 _REASONS: Final = (
     "FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"
 )  # fmt: skip
-#: What a schema may have at its root beside a subresource for the status.
+#: The fields allowed at the root of a schema with a status subresource.
 _AT_ROOT: Final = {
     "description": "Description", "type": "Type", "format": "Format", "title": "Title",
     "maximum": "Maximum", "exclusiveMaximum": "ExclusiveMaximum", "minimum": "Minimum",

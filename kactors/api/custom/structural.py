@@ -19,7 +19,7 @@ _LEVELS: Final = {"root": "at the root", "item": "for specified array items",
                   "field": "for specified object fields"}  # fmt: skip
 
 
-#: What schemas for the values of others may not have: (name, what is wrong).
+#: The fields forbidden in nested value validations: (name, error).
 _NOT_NESTED: Final = (
     ("type", "must be empty to be structural"),
     ("additionalProperties", "must be undefined to be structural"),
@@ -227,7 +227,7 @@ def _completeness(
         )
 
 
-#: Fields of a schema in upstream's order, with what stands for those that are not set.
+#: The fields of a schema in upstream's order, each with its zero value.
 _SCHEMA_FIELDS: Final[Mapping[str, Any]] = {
     "ID": "", "Schema": "", "Ref": None, "Description": "", "Type": "", "Nullable": False,
     "Format": "", "Title": "", "Default": None, "Maximum": None, "ExclusiveMaximum": False,

@@ -173,7 +173,7 @@ _ANY: Final = Type("dyn", "any")
 _DEVICE: Final = struct("kubernetes.DRADevice")
 
 
-#: Of a domain, of a name, and of a driver, as texts; of attributes; of the maps.
+#: Maximum lengths of a domain, a name and a driver; maximum sizes of attributes and maps.
 _DOMAIN_MAX, _NAME_MAX, _DRIVER_MAX, _ATTRIBUTE_MAX, _ENTRIES_MAX = 63, 32, 63, 64, 32
 _COST_MAX: Final = 1_000_000
 

@@ -280,7 +280,7 @@ def _constant_estimator(cost: int) -> Estimator:
     return lambda operands: Estimate(cost)  # noqa: ARG005 - common signature
 
 
-#: By function; others cost 1.
+#: Cost estimators by function; other functions cost 1.
 CALLS: Final[Mapping[str, Estimator]] = {
     "check": _constant_estimator(350_000),
     "fieldSelector": _estimate_selector,

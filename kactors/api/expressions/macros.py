@@ -177,7 +177,7 @@ def _optional_map_macro(*, flat: bool) -> Macro:
     return expand
 
 
-#: By name (of methods with a dot in front of it) and number of arguments.
+#: Macros by name (with a leading dot for methods) and number of arguments.
 MACROS: Final[Mapping[tuple[str, int], Macro]] = {
     ("has", 1): _expand_has,
     ("cel.bind", 3): _expand_bind,

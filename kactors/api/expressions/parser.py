@@ -158,7 +158,7 @@ _RELATIONS: Final = frozenset({"<", "<=", ">=", ">", "==", "!=", "in"})
 _CLOSING: Final = {"(": ")", "[": "]", "{": "}"}
 
 
-#: What may begin an operand, as ANTLR lists it.
+#: The tokens that may begin an operand, as ANTLR lists them.
 _OPERAND: Final = (
     "{'[', '{', '(', '.', '-', '!', 'true', 'false', 'null', NUM_FLOAT, NUM_INT, NUM_UINT, STRING, "
     "BYTES, IDENTIFIER}"

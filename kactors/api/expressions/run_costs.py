@@ -103,7 +103,7 @@ def _set_cost(factor: int) -> RunCost:
     return lambda values, result: 1 + len(values[0]) * len(values[1]) * factor  # noqa: ARG005 - common signature
 
 
-#: By function; others cost 1.
+#: Run-time costs by function; other functions cost 1.
 RUN_COSTS: Final[Mapping[str, RunCost]] = {
     "check": lambda values, result: 350_000,  # noqa: ARG005 - common signature
     "fieldSelector": _selector_cost,

@@ -17,7 +17,7 @@ _COPIED_MAX: Final = 3 * 1024 * 1024
 _MISSING: Final = "missing value"
 
 
-#: What Go's decoder calls the types of JSON.
+#: The names of JSON types in the messages of Go's decoder.
 _KINDS: Final = {bool: "bool", int: "number", float: "number", str: "string", list: "array",
                  dict: "object"}  # fmt: skip
 _NUMBER: Final = re.compile(r"[+-]?[0-9]+")

@@ -42,7 +42,7 @@ def human_duration(duration_ns: int) -> str:
     return f"{seconds // _YEAR}y"
 
 
-#: Below so many seconds: the unit and its letter, and the smaller unit that follows, if one does.
+#: Upper bound in seconds; the unit and its letter; the smaller unit that follows, if any.
 _STEPS: tuple[tuple[int, int, str, int, str], ...] = (
     (2 * _MINUTE, 1, "s", 1, ""),
     (10 * _MINUTE, _MINUTE, "m", 1, "s"),
@@ -66,7 +66,7 @@ NONE = "<none>"
 Value = str | int | bool | None
 """The value of a table's cell."""
 Cell = Callable[[Object, int], Value]
-"""Returns what stands in a cell; the second argument is the present time in ns since 1970."""
+"""Returns the value of a cell; the second argument is the present time in ns since 1970."""
 
 
 @attrs.frozen

@@ -31,7 +31,7 @@ _TEMPLATE = ("spec", "template")
 _JOB_TEMPLATE = ("spec", "jobTemplate", "spec", "template")
 
 
-#: Conditions of a Job that say what has become of it, the strongest first.
+#: The conditions that determine a Job's printed status, by precedence.
 _JOB_CONDITIONS = ("Suspended", "FailureTarget", "SuccessCriteriaMet")
 
 

@@ -31,7 +31,7 @@ _SECONDS: Final = "2006-01-02T15:04:05Z07:00"
 _MICROSECONDS: Final = "2006-01-02T15:04:05.000000Z07:00"
 
 
-#: The parts of a time: its name in the layout, its form, its largest value and what that is of.
+#: The parts of a time: name in the layout, pattern, maximum value, and name in errors.
 _PARTS: Final = (
     ("2006", re.compile(r"\d{4}"), 9999, "year"),
     ("-", re.compile("-"), 0, ""),

@@ -73,7 +73,7 @@ PLUGINS: Final[Sequence[type[Plugin]]] = (
 Step = Callable[[AdmissionRequest], Awaitable[None]]
 """One plugin's `Plugin.admit` or `Plugin.validate`."""
 
-#: More than there are resources, unless custom ones come and go.
+#: Size of the cache: more than the number of resources, unless custom ones keep changing.
 _REMEMBERED: Final = 1024
 
 

@@ -151,7 +151,7 @@ def _parse_pod_security_config(values: "_Values") -> PodSecurityConfiguration:
     )
 
 
-#: The field of `AdmissionConfiguration` of each plugin, and what reads it.
+#: For each plugin, its field of `AdmissionConfiguration` and its parser.
 _READERS: Final[Mapping[str, tuple[str, Callable[["_Values"], Any]]]] = {
     "PodSecurity": ("pod_security", _parse_pod_security_config),
     "ResourceQuota": ("limited_resources", _parse_quota_config),

@@ -11,7 +11,7 @@ from kactors.api.objects import field
 from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plugin
 from kactors.apiserver.backend import Backend
 
-#: They cannot be deleted: the cluster does not work without them.
+#: Namespaces that cannot be deleted, because the cluster needs them.
 IMMORTAL: Final = ("default", "kube-system", "kube-public")
 
 

@@ -55,7 +55,7 @@ _KEPT: Final = {
 }
 
 
-#: By these a pod names the ResourceClaims that its node may read.
+#: The status fields that name the ResourceClaims which a pod's node may read.
 _CLAIM_STATUSES: Final = {
     "resource claim statues": "resourceClaimStatuses",
     "extended resource claim status": "extendedResourceClaimStatus",

@@ -166,7 +166,7 @@ _RESOURCE: Final = "priorityclasses"
 _OF_THE_SYSTEM: Final = ("system-cluster-critical", "system-node-critical")
 
 
-#: Without a class, and without a default one.
+#: The priority of a pod without a class, if there is no default class.
 DEFAULT_PRIORITY: Final = 0
 DEFAULT_PREEMPTION: Final = "PreemptLowerPriority"
 

@@ -14,7 +14,7 @@ from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plug
 from kactors.apiserver.authorization.node import MIRROR_POD
 from kactors.apiserver.authorization.pod_references import secrets_of
 
-#: Where containers find their token.
+#: The directory of the service account token in containers.
 MOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 ROOT_CA_CONFIG_MAP: Final = "kube-root-ca.crt"
 

@@ -19,7 +19,7 @@ from kactors.apiserver.admission.plugin import AdmissionRequest
 from kactors.apiserver.admission.policies import BoundPolicy, PolicyPlugin
 
 _KIND: Final = "ValidatingAdmissionPolicy"
-#: In bytes, of those that an expression makes.
+#: Maximum bytes of a message that an expression returns.
 _LONGEST_MESSAGE: Final = 5 * 1024
 _LONGEST_NOTE: Final = 10 * 1024
 _CODES: Final = {"Invalid": 422, "Forbidden": 403, "Unauthorized": 401,

@@ -83,7 +83,7 @@ class _Webhooks(Plugin):
     operations: ClassVar[tuple[Operation, ...]] = tuple(Operation)
     configurations: ClassVar[str]
     mutating: ClassVar[bool] = False
-    #: Before the names of the annotations of audit events.
+    #: The prefix of the annotations of audit events.
     domain: ClassVar[str]
 
     def __init_subclass__(cls) -> None:

@@ -30,7 +30,7 @@ _COMPLETE: Final = "ResponseComplete"
 _PANIC: Final = "Panic"
 _REASON: Final = "authorization.k8s.io/reason"
 _TOTAL: Final = "apiserver.latency.k8s.io/total"
-#: How long a request takes that has this annotation, at least.
+#: Minimum duration of a request that gets this annotation.
 _SLOW_NS: Final = 500 * 10**6
 #: Subresources whose answers have a beginning and an end, as watches have.
 _LASTING: Final = ("attach", "exec", "log", "portforward", "proxy")

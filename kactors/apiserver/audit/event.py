@@ -183,7 +183,7 @@ def _response_status(response: ApiResponse) -> Object:
     return {key: status[key] for key in keys if key in status}
 
 
-#: Whether the client has the right to do what it wants: ``allow`` or ``forbid``.
+#: The annotation with the authorization decision: ``allow`` or ``forbid``.
 DECISION: Final = "authorization.k8s.io/decision"
 
 

@@ -15,7 +15,7 @@ from kactors.apiserver.errors import BadServerConfig
 from kactors.wire.documents import MalformedDocument, read_documents
 
 NONE, METADATA, REQUEST, REQUEST_RESPONSE = range(4)
-#: From the least to the most.
+#: The audit levels, from the least detailed to the most.
 LEVELS: Final = ("None", "Metadata", "Request", "RequestResponse")
 STAGES: Final = ("RequestReceived", "ResponseStarted", "ResponseComplete", "Panic")
 

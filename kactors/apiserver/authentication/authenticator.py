@@ -25,7 +25,7 @@ from kactors.apiserver.authentication.user import ANONYMOUS, User, service_accou
 from kactors.apiserver.errors import TokenEnded, TokenRefused
 
 _REMEMBERED: Final = 10_000
-#: A bound object that is being deleted carries its tokens for so long after its time.
+#: Time for which tokens stay valid after the deletion time of their bound object.
 _LEEWAY_NS: Final = 60 * 10**9
 
 Find = Callable[[str, str, str], Awaitable[Object | None]]

@@ -35,7 +35,7 @@ _VERB: Final = "impersonate"
 _GROUP: Final = "authentication.k8s.io"
 _NODE: Final = "system:node:"
 _NODE_OF_ACCOUNT: Final = "authentication.kubernetes.io/node-name"
-#: So many groups or extras are first asked about together.
+#: From this number of groups or extras on, a wildcard permission is checked first.
 _MANY: Final = 4
 
 

@@ -33,7 +33,7 @@ _FULL_AUTHORITY: Final[Sequence[Object]] = (
 )
 
 
-#: What the garbage collector changes, and what follows from any write.
+#: The metadata that the garbage collector changes, or that every write changes.
 _COLLECTED: Final = ("finalizers", "ownerReferences", "managedFields", "resourceVersion")
 
 

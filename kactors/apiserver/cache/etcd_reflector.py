@@ -36,16 +36,16 @@ from kactors.etcd.errors import EtcdError
 from kactors.etcd.messages import Event, EventType, Watch
 from kactors.runtime import CancelScope, Waiter, cancel_scope, current_time, sleep, waiter
 
-#: Objects in one page of the list: what etcd answers has to fit into a frame.
+#: Objects per page of the list: etcd's response has to fit into a frame.
 _PAGE: Final = 500
 _PAUSE_SECONDS: Final = 0.2
-#: So long is a member given before it is suspected of being behind, again.
+#: Minimum time between two checks of whether a member is behind.
 _TRUST_SECONDS: Final = 5.0
-#: A member is pinged after so long without a message.
+#: Silence after which a member is pinged.
 _PING_SECONDS: Final = 5.0
-#: After so long without a message the watch moves to another member.
+#: Silence after which the watch moves to another member.
 _SILENCE_SECONDS: Final = 10.0
-#: After so long without a member that serves a watch, the caches may be anything.
+#: Time without a working watch after which the caches count as outdated.
 _LOST_SECONDS: Final = 20.0
 _LOOK_SECONDS: Final = 1.0
 _ALL_KEYS: Final = (b"", b"\0")

@@ -30,7 +30,7 @@ EXEMPT: Final = "exempt"
 CATCH_ALL: Final = "catch-all"
 
 
-#: These exist in every cluster, with these very values.
+#: The objects that exist in every cluster, with exactly these values.
 MANDATORY: Final = (EXEMPT, CATCH_ALL)
 
 
@@ -89,7 +89,7 @@ def _elections(namespace: str) -> tuple[Object, Object]:
     )
 
 
-#: Name, level, precedence, what tells flows apart, subjects, and the rules if it is not all.
+#: Name, level, precedence, distinguisher, subjects, and the rules unless all requests match.
 _SCHEMAS: Final[Sequence[tuple[str, str, int, str, Sequence[Object], Sequence[Object]]]] = (
     (EXEMPT, EXEMPT, 1, "", (_group_subject(SYSTEM_PRIVILEGED),), ()),
     ("system-leader-election", "leader-election", 100, "ByUser",

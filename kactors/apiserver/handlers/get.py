@@ -58,7 +58,7 @@ async def read(
 LIST_BYTES_MAX: Final = 4 << 20
 
 
-#: What is read from etcd at a time.
+#: Maximum objects in one read from etcd.
 _PAGE_MAX: Final = 500
 
 

@@ -37,7 +37,7 @@ from kactors.apiserver.subresources.token import create_token
 from kactors.wire import maker
 
 _response: Final = maker(ApiResponse)
-#: What is sent to subresources that are no objects of the resource: (kind, version, structure).
+#: The bodies of subresources that are not objects of the resource: (kind, version, structure).
 _KINDS: Final = {
     "scale": ("Scale", "autoscaling/v1", "autoscaling.v1.Scale"),
     "binding": ("Binding", "v1", "core.v1.Binding"),

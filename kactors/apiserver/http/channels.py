@@ -28,7 +28,7 @@ STDIN, STDOUT, STDERR, ERROR, RESIZE = range(5)
 _ENDED: Final = 255
 _NAMES: Final = {"stdin": STDIN, "stdout": STDOUT, "stderr": STDERR, "error": ERROR,
                  "resize": RESIZE}  # fmt: skip
-#: Within WebSockets; clients that offer none get the oldest.
+#: The WebSocket subprotocols; clients that offer none get the oldest.
 _WEBSOCKET: Final = (
     "",
     "channel.k8s.io",

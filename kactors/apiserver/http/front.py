@@ -67,12 +67,12 @@ _OK: Final = 200
 _NAMED: Final = {"binding": "Binding", "eviction": "Eviction"}
 #: Subresources to which ``timeout`` does not apply.
 _LASTING: Final = frozenset((*CONNECTIONS, "proxy"))
-#: In annotations for simulated containers, which a client may have misspelt.
+#: The prefix of annotations for simulated containers, which a client may have misspelt.
 _BEHAVIOUR: Final = PREFIX.encode()
 _UNKNOWN: Final = encode(UnknownPath().status())
 #: Query parameters of a paginated list.
 _PAGED: Final = frozenset(("limit", "continue"))
-#: Longer texts of a client are cut in the audit log, as upstream's are.
+#: Maximum length of a user agent in the audit log, as upstream's.
 _AGENT_MAX: Final = 1024
 _AUDIT_ID_MAX: Final = 64
 _MANAGER_BYTES_MAX: Final = 128

@@ -17,14 +17,14 @@ JSON: Final = "application/json"
 YAML: Final = "application/yaml"
 PROTOBUF: Final = "application/vnd.kubernetes.protobuf"
 ACCEPTED: Final = (JSON, YAML, PROTOBUF)
-#: Those in which watches send their events.
+#: The media types in which watches can send events.
 _STREAMED: Final = (JSON, PROTOBUF)
 
 _META: Final = "meta.k8s.io"
 _PARTIAL: Final = ("PartialObjectMetadata", "PartialObjectMetadataList")
 _VERSIONS: Final = ("v1", "v1beta1")
 _AGGREGATED: Final = ("apidiscovery.k8s.io", "v2", "APIGroupDiscoveryList")
-#: Longer headers are read anew each time.
+#: Maximum length of a cached header.
 _LENGTH_MAX: Final = 1024
 
 Conversion = tuple[str, str, str]

@@ -25,7 +25,7 @@ _PACKAGES: Final = {
     "apiextensions": "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions",
     "apiregistration": "io.k8s.kube-aggregator.pkg.apis.apiregistration",
 }
-#: What is written in several ways has a schema of its own: (name, schema).
+#: The schemas of types with several representations: (name, schema).
 _NAMED: Final[Mapping[str, tuple[str, Object]]] = {
     "q": (
         f"{_MACHINERY}.api.resource.Quantity",

@@ -49,7 +49,7 @@ from kactors.transport.http.messages import Request, Response
 _READS = ("GET", "HEAD")
 
 
-#: What lies below these can only be read.
+#: The read-only roots of paths.
 _READ_ONLY = ("api", "apis", "version")
 
 

@@ -23,7 +23,7 @@ _VARINT, _FIXED64, _BYTES, _FIXED32 = 0, 1, 2, 5
 
 Wire = int | bytes
 Read = Callable[[Wire, int], Any]
-"""Makes a value of what is on the wire; the second argument is how deep it stands."""
+"""Decodes a wire value; the second argument is the nesting depth."""
 
 
 class _Bad(ValueError):

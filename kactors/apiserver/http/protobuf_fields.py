@@ -13,7 +13,7 @@ import orjson
 
 from kactors.api.schema.types import definition, removed_definitions
 
-#: The types of what is only ever answered, and so has no entry in `kactors.api.schema`.
+#: The types that only occur in responses, and so have no entry in `kactors.api.schema`.
 _ANSWERS: Final[dict[str, dict[str, str]]] = {
     "meta.v1.PartialObjectMetadata": {"metadata": "@meta.v1.ObjectMeta"},
     "meta.v1.APIVersions": {

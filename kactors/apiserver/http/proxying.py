@@ -69,7 +69,7 @@ _LINKS: Final = {
 _ATTRIBUTE: Final = re.compile(r"""([^\s=/>"']+)(\s*=\s*)("[^"]*"|'[^']*'|[^\s>]+)""")
 
 
-#: What a path may have besides letters and digits.
+#: The characters, besides letters and digits, that need no escaping in a path.
 _SAFE: Final = "/%:@!$&'()*+,;=~-._"
 
 

@@ -192,7 +192,7 @@ def _yaml(body: bytes, repeated: list[tuple[int, str]] | None) -> Any:
     return None if first is None else first.value
 
 
-#: As many problems are named as upstream names.
+#: Maximum problems in one message, as upstream's.
 _NAMED_MAX: Final = 100
 
 

@@ -33,7 +33,7 @@ _VERBS: Final = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patc
 _ON_ALL: Final = {"get": "list", "delete": "deletecollection"}
 
 
-#: Below a namespace these are its own subresources, not resources in it.
+#: The subresources of a namespace, as opposed to resources in it.
 _OF_NAMESPACES: Final = ("status", "finalize")
 
 
@@ -197,7 +197,7 @@ def impersonation_in(request: Request) -> Impersonation | None:
     return Impersonation(user, groups, uid, extra) if user or groups or uid or extra else None
 
 
-#: Different requests that are remembered, of at most so many bytes each.
+#: Maximum number of cached requests, and maximum bytes of each.
 _REMEMBERED: Final = 1024
 _BYTES_MAX: Final = 8192
 

@@ -28,7 +28,7 @@ _REMEMBERED: Final = 1000
 _REMEMBERED_BYTES: Final = 4 << 20
 
 
-#: A client for which so many bytes wait is too slow, and has to begin anew.
+#: Maximum unsent bytes for a client; a slower one is disconnected.
 _WAITING_MAX: Final = 16 << 20
 
 

@@ -31,7 +31,7 @@ _ERROR: Final = "ERROR"
 _NO_CACHE: Final = (b"cache-control", b"no-cache, private")
 
 
-#: Of the streams of events in each form; YAML has none.
+#: The content types of event streams, by media type; YAML has none.
 _TYPES: Final = {JSON: b"application/json", PROTOBUF: f"{PROTOBUF};stream=watch".encode()}
 
 
@@ -141,7 +141,7 @@ _STREAM: Final = ("", "binary.k8s.io", _BASE64)
 
 
 Produce = Callable[[Send], Awaitable[None]]
-"""Given what sends one piece; its end is the end of the stream."""
+"""Produces a stream with the given send function; the stream ends when it returns."""
 
 
 async def send_stream(exchange: Exchange, produce: Produce) -> None:

@@ -188,7 +188,7 @@ _PEOPLE: Final = ("curl", "Wget", "Mozilla/5.0")
 _TRUE: Final = ("1", "t", "T", "true", "TRUE", "True")
 
 
-#: What other servers, or the schemas, say is passed on as it is.
+#: Only responses below these paths are pretty-printed; others are passed on unchanged.
 _ROOTS: Final = ("/api", "/apis")
 
 

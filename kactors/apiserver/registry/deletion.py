@@ -34,7 +34,7 @@ from kactors.apiserver.registry.object_store import ObjectStore, encode_checked
 from kactors.apiserver.registry.write import Write
 from kactors.apiserver.storage import Stored
 
-#: Of a CustomResourceDefinition whose objects are still there.
+#: The finalizer of a CustomResourceDefinition whose objects still exist.
 CLEANUP: Final = "customresourcecleanup.apiextensions.k8s.io"
 ORPHAN: Final = "orphan"
 FOREGROUND: Final = "foregroundDeletion"

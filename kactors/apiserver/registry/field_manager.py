@@ -30,11 +30,11 @@ from kactors.apiserver.authentication.user import User, node_of
 from kactors.apiserver.policy import controller_accounts
 from kactors.apiserver.registry.served_versions import ServedVersions, alone, shape_in
 
-#: Takes over what ``kubectl apply`` has applied from the client's side.
+#: The manager that takes over the fields of client-side ``kubectl apply``.
 _KUBECTL: Final = "kubectl"
 
 
-#: As validation has it.
+#: The same limit as in validation.
 _ANNOTATIONS_BYTES_MAX: Final = 256 * 1024
 
 
@@ -256,7 +256,7 @@ _STATUS: Final[Path] = ("f:status",)
 _WITHOUT_STATUS: Final = ("", "finalize")
 
 
-#: Of the subresource status, besides the spec.
+#: The fields that a write to the status resets, besides the spec.
 _OF_STATUS: Final[Mapping[str, tuple[Path, ...]]] = {
     "pods": (("f:metadata", "f:deletionTimestamp"), ("f:metadata", "f:ownerReferences")),
     "deployments.apps": (("f:metadata", "f:labels"),),

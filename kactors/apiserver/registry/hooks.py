@@ -71,11 +71,11 @@ def _admin_access_flags(claim: Object) -> list[bool | None]:
     return [result.get("adminAccess") for result in results]
 
 
-#: A lease is shared by what begins within so many seconds.
+#: Objects created within this time share a lease.
 REUSE_SECONDS: Final = 60.0
 
 
-#: Of a short life, no more than this share is added.
+#: Maximum share by which a short time to live is extended.
 _REUSE_SHARE: Final = 0.05
 _OBJECTS_MAX: Final = 1000
 

@@ -53,7 +53,7 @@ from kactors.apiserver.storage import NO_CLAIMS, Claims, Planned, Stored
 
 #: Tries to find a free name; upstream's ``maxNameGenerationCreateAttempts``.
 _NAME_ATTEMPTS: Final = 8
-#: What etcd takes by default, less what a transaction adds.
+#: etcd's default request limit, minus the overhead of a transaction.
 OBJECT_BYTES_MAX: Final = 1_500_000
 
 _SENSELESS_MANAGERS: Final = (

@@ -32,7 +32,7 @@ from kactors.apiserver.registry.object_store import ObjectStore, encode_checked
 from kactors.apiserver.registry.write import Write
 from kactors.apiserver.storage import Stored
 
-#: More evictions than the disruption controller has taken note of are not let through.
+#: Maximum evictions that the disruption controller has not processed yet.
 DISRUPTED_PODS_MAX: Final = 2000
 _ATTEMPTS: Final = 20
 _WOULD_VIOLATE: Final = "Cannot evict pod as it would violate the pod's disruption budget."

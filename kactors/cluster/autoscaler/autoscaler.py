@@ -50,7 +50,7 @@ from kactors.cluster.autoscaler.scaling import (
 )
 from kactors.runtime import current_time, sleep
 
-#: What the scheduler's filters read besides nodes and pods.
+#: The kinds that the scheduler's filters read besides nodes and pods.
 _OTHERS: Final = {
     "PersistentVolume": "persistentvolumes",
     "PersistentVolumeClaim": "persistentvolumeclaims",
@@ -71,7 +71,7 @@ EXPENDABLE_PRIORITY: Final = -10
 AFTER_FAILURE_SECONDS: Final = 180.0
 UNREADY_NODES_MAX: Final = 3
 UNREADY_SHARE_MAX: Final = 0.45
-"""With more nodes and a larger share that failed, the autoscaler changes nothing."""
+"""The autoscaler stops if more nodes, and a larger share of them, are unready."""
 
 
 @attrs.frozen(kw_only=True)

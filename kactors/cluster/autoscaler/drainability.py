@@ -30,7 +30,7 @@ SAFE_TO_EVICT: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 SAFE_VOLUMES: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 DAEMON_POD: Final = "cluster-autoscaler.kubernetes.io/daemonset-pod"
 SYSTEM_POD_SECONDS: Final = 3600
-"""``--bsp-disruption-timeout``: so long a system pod without a budget keeps its node."""
+"""``--bsp-disruption-timeout``: the time for which a system pod without a budget blocks a drain."""
 OVERDUE_SECONDS: Final = 30
 _MIRROR: Final = "kubernetes.io/config.mirror"
 _SECOND: Final = 10**9
@@ -87,7 +87,7 @@ class DrainContext:
     find: Callable[[str, str, str], Object | None] | None = None
 
 
-#: What a rule answers: a fate, the reason why the pod keeps its node, or ``None`` if it has no say.
+#: A rule's result: a fate, the reason why the pod blocks the drain, or ``None`` to abstain.
 Answer = Fate | str | None
 
 

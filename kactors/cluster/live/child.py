@@ -19,7 +19,7 @@ FAULTS: Final = "--faults"
 #: Seconds before a process that died is started again; doubles with each death ...
 _PAUSE_FIRST: Final = 0.5
 _PAUSE_LONGEST: Final = 30.0
-#: ... and is forgotten once a process has lived so long.
+#: ... and is reset once a process has run for this time.
 _GOOD_SECONDS: Final = 60.0
 #: A log that has grown so large makes room for a new one when its process starts.
 _LOG_BYTES: Final = 16_000_000

@@ -23,7 +23,7 @@ from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.transport.ca import CA_CERTIFICATE, CA_KEY, LOOPBACK, Authority, write_file
 from kactors.transport.tls import load_certificate, load_key
 
-#: How many commands may speak to the cluster at one time: each needs a certificate of its own.
+#: Maximum concurrent commands on a cluster; each needs its own certificate.
 CLIENTS: Final = 16
 
 

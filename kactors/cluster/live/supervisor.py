@@ -30,7 +30,7 @@ from kactors.transport.endpoint import join_endpoint
 #: Between two looks, before and after everything was there for the first time.
 _LOOK_SECONDS: Final = 0.5
 _LOOK_SECONDS_READY: Final = 2.0
-#: What stops in order takes at most twice five seconds and the rest; see `process.Hosts.stop`.
+#: A graceful stop takes two times five seconds, plus overhead; see `process.Hosts.stop`.
 _STOP_SECONDS: Final = 30.0
 
 

@@ -109,7 +109,7 @@ def target_node(pod: Object) -> str:
 
 
 BURST_REPLICAS = 250
-"""No more pods than this are created, or deleted, at one go."""
+"""Maximum pods created or deleted in one sync."""
 
 
 @attrs.frozen

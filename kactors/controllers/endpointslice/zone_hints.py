@@ -44,7 +44,7 @@ TOO_UNEVEN: Final = (
 )
 
 Numbers = dict[str, int]
-"""Of endpoints, by zone."""
+"""Numbers of endpoints by zone."""
 
 
 @attrs.frozen

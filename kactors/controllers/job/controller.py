@@ -46,7 +46,7 @@ from kactors.controllers.object_controller import (
 from kactors.controllers.pods import PodExpectations
 from kactors.runtime.probes import declare, sometimes
 
-#: Pods of a Job that change within so many seconds are looked at together: ``SyncJobBatchPeriod``.
+#: Changes of a Job's pods within this time are handled together: ``SyncJobBatchPeriod``.
 BATCH_SECONDS = 1.0
 MANAGED_BY = "kubernetes.io/job-controller"
 INDEX_VARIABLE = "JOB_COMPLETION_INDEX"

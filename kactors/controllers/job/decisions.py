@@ -40,7 +40,7 @@ from kactors.controllers.job.tracking import (
 from kactors.controllers.pods import SECOND, is_active, is_ready, is_terminal, pods_to_delete
 
 PODS_MAX: Final = 500
-"""No more pods than this are created, or deleted, at one go."""
+"""Maximum pods created or deleted in one sync."""
 
 _TERMINAL: Final = {"SuccessCriteriaMet": "Complete", "FailureTarget": "Failed"}
 

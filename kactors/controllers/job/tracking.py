@@ -29,7 +29,7 @@ DELETED: Final = "Deleted"
 
 
 UNCOUNTED_MAX: Final = 500
-"""No more uids than this are in a status at one time."""
+"""Maximum uncounted uids in a status."""
 
 
 def is_tracked(pod: Object) -> bool:

@@ -50,7 +50,7 @@ Change = Callable[[Object], list[Object] | None]
 EVICTION_PERIOD: Final = 0.1
 """Seconds between two passes over the nodes whose pods are to go; upstream's constant."""
 UPDATE_WORKERS: Final = 8
-"""So many nodes are looked at at the same time; upstream's ``nodeUpdateWorkerSize``."""
+"""Nodes that are checked concurrently; upstream's ``nodeUpdateWorkerSize``."""
 #: Older manifests select nodes by these. Source: ``labelReconcileInfo`` of upstream.
 _OLDER_LABELS: Final = (
     ("beta.kubernetes.io/os", "kubernetes.io/os"),

@@ -30,7 +30,7 @@ from kactors.controllers.podautoscaler.scaling_rules import (
 from kactors.controllers.pods import SECOND
 
 HISTORY_SECONDS = 3600
-"""No window or period is longer."""
+"""The longest stabilization window or policy period."""
 
 
 class _ScalingFailed(Exception):

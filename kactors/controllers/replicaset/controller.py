@@ -166,7 +166,7 @@ class ReplicationControllerController(ReplicaSetController):
 
 
 BURST_REPLICAS: Final = 500
-"""No more pods than this are created, or deleted, at one go."""
+"""Maximum pods created or deleted in one sync."""
 
 
 @attrs.frozen

@@ -71,7 +71,7 @@ from kactors.wire import evolve
 _BY_TOKEN: Final = "/token/"  # noqa: S105 - marks one
 _BY_NAME: Final = "/user/"
 
-#: What the role ``root`` has, whatever was granted to it.
+#: The implicit permission of the role ``root``.
 EVERYTHING: Final = Permission(PermissionType.READWRITE, b"", FROM_KEY)
 
 

@@ -51,7 +51,7 @@ from kactors.wire import maker
 
 #: Entries that are applied before other tasks have their turn.
 _APPLIED_PER_TURN = 2000
-#: After so many writes of one entry each the next is expected to be a single entry, too.
+#: After this many single-entry writes, the next is expected to be a single entry, too.
 _ALONE_WRITES: Final = 4
 #: An entry that arrives so soon after a turn with a write was waiting before: it was not single.
 _COMPANY_SECONDS: Final = 0.0001

@@ -26,7 +26,7 @@ HARD_STATE: Final = 1
 ENTRIES: Final = 2
 POSITION: Final = 3
 BOOT: Final = 4
-#: Of these only the latest record counts.
+#: The record types of which only the latest counts.
 CARRIED: Final = (HARD_STATE, POSITION, BOOT)
 
 

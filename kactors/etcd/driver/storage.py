@@ -54,7 +54,7 @@ SNAPSHOT_DIRECTORY: Final = "snapshots"
 _RECORD_BYTES_MAX: Final = 4 << 20
 _QUICK_BYTES_MAX: Final = 64 << 10
 _OVERHEAD_BYTES: Final = 1 << 10
-"""More than an entry or a hard state takes on the disk besides its data."""
+"""Upper bound of the disk space of an entry or a hard state, besides its data."""
 
 
 @attrs.frozen

@@ -68,7 +68,7 @@ class Backend:
         self.actor = actor
         self.member = member
         self.seconds = seconds
-        #: How often the waiting requests were looked at: their clock, which costs them nothing.
+        #: The number of timeout checks so far, which serves requests as a cheap clock.
         self.looks = 0
         self._looks_max = math.ceil(seconds / _LOOK_SECONDS) + 1
         self._waiting: dict[ForwardedCall, None] = {}

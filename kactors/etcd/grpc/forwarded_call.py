@@ -32,7 +32,7 @@ Encode = Callable[[Any], bytes | Iterator[bytes]]
 ANSWER_BYTES_MAX: Final = 512 << 20
 """The longest answer that is made of pieces; etcd's own bound is 2 GiB."""
 
-#: The same request may be sent again: it was refused for what may be gone in a moment.
+#: Temporary refusals, after which the same request may be sent again.
 NOTHING_WAS_DONE: Final = (NotLeader, NoLeader, AuthOldRevision)
 
 

@@ -22,7 +22,7 @@ from kactors.transport.streams.base import BegunStream, ByteStream, StreamError
 from kactors.transport.streams.functions import listen
 
 _RETRY_SECONDS: Final = 1.0
-#: So many bytes distinguish the preface of HTTP/2 from a request of HTTP/1.1.
+#: Bytes needed to distinguish the HTTP/2 preface from an HTTP/1.1 request.
 _TELLING_BYTES: Final = 3
 _PAGE_LIMITS: Final = HttpLimits(head_bytes=1 << 16, body_bytes=1 << 16)
 

@@ -24,7 +24,7 @@ _TEXT: Final = "text/plain; charset=utf-8"
 _METRICS: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 
-#: How long a member may take to show that it is healthy.
+#: Timeout of a health check.
 _HEALTH_SECONDS: Final = 1.0
 _ALARMS: Final = tuple(alarm.name for alarm in AlarmType if alarm.name != "NONE")
 
@@ -34,7 +34,7 @@ Query: TypeAlias = dict[str, list[str]]
 
 
 Check: TypeAlias = Callable[[], Awaitable[str]]
-"""Looks at a member; returns what is wrong, or raises it."""
+"""Checks a member; returns the problem, or raises it."""
 
 
 class Pages:

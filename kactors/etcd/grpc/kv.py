@@ -248,7 +248,7 @@ _OPERATIONS: Final[Mapping[str, Callable[[Message], Operation]]] = {
 }
 
 
-#: Of keys that are encoded at one time; each costs some hundred more than it has.
+#: Bytes of keys encoded at once; each key counts some hundred bytes more than its size.
 _PIECE_BYTES: Final = 1 << 20
 _KEY_BYTES: Final = 512
 _PutResponse: Final = MESSAGES["PutResponse"]

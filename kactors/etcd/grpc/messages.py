@@ -124,7 +124,7 @@ _ResponseHeader: Final = MESSAGES["ResponseHeader"]
 _KeyValue: Final = MESSAGES["KeyValue"]
 
 
-#: What the headers of one member begin and end with in one term, for 128 revisions each.
+#: Maximum cached header prefixes and suffixes: one per member, term and 128 revisions.
 _KNOWN_MAX: Final = 64
 _KNOWN: dict[tuple[int, int, int, int], tuple[bytes, bytes]] = {}
 _LAST_BYTE: Final = [bytes((number,)) for number in range(0x80)]

@@ -173,7 +173,7 @@ AUTH: Final[Mapping[str, str]] = {
     "AuthRoleRevokePermissionResponse": _HEADER,
 }
 
-#: Of the packages ``v3lockpb`` and ``v3electionpb``.
+#: The messages of the packages ``v3lockpb`` and ``v3electionpb``.
 CONCURRENCY: Final[Mapping[str, str]] = {
     "LockRequest": "bytes name=1, int64 lease=2",
     "LockResponse": f"{_HEADER}, bytes key=2",

@@ -44,10 +44,10 @@ from kactors.transport.grpc import Call, GrpcError, StatusCode
 
 AnswerT = TypeVar("AnswerT")
 
-#: Of the lease that is granted to callers without one.
+#: Time to live of the lease granted to callers without one.
 _TTL_SECONDS: Final = 60
 _PAUSE_SECONDS: Final = 0.2
-#: To remove the key of a caller that waits no more; if it takes longer, its lease ends it.
+#: Timeout for deleting the key of a caller that has left; after that, its lease removes it.
 _REMOVAL_SECONDS: Final = 5.0
 
 

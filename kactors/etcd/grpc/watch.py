@@ -49,7 +49,7 @@ from kactors.wire import evolve
 _NO_WATCH_ID: Final = -1
 _NO_PUT, _NO_DELETE = 0, 1
 _PAUSE_SECONDS: Final = 0.2
-#: How etcd writes the codes of refusals that are about rights, in the reason of a watch's end.
+#: etcd's names for authorization errors in the reason of a cancelled watch.
 _NAMES_OF_CODES: Final = {
     Code.PERMISSION_DENIED: "PermissionDenied",
     Code.UNAUTHENTICATED: "Unauthenticated",
@@ -112,7 +112,7 @@ class _Watches:
         self._scopes: dict[int, CancelScope] = {}
         self._next_id = 0
         self._header = Header()
-        #: Those of the watches that a hub serves.
+        #: The watches that a hub serves.
         self._joined: dict[int, WatchHub] = {}
         #: Watches, and hubs, that still have to report their progress.
         self._owed: dict[int | WatchHub, None] = {}

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from kactors.etcd.mvcc.event_buffer import WatchSpec
     from kactors.transport.grpc import Call
 
-#: A hub without watches ends after a while, so that short watches do not begin it anew each time.
+#: Time for which a hub without watches stays, so that short watches do not restart it.
 _LINGER_SECONDS: Final = 5.0
 #: A notification that comes a little earlier than the member's own is not put off by an interval.
 _NOTIFY_SHARE: Final = 0.9

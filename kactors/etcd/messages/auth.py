@@ -197,7 +197,7 @@ class RoleGetResponse:
     permissions: tuple[Permission, ...]
 
 
-#: What goes through the log.
+#: The commands that are written to the log.
 AuthCommand: TypeAlias = (
     AuthEnable
     | AuthDisable

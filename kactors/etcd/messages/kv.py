@@ -243,7 +243,7 @@ class TxnsResponse:
     responses: tuple[TxnResponse | None, ...]
 
 
-#: What may stand in a branch of a transaction.
+#: The operations allowed in a branch of a transaction.
 Operation: TypeAlias = Range | Put | DeleteRange | Txn
 OperationResponse: TypeAlias = RangeResponse | PutResponse | DeleteRangeResponse | TxnResponse
 

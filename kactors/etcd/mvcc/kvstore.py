@@ -23,7 +23,7 @@ from kactors.etcd.messages.kv import KeyValue
 from kactors.etcd.mvcc.key_index import KeyIndex
 from kactors.wire.sharing import first_equal, shared
 
-#: What a version costs beside its key and value, roughly: the index, the log, the objects.
+#: Approximate memory of a version beside its key and value: index, log and objects.
 VERSION_OVERHEAD_BYTES = 256
 _MASK = (1 << 64) - 1
 

@@ -42,7 +42,7 @@ class MemberUpdated:
     member: Member
 
 
-#: What an entry of a member's log can hold.
+#: The contents of an entry of a member's log.
 Entered = Command | MemberUpdated
 EntryResult = Answer | MembersResponse
 

@@ -44,7 +44,7 @@ RANGE_COST_MAX: Final = 64 << 20
 #: while an answer is encoded, and on a busy machine 64 MiB take longer than an election timeout.
 PAGE_COST_MAX: Final = 16 << 20
 _KEY_COST: Final = 512
-#: So few keys are never too many.
+#: Responses with at most this many keys are never too large.
 _FEW: Final = 32
 _READS: Final = "reads of etcd"
 _WRITES: Final = "writes of etcd"

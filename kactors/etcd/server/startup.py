@@ -54,7 +54,7 @@ _PAUSE_SECONDS: Final = 0.2
 _STARTS_MOST: Final = 1 << 30
 
 
-#: After so many rounds without an answer the log names the awaited members.
+#: Rounds without an answer after which the log names the awaited members.
 _ROUNDS_TOLD: Final = 10
 
 

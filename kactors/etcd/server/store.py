@@ -57,9 +57,9 @@ from kactors.etcd.server.membership import Membership
 from kactors.etcd.server.txn import Writer, is_read_only
 from kactors.wire import maker
 
-#: What an entry of the log can ask for.
 _make_header: Final = maker(Header)
 
+#: The commands that a log entry can contain.
 Command: TypeAlias = (
     Put
     | DeleteRange

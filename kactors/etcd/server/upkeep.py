@@ -11,7 +11,7 @@ from kactors.runtime import Event, checkpoint, open_nursery
 
 #: Changes that are scrubbed before other tasks have their turn.
 SCRUBBED_PER_TURN: Final = 500
-#: The next snapshot comes after this share of what is held, in changes or bytes, at the earliest.
+#: Minimum changes or bytes between snapshots, as a divisor of the store's size.
 _SHARE: Final = 4
 
 

@@ -32,7 +32,7 @@ from kactors.etcd.messages.kv import (
 )
 from kactors.etcd.server.applier import EntryResult
 
-#: How many operations each branch of a transaction may have, and how many comparisons.
+#: Maximum operations in each branch of a transaction, and maximum comparisons.
 DEFAULT_TXN_OPS_MAX = 128
 
 

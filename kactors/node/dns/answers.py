@@ -161,11 +161,11 @@ class Answer:
     records: tuple[Record, ...] = ()
 
 
-#: The ends of names that stand for addresses: IPv4, IPv6.
+#: The suffixes of reverse names: IPv4, IPv6.
 _REVERSE: Final = (".in-addr.arpa", ".ip6.arpa")
 
 
-#: Of an IPv6 address, each a label of its reverse name.
+#: Hex digits of an IPv6 address, each a label of its reverse name.
 _DIGITS: Final = 32
 _NO_SUCH_NAME: Final = Answer(Rcode.NXDOMAIN)
 _REFUSED: Final = Answer(Rcode.REFUSED)

@@ -26,7 +26,7 @@ _GROUP_WRITES: Final = 0o660
 _GROUP_ENTERS: Final = 0o2770
 
 
-#: How the type of a path of the node is checked, and what is said if it is something else.
+#: For each hostPath type, its check and the error message.
 _CHECKS: Final[Mapping[str, tuple[Callable[[int], bool], str]]] = {
     "Directory": (stat.S_ISDIR, "a directory"),
     "File": (stat.S_ISREG, "a file"),

@@ -214,7 +214,7 @@ PREEMPTED: Final = PodFailure(
 )
 
 
-#: The last to go first: what is needed of them follows from what all others can free.
+#: QoS classes, the last to be evicted first: their share depends on what the others free.
 _CLASSES: Final = ("Guaranteed", "Burstable", "BestEffort")
 
 

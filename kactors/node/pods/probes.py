@@ -31,7 +31,7 @@ class ProbeResult(Enum):
 
 
 ProbeResults = Mapping[tuple[str, ProbeKind], ProbeResult]
-"""Results by container id and kind; what is not probed is not in it."""
+"""Results by container id and kind; containers without probes are missing."""
 
 _INITIAL: Final = {
     ProbeKind.STARTUP: ProbeResult.UNKNOWN,

@@ -126,7 +126,7 @@ def _peer_matches(
     return pods is None or LabelSelector.from_object(pods).matches(labels_of(peer.pod))
 
 
-#: So long connections wait for the first answers of the apiservers; then nothing is forbidden.
+#: Maximum wait of connections for the first policies; after that, everything is allowed.
 _PATIENCE_SECONDS: Final = 0.5
 
 

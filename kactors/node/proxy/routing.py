@@ -81,13 +81,13 @@ class Verdict(Enum):
     """The result of a routing decision."""
 
     ENDPOINT = "endpoint"
-    """It goes to an endpoint of a Service."""
+    """The connection goes to an endpoint of a Service."""
     DIRECT = "direct"
     """The table has no rule for it: it goes to its original destination."""
     REJECT = "reject"
     """The Service has no endpoints: it is refused at once."""
     DROP = "drop"
-    """It has, but not for this node or this client: no answer comes."""
+    """The Service has endpoints, but none for this node or client: the packet is dropped."""
 
 
 @attrs.frozen

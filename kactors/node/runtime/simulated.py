@@ -82,7 +82,7 @@ class SimulatedRuntime:
         writes: whether any container has written something on the node's disk.
     """
 
-    #: Of each range of addresses for pods, how many are used.
+    #: Maximum addresses used from each pod range.
     addresses_max: ClassVar[int] = 1 << 128
 
     def __init__(self, machine: RuntimeHost, node_ip: str, second_ip: str = "") -> None:

@@ -11,7 +11,7 @@ from typing import Any, Final
 from kactors.programs.current import current
 
 Replacement = tuple[Any, str, Any]
-"""A module or a class, the name of a function there, and what takes its place."""
+"""A module or a class, the name of one of its functions, and the replacement."""
 
 _installed: Final[list[Replacement]] = []
 

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from kactors.runtime.sim.host import SimHost
     from kactors.runtime.sim.task import Entry
 
-#: Callers wait only for work that takes at least so long, in seconds.
+#: Minimum duration of work for which callers wait, in seconds.
 NOTICEABLE_S: Final = 0.01
 #: The time slice of a goroutine, in seconds. Longer jobs use whole slices.
 _SLICE_S: Final = 0.01

@@ -24,7 +24,7 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, run
 from kactors.scenario.scenario import Scenario
 
-#: So often a replay file has to fail again.
+#: The number of times that a replay file has to fail again.
 REPLAYS = 3
 
 

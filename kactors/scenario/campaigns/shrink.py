@@ -32,7 +32,7 @@ __all__ = ["RUNS_MAX", "Attempt", "Minimise", "Shrunk", "shrink"]
 
 T = TypeVar("T")
 
-#: Of a pool with more nodes, half are left out at a time.
+#: Pools with more nodes are shrunk by halves.
 _NODES_FEW: Final = 4
 
 Attempt = Callable[[Scenario, int], Outcome]

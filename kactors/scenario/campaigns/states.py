@@ -9,7 +9,7 @@ from kactors.scenario.runner.run_environment import RunEnvironment
 __all__ = ["Feature", "features_of"]
 
 Feature = tuple[str | int, ...]
-"""A name and what belongs to it; equal in all runs that reach the same state."""
+"""A name with its values; equal in all runs that reach the same state."""
 
 
 def features_of(environment: RunEnvironment) -> frozenset[Feature]:

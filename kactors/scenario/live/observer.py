@@ -29,7 +29,7 @@ _ASK_SECONDS: Final = 1.0
 _NS: Final = 1_000_000_000
 
 
-#: What goals and oracles look at.
+#: The resources that goals and oracles read.
 _RESOURCES: Final = (
     "configmaps", "cronjobs", "daemonsets", "deployments", "endpointslices", "jobs", "leases",
     "namespaces", "nodes", "persistentvolumeclaims", "pods", "replicasets", "services",

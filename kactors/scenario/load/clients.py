@@ -45,9 +45,9 @@ from kactors.transport.envelope import Address
 _NAMESPACE: Final = "default"
 #: The errors after which a client tries again.
 _FAILURES: Final = (ApiError, ClientError, RequestError)
-#: The errors that no retry mends: the scenario asks for what cannot be.
+#: Permanent errors: the scenario's request is invalid.
 _WRONG: Final = (BadRequest, Invalid, UnknownKind)
-#: For so many seconds a load waits for the definition of its custom resource.
+#: Maximum wait of a load for the definition of its custom resource.
 _DEFINED_WITHIN_S: Final = 30
 
 

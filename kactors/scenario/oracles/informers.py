@@ -16,7 +16,7 @@ from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.objects import thing
 
-#: What was written so shortly before the end may be under way to a copy.
+#: Writes within this time before the end may not have reached a cache yet.
 _UNDER_WAY_NS: Final = 2_000_000_000
 
 

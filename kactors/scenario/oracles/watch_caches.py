@@ -15,7 +15,7 @@ from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.objects import thing
 
 _ALL: Final = Scope()
-#: What was stored so shortly before the end may still be on its way: no cluster stands still.
+#: Writes within this time before the end may not have reached a cache yet.
 _ON_ITS_WAY_NS: Final = 2 * 10**9
 
 _Told = tuple[int, bytes, bool]

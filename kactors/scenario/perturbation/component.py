@@ -15,7 +15,7 @@ from kactors.faults.when import For, Start, When
 from kactors.scenario.errors import ScenarioError
 from kactors.scenario.scenario import Scenario
 
-#: After a write has reached the apiserver: when it is stored, and hardly answered.
+#: Time from a write's arrival at the apiserver until it is stored, but hardly answered yet.
 STORED_S: Final = 0.004
 _RESTART_S: Final = 0.5
 _ON_NODES: Final = (KUBELET, "kube-proxy")

@@ -24,7 +24,7 @@ _ALWAYS: Final = (_DEFINITION, "Namespace", "ServiceAccount", "ClusterRole", "Ro
 _IF_NAMED: Final = ("ConfigMap", "PriorityClass", "Secret")
 #: Built-in kinds that users hand to an operator with a label or an annotation.
 _HANDED_OVER: Final = (*_WORKLOADS, "CronJob", "DaemonSet", "Ingress", "Job", "Pod")
-#: Kinds that work only if the program stands for its pod.
+#: Kinds that work only if the program replaces its pod.
 _WITH_POD: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "Service")
 _GLOBAL: Final = (_DEFINITION, "Namespace", "PriorityClass", *_WITH_POD[:2])
 _PLACEMENT: Final = ("affinity", "nodeSelector", "runtimeClassName", "topologySpreadConstraints")

@@ -33,7 +33,7 @@ a deletion; objects that another client has changed before each update; and a wr
 that leads no more."""
 
 _AWAY_S: Final = 4.0
-#: So long that the apiservers have forgotten what a broken watch would have to go on from.
+#: Long enough that the apiservers can no longer resume a broken watch.
 _LONG_AWAY_S: Final = 16.0
 _LATE_S: Final = 20.0
 #: Writes with less time between them, and no step, are taken for one attempt to reconcile.
@@ -42,9 +42,9 @@ _ATTEMPT_S: Final = 5.0
 _START_S: Final = 6.0
 #: The time that a step takes.
 _STEP_S: Final = 0.5
-#: The past comes back at the latest so long after an object was made again.
+#: Maximum delay after an object's re-creation until its old state is served again.
 _RETURN_S: Final = 30.0
-#: Of equal writes, so many are perturbed: the first ones, and the last.
+#: The first equal writes that are perturbed, besides the last one.
 _FIRST: Final = 2
 _DELETIONS: Final = ("deleted", "gone")
 

@@ -10,7 +10,7 @@ from kactors.scenario.runner.timeline import FaultSpan, Timeline
 #: Steps between marks that people can count by, in seconds.
 _STEPS = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 1800, 3600, 7200, 14400, 36000, 86400)
 _MOST_MARKS = 13
-#: Of a coming up so many seconds are shown, or such a share of what comes after it.
+#: The part of the cluster's start that is shown: seconds, or a share of the rest of the run.
 _SHOWN_S, _SHOWN = 5.0, 0.15
 #: Units that a mark's text takes.
 _TEXT = 40.0

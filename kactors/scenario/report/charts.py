@@ -5,7 +5,7 @@ from math import ceil, log10
 
 from kactors.scenario.report.markup import path, text_at
 
-#: Where a value ends, and the value.
+#: The end position of a value, and the value.
 Point = tuple[float, float]
 
 

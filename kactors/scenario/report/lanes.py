@@ -13,7 +13,7 @@ from kactors.scenario.runner.outcome import Outcome, Violation
 from kactors.scenario.runner.timeline import FaultSpan, GoalOutcome, HostSpan, Sample, Timeline
 from kactors.scenario.script.administrator import Performed
 
-#: Faults, and lanes of nodes, that are drawn; a browser stays quick with so many.
+#: Maximum faults, and lanes of nodes, that are drawn; more would slow down a browser.
 MOST_FAULTS = 200
 MOST_NODES = 60
 #: Heights of a lane, of a line of labels and of the bar in it.

@@ -11,7 +11,7 @@ from kactors.scenario.report.series import Stretch, latency_row, requests_row
 from kactors.scenario.runner.timeline import Overload, Timeline
 
 _HEIGHT: Final = 48
-#: A run without a load has these charts if a master has used so much of its cores or memory.
+#: Share of a master's cores or memory from which a run without a load gets these charts.
 _NOTABLE_SHARE: Final = 0.5
 
 

@@ -18,7 +18,7 @@ _BEGINNING: Final = """<!doctype html>
 $head
 """
 
-#: Of one run.
+#: The page of one run.
 PAGE: Final = Template(
     _BEGINNING
     + """$violations
@@ -43,7 +43,7 @@ $pods
 """
 )
 
-#: Of many.
+#: The page of a campaign.
 CAMPAIGN_PAGE: Final = Template(
     _BEGINNING
     + """$failures
@@ -54,7 +54,7 @@ $legend
 """
 )
 
-#: What is filled with which colour: in drawings, and where their colours are explained.
+#: The fill colours, by the selectors of drawings and legends.
 _FILLS: Final = {
     "p0": "rule",
     "p1": "bad-band",
@@ -219,7 +219,7 @@ line.finding { stroke: var(--bad); stroke-width: 2; }
 """
 )
 
-#: What follows the pointer, magnifies and searches; see the file.
+#: The script for the pointer's readout, zoom and search; see the file.
 CHART_SCRIPT: Final = (
     resources.files("kactors.scenario.report").joinpath("chart.js").read_text(encoding="utf-8")
 )

@@ -13,7 +13,7 @@ from kactors.scenario.why.records import Records
 
 #: Name of the row about clients of the API.
 API: Final = "API"
-#: How many different ways of calls are looked into.
+#: Maximum distinct routes of failed calls that are analysed.
 _WAYS_MAX: Final = 50
 
 

@@ -18,9 +18,9 @@ from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.view import View
 
-#: For so long the cluster must be settled, so that all proxies know the ready pods.
+#: Time for which the cluster must be settled, so that all proxies know the ready pods.
 _SETTLED_S: Final = 3
-#: A client that begins no operation for so long is waiting for something else than an answer.
+#: A client without a new operation for this time is not waiting for an answer.
 _PAUSE_S: Final = 15.0
 #: The number of failed operations that are explained, and of faults that a violation names.
 _EXPLAINED_MAX: Final = 200

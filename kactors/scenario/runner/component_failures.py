@@ -66,7 +66,7 @@ def _in_world(error: BaseException) -> bool:
     )
 
 
-#: As long as kubelets and init systems usually wait.
+#: The usual restart delay of kubelets and init systems.
 _PAUSE_NS = 5 * 10**9
 
 

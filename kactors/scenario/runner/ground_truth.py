@@ -27,7 +27,7 @@ from kactors.etcd.messages.kv import KeyValue
 from kactors.etcd.server.member import EtcdMember
 from kactors.etcd.server.store import Store
 
-#: Of how many changes the members' agreement is remembered: more than they ever lie apart.
+#: Changes kept for comparing members; more than they ever lag behind each other.
 _REMEMBERED: Final = 100_000
 #: Kinds that change in a cluster in which nothing happens.
 SIGNS_OF_LIFE: Final = ("events", "leases", "nodes")
@@ -99,7 +99,7 @@ class GroundTruth:
         self._objects: dict[str, dict[Name, Object]] = {
             resource.plural: {} for resource in REGISTRY
         }
-        #: What was written at which revision to which key: its value; nothing for a deletion.
+        #: The value written to each key at each revision; none for a deletion.
         self._written: OrderedDict[tuple[int, bytes], bytes | None] = OrderedDict()
         self._places: dict[str, tuple[object, int]] = {}
         self._changed: dict[str, int] = dict.fromkeys(self._objects, 0)

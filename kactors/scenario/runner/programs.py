@@ -20,7 +20,7 @@ from kactors.node.pods.environment import environment_of, expand
 from kactors.node.pods.volumes import Reference, is_written_by_cluster, volume_files
 from kactors.scenario.runner.ground_truth import GroundTruth
 
-#: A program may rightly end for so long while it waits for another one, or for a new definition.
+#: Time in which a program may exit while it waits for another one, or for a new definition.
 _PATIENCE_S: Final = 10.0
 #: The cluster's own mount, whose files every program gets anyway.
 _ACCOUNT: Final = "/var/run/secrets/kubernetes.io/serviceaccount"

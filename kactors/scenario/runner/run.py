@@ -51,9 +51,9 @@ __all__ = [
 
 #: Fields of a scenario on which its run depends from the beginning.
 _ALIKE: Final = ("script", "calls", "clients", "api_clients", "load", "budget", "core")
-#: For how long a cluster must stay settled.
+#: Time for which a cluster must stay settled.
 _HELD_S = 10
-#: Of how many pods an outcome says what became of them.
+#: Maximum pods that an outcome explains.
 _PODS_MAX = 50
 #: In the last run without faults, the user's programs are slower, and steps begin later.
 _SLOWER: Final = Uniform(0.02, 0.1)

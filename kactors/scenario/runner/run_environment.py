@@ -57,13 +57,13 @@ from kactors.scenario.why.pods import Explanation, explain, pods_named
 from kactors.scenario.why.records import FaultPeriod, Records
 from kactors.scenario.why.unready import not_created, problem_of
 
-#: How many neighbouring seeds begin alike.
+#: The number of neighbouring seeds that share the start of their cluster.
 SHARED: Final = 10
-#: For how long a cluster must stay settled before time 0, where nothing but coming up can go wrong.
+#: Time for which a cluster must stay settled before time 0.
 _UP_HELD_S: Final = 2
-#: Of how many pods a violation says what became of them.
+#: Maximum pods that a violation explains.
 _EXPLAINED_MAX: Final = 3
-#: A violation names the overloads of so many seconds before it: nodes are lost that much later.
+#: Seconds before a violation whose overloads it names: nodes are lost with this delay.
 _OVERLOAD_S: Final = 60
 _OVERLOADS_MAX: Final = 6
 

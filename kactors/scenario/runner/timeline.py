@@ -21,7 +21,7 @@ from kactors.scenario.runner.view import ScenarioClock, View
 from kactors.scenario.script.administrator import Performed
 
 _BEGINS = {"crash": "down", "pause": "paused"}
-#: What ends what: a crash ends a pause, too.
+#: The host states that each event ends; a crash also ends a pause.
 _ENDS = {"restart": ("down",), "resume": ("paused",), "crash": ("paused",)}
 
 

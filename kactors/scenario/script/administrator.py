@@ -18,7 +18,7 @@ from kactors.scenario.runner.view import ScenarioClock
 from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
 from kactors.scenario.script.steps import Apply
 
-#: What no patience mends: the scenario asks for what cannot be.
+#: Permanent errors: the scenario's request is invalid.
 _WRONG = (BadRequest, Forbidden, Invalid, UnknownKind)
 _PAUSE_S = 1.0
 _EARLY_TRIES = 3

@@ -27,11 +27,11 @@ _LATE_S: Final = 6.0
 #: Longer than Leases last, by default 15 s.
 _TAKEOVER_S: Final = 22.0
 _LEADER_AWAY_S: Final = 20.0
-#: Before a message arrives, while it is on its way.
+#: Lead time before a message arrives, while it is in transit.
 _BEFORE_S: Final = 0.000_05
 _ON_ITS_WAY_S: Final = 0.002
 _UNNOTICED_S: Final = 0.3
-#: Of equal writes, the first ones and the last are aimed at.
+#: The first equal writes that are aimed at, besides the last one.
 _FIRST: Final = 2
 
 

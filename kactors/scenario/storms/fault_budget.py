@@ -9,7 +9,7 @@ import attrs
 
 __all__ = ["FaultBudget"]
 
-#: For so long after its return a master is not yet counted as one that others can rely on.
+#: Time after its restart for which a master does not count towards the quorum.
 _RECOVERY_S = 15.0
 
 

@@ -11,7 +11,7 @@ from kactors.faults.when import At, FieldValue, Messages
 from kactors.scenario.storms.draw import Draw, milliseconds
 
 _WRITERS: Final = (SCHEDULER, CONTROLLER_MANAGER)
-#: Of what informers may know less than of the rest.
+#: The resources whose informers may lag behind the others.
 _RESOURCES: Final = ("pods", "nodes", "replicasets", "statefulsets", "jobs", "services")
 
 

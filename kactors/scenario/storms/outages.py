@@ -23,7 +23,7 @@ __all__ = ["Moment", "outage"]
 
 #: Of the chaos phase, an outage without a step begins in the first quarter, and ends in the last.
 _EARLY: Final = 0.25
-#: At most so long before a step.
+#: Maximum lead time of an outage before a step.
 _BEFORE_S: Final = 3.0
 
 

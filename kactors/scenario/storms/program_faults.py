@@ -24,12 +24,12 @@ from kactors.runtime.random import Random, stream
 from kactors.scenario.storms.program_steps import ANSWER, GONE, ProgramStep
 
 _MOST: Final = 5
-#: Of the writes of a part, which one a fault may wait for: mostly the first.
+#: The number of a part's writes that can trigger a fault; mostly the first does.
 _WRITES: Final = 6
-#: From the answer of an apiserver on: before the writer has it, and while it does what follows.
+#: Delays after an apiserver's response: before the writer has it, and during its next steps.
 _DELAYS_S: Final = (0.0, 0.0, 0.0, 0.001, 0.02, 0.3)
 _HANDLED_S: Final = 0.002
-#: From an event on: libraries such as kopf wait 0.1 s for further ones.
+#: Delays after an event: libraries such as kopf wait 0.1 s for further ones.
 _HANDLING_S: Final = (0.001, 0.005, 0.02, 0.05, 0.102, 0.11, 0.3)
 _RESTART_S: Final = 0.5
 _CREATED: Final = 201

@@ -16,7 +16,7 @@ from kactors.scenario.runner.ground_truth import Change
 from kactors.transport.envelope import Envelope
 from kactors.transport.hooks import Verdict
 
-#: In place of verbs: another service has answered a program, an object was deleted.
+#: Pseudo-verbs: another service has answered a program; an object was deleted.
 ANSWER: Final = "answer"
 GONE: Final = "gone"
 

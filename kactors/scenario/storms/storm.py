@@ -201,7 +201,7 @@ def _knobs_are_valid(topology: Topology, knobs: dict[str, Any]) -> bool:
 
 
 _KINDS: Final = (Bounce, Isolate, Pause)
-#: Of each host, at most.
+#: Maximum faults for each host.
 _MOST: Final = 2
 _LONGEST_S: Final = 30.0
 

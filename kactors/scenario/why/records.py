@@ -25,7 +25,7 @@ from kactors.scenario.runner.ground_truth import Change
 if TYPE_CHECKING:
     from kactors.scenario.runner.timeline import HostSpan, Overload
 
-#: How many changes, and how many requests to delete each object, are kept.
+#: Maximum changes that are kept, and maximum delete requests for each object.
 _CHANGES_MAX: Final = 30_000
 _DELETIONS_MAX: Final = 12
 _EVENTS_MAX: Final = 50

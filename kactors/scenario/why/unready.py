@@ -11,11 +11,11 @@ from kactors.scenario.why.nodes import node_trouble
 from kactors.scenario.why.records import Records
 
 _DELETED: Final = "it is being deleted"
-#: Events that say why a pod that has a node does not start.
+#: The reasons of Events that explain why a scheduled pod does not start.
 _STARTING: Final = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox", "Failed",
                     "ErrImageNeverPull", "InspectFailed", "FailedSync", "Unhealthy")  # fmt: skip
 _REPEATED: Final = ("ErrImagePull", "ImagePullBackOff")
-#: What the scheduler's and the kubelet's messages contain, and what helps.
+#: Fragments of the scheduler's and the kubelet's messages, each with its remedy.
 _REMEDIES: Final = (
     ("Too many pods", "add nodes, or raise the limit of pods of a node"),
     ("Insufficient", "add nodes or free room on them, or let the pod request less"),

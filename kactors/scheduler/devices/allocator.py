@@ -20,9 +20,9 @@ from kactors.scheduler.devices.device import Device, DeviceId, Pool, amounts_of,
 from kactors.scheduler.devices.inventory import Inventory
 from kactors.scheduler.errors import SchedulerError
 
-#: A claim gets at most so many devices.
+#: Maximum devices of a claim.
 DEVICES_MAX: Final = 32
-#: So many devices are tried before the search is given up.
+#: Maximum devices tried before the search is abandoned.
 STEPS_MAX: Final = 200_000
 
 

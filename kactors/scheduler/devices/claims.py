@@ -15,7 +15,7 @@ from kactors.scheduler.devices.allocator import Chosen
 from kactors.scheduler.devices.device import DeviceLocation
 from kactors.scheduler.pod_info import PodInfo
 
-#: So many pods may use one claim.
+#: Maximum pods that use one claim.
 RESERVED_MAX: Final = 256
 _FINALIZER: Final = "resource.kubernetes.io/delete-protection"
 

@@ -44,7 +44,7 @@ class Inventory:
             inputs.
     """
 
-    #: So many answers are kept for each node.
+    #: Maximum cached answers for each node.
     ANSWERS_MAX: Final = 64
 
     def __init__(self, view: ClusterView) -> None:

@@ -33,7 +33,7 @@ class Action(enum.IntFlag):
     UPDATE_POD_GENERATED_RESOURCE_CLAIM = enum.auto()
 
 
-#: Whatever changes in a pod.
+#: All kinds of pod updates.
 ANY_POD_UPDATE: Final = (
     Action.UPDATE
     | Action.UPDATE_POD_LABEL

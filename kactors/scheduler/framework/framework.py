@@ -38,7 +38,7 @@ from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.pod_info import PodInfo
 
-#: From the name of an extension point, as configurations spell it, to what implements it.
+#: The plugin class of each extension point, by its name in configurations.
 EXTENSION_POINTS: Mapping[str, type[Plugin]] = {
     "preEnqueue": PreEnqueuePlugin,
     "queueSort": QueueSortPlugin,
@@ -380,7 +380,7 @@ def _nowhere(limiting: Sequence[str]) -> Status:
 
 
 PluginFactory = Callable[[Object, Handle], Plugin]
-"""From a plugin's ``args`` and the scheduler around it to the plugin."""
+"""Creates a plugin from its ``args`` and the scheduler's handle."""
 
 
 Registry = Mapping[str, PluginFactory]

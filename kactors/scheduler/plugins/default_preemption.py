@@ -57,7 +57,7 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
 
     name = "DefaultPreemption"
 
-    #: How many kinds of pods are remembered with what was found for them.
+    #: Maximum kinds of pods whose preemption results are cached.
     KEPT_MAX: Final = 16
 
     WAITING: Final = Status(

@@ -30,7 +30,7 @@ from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.requirements import AffinityTerm, WeightedTerm
 
 PairCounts = dict[tuple[str, str], int]
-"""From a topology pair, key and value of a node label, to a number of pods; no zeros."""
+"""The number of pods by topology pair (key and value of a node label); no zeros."""
 
 
 class AffinityFilterState:

@@ -32,7 +32,7 @@ from kactors.scheduler.pod_info import PodInfo, not_owner
 # staging/src/k8s.io/csi-translation-lib/plugins.
 
 
-#: From the kind of a built-in disk to its provisioner, its driver, and the field that names it.
+#: For each kind of built-in disk: its provisioner, its driver, and the field that names it.
 _BUILT_IN: Final = {
     "awsElasticBlockStore": ("kubernetes.io/aws-ebs", "ebs.csi.aws.com", "volumeID"),
     "azureDisk": ("kubernetes.io/azure-disk", "disk.csi.azure.com", "diskURI"),

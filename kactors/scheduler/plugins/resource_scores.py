@@ -19,7 +19,7 @@ from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
 
 Strategy = Callable[[int, int], int]
-"""From what is requested of a resource and how much of it there is to 0..100."""
+"""Maps the requested and the allocatable amount of a resource to a score in 0..100."""
 
 
 class RequestedToCapacityRatio:

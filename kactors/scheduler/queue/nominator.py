@@ -25,7 +25,7 @@ class Nominator:
             rebuilt.
     """
 
-    #: With more changes than these, they are forgotten.
+    #: Maximum length of the list of changes, which is cleared beyond it.
     CHANGES_MAX: Final = 10_000
 
     def __init__(self) -> None:

@@ -39,7 +39,7 @@ class QueueContents:
 class SchedulingQueue:
     """The scheduling queue, shared by all profiles."""
 
-    #: How often pods that stay unschedulable for too long are looked for.
+    #: The period of the check for pods that have been unschedulable for too long.
     FLUSH_INTERVAL_NS: Final = 30_000_000_000
 
     def __init__(

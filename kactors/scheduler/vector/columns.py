@@ -20,7 +20,7 @@ Floats = NDArray[np.float64]
 Rows = NDArray[np.intp]
 
 
-#: Of larger amounts, quotients may be wrong.
+#: The largest amount for which the arrays' quotients are exact.
 AMOUNT_MAX: Final = 2**46
 
 
@@ -34,7 +34,7 @@ class Columns:
         scored_cpu, scored_memory: the sums of the requests for scores.
     """
 
-    #: How many images are remembered; all are forgotten when there are more.
+    #: Maximum cached images; the cache is cleared beyond it.
     IMAGES_MAX: Final = 256
 
     def __init__(self, nodes: Sequence[NodeInfo]) -> None:

@@ -89,7 +89,7 @@ class Demands:
         cache: the scheduler's cache.
     """
 
-    #: How many kinds of claims are remembered; all are forgotten when there are more.
+    #: Maximum cached kinds of claims; the cache is cleared beyond it.
     KEPT_MAX: Final = 64
 
     def __init__(self, cache: Cache) -> None:

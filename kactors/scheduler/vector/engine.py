@@ -33,9 +33,9 @@ class Engine:
         pods: the pods on nodes, and nominated to them.
     """
 
-    #: How many signatures and counts are kept; all are dropped when there are more.
+    #: Maximum cached signatures and counts; the cache is cleared beyond it.
     KEPT_MAX: Final = 256
-    #: How many signatures are worth keeping when rows change their places.
+    #: Maximum signatures that are kept when rows are reordered.
     REARRANGED_MAX: Final = 32
 
     def __init__(self, cache: Cache) -> None:

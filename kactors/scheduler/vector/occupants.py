@@ -25,7 +25,7 @@ from kactors.scheduler.vector.columns import Rearrangement
 Table = NDArray[np.int64]
 """A number for each kind; the last one is for no pod at all."""
 More = Callable[[Table], NDArray[np.int64]]
-"""From a table to how much more each row has of it: the sum over the pods that are changed."""
+"""Maps a table to each row's additional amount: the sum over the changed pods."""
 
 
 _ALWAYS: Final = ("anti-affinity", "pods", "priority", "cpu", "memory", "disk")

@@ -54,9 +54,9 @@ class Signature:
         image_version: the version of the images when `local` was computed.
     """
 
-    #: With more changed rows than these, arrays are faster than one row after the other.
+    #: With more changed rows, array operations are faster than a loop over rows.
     FEW: Final = 48
-    #: How many states of a node's resources are remembered.
+    #: Maximum cached states of a node's resources.
     STATES_MAX: Final = 1000
 
     def __init__(

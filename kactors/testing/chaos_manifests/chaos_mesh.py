@@ -44,7 +44,7 @@ from kactors.transport.latency import Constant, Uniform
 
 Spec = Mapping[str, Any]
 Result: TypeAlias = Fault | str
-"""A fault, or what is left out of an experiment that has others."""
+"""A fault, or a note about an ignored part of an experiment."""
 
 #: Every host, as one end of a link.
 EVERYWHERE: Final = ChaosTargets(("*",))
@@ -52,7 +52,7 @@ EVERYWHERE: Final = ChaosTargets(("*",))
 _RESTART_S: Final = 5.0
 #: A container that is killed once is not killed again when it has been started.
 AT_ONCE_S: Final = 0.05
-#: What a usual operation of a simulated disk takes.
+#: The duration of a typical operation of a simulated disk.
 _DISK_OPERATION_S: Final = 1e-4
 _ENOSPC: Final = 28
 _SIDES: Final = {"to": "out", "from": "in", "both": "both"}

@@ -64,7 +64,7 @@ _COMMON: Final[Mapping[str, Use]] = {
 }
 _TARGET: Final = {f"target.{name}": use for name, use in _SELECTOR.items()}
 
-#: Kind or part of a manifest -> field of its ``spec`` -> what becomes of it.
+#: Kind or part of a manifest -> field of its ``spec`` -> its effect.
 CHAOS_MESH: Final[Mapping[str, Mapping[str, Use]]] = {
     "NetworkChaos": {
         "action": Use("`delay`, `loss`, `duplicate`, `netem`, `bandwidth`, `partition`"),

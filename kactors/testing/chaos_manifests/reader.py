@@ -20,7 +20,7 @@ from kactors.testing.chaos_manifests.values import InvalidManifest, NoCounterpar
 Spec = Mapping[str, Any]
 
 _PAUSE: Final = "experiment.chaos-mesh.org/pause"
-#: Kinds of Chaos Mesh that no fault stands for, besides those of `KINDS`.
+#: Kinds of Chaos Mesh without a corresponding fault, besides those of `KINDS`.
 _OTHER_KINDS: Final = (
     "AWSChaos", "AzureChaos", "DNSChaos", "GCPChaos", "HTTPChaos", "JVMChaos", "KernelChaos",
     "PhysicalMachineChaos", "StressChaos",

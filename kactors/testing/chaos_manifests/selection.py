@@ -30,7 +30,7 @@ _CONTROL_PLANE: Final = frozenset(
 )
 _ROLES: Final = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 _HOSTNAME: Final = "kubernetes.io/hostname"
-#: Parts of a selector that only a pod can meet.
+#: The parts of a selector that only apply to pods.
 _OF_PODS: Final = (
     "namespaces", "labelSelectors", "expressionSelectors", "annotationSelectors", "fieldSelectors",
     "podPhaseSelectors",

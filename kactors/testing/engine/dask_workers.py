@@ -20,7 +20,7 @@ import attrs
 from kactors.errors import KactorsError
 
 _CONNECT_WITHIN_S: Final = 10
-#: So many series wait at the workers for each of their cores; the others wait here.
+#: Series that are queued at the workers for each core; the others wait here.
 _AHEAD: Final = 3
 
 

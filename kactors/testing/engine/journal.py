@@ -19,7 +19,7 @@ from kactors.errors import KactorsError
 T = TypeVar("T")
 
 _Key = tuple[str, int]
-#: With this each line begins.
+#: The prefix of each line.
 _BEGIN: Final = '{"of": "'
 _REMEDY: Final = "give --resume a file that it has written, or the name of a new one"
 

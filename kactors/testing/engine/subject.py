@@ -31,7 +31,7 @@ class SubjectOutcome(Protocol):
 
 OutcomeT = TypeVar("OutcomeT", bound=SubjectOutcome)
 HuntT = TypeVar("HuntT", bound="Hunt[Any]")
-#: Returns the items of a schedule that may be left out, and what makes a schedule of those kept.
+#: Returns a schedule's removable items, and a function that builds a schedule from a subset.
 Parts: TypeAlias = Callable[
     [ScheduleT], tuple[Sequence[Any], Callable[[tuple[Any, ...]], ScheduleT]]
 ]

@@ -15,7 +15,7 @@ from kactors.faults import FaultPlan, UnknownHostError
 from kactors.testing.etcd.knobs import InvalidSchedule, Knobs
 from kactors.testing.raft.knobs import short_repr
 
-#: Where the clients are; members are on ``m1``, ``m2``, ...
+#: The host of the clients; members are on ``m1``, ``m2``, ...
 CLIENT_HOST = "c"
 
 
@@ -28,9 +28,9 @@ class Work(Enum):
     READ = "read"
     #: Transactions on several keys, some of which read the past.
     TXN = "txn"
-    #: A watch that goes on wherever it can.
+    #: A watch that resumes on any available member.
     WATCH = "watch"
-    #: As watch, but it takes its time for each response.
+    #: A watch that pauses after each response.
     SLOW_WATCH = "slow watch"
     #: Leases that are kept alive for a while, with keys.
     LEASE = "lease"

@@ -264,7 +264,7 @@ FAULTS: Final[tuple[Maker, ...]] = (
 )
 
 
-#: What happens to leaders, and to clocks: what leases and reads depend on.
+#: The patterns that affect leaders and clocks, on which leases and reads depend.
 _OF_LEADERS: Final = (_leader_alone, _rotate_leaders, _cut_at_handover, _old_leader_returns)
 
 

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 _CLIENTS: Final = "clients"
 _ACTOR: Final = "maelstrom"
-#: Messages take at least so long, so that there is an order.
+#: Minimum latency of messages, so that they have an order.
 _LEAST_S: Final = 0.000_01
 
 

@@ -168,7 +168,7 @@ def _message_arrows(shown: Sequence[RecordedStep], places: Sequence[float]) -> l
     return arrows
 
 
-#: Happenings that are drawn; a browser stays quick with so many.
+#: Maximum events that are drawn; more would slow down a browser.
 MOST_DRAWN = 1200
 #: Width of a letter of a lane's labels, and a little more.
 _LETTER = 6.4

@@ -14,9 +14,9 @@ class NoImplementation(KactorsError):
     """There is no Raft implementation with this name."""
 
 
-#: What the harness needs of an implementation; see `kactors.testing.raft.protocol`.
+#: The attributes that an implementation needs; see `kactors.testing.raft.protocol`.
 _WANTED: Final = ("name", "capabilities", "bootstrap", "empty", "start", "promises", "describe")
-#: Of these an adapter has at least one, and a plain Raft none.
+#: An adapter has at least one of these attributes, and a plain Raft class none.
 _ADAPTER: Final = ("bootstrap", "new_disk", "capabilities", "promises")
 
 

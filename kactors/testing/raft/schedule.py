@@ -22,7 +22,7 @@ class _Named(Enum):
 class Kind(_Named):
     """The kind of a fault. Each ends after its span; see `kactors.testing.raft.injector`."""
 
-    #: The process dies; the operating system still writes what it was given.
+    #: The process dies; the operating system still writes its buffered data.
     CRASH = "crash"
     #: The power fails: only a part of what was not synced is on the disk afterwards.
     POWER_LOSS = "power loss"
@@ -66,7 +66,7 @@ class Kind(_Named):
     RING = "ring"
     #: Links are held one after the other, and released in another order.
     SWIZZLE = "swizzle"
-    #: What the target sends or is sent is held, and delivered afterwards.
+    #: The messages from and to the target are held, and delivered afterwards.
     HOLD = "hold"
     #: Messages of long ago come again.
     REPLAY = "replay"
@@ -102,7 +102,7 @@ class Calm(_Named):
 
     #: Everything.
     ALL = "all"
-    #: A majority; the others are gone for good.
+    #: A majority; the others stay down.
     MAJORITY = "majority"
     #: Everything; but in the end the leader loses its link to one member.
     BRIDGE = "bridge"

@@ -13,7 +13,7 @@ from kactors.testing.raft.world import Broken
 
 #: The invariant that a step breaks if the specification does not allow it.
 DEVIATION: Final = "every step is one of the TLA+ specification"
-#: What the specification does not know, or takes to be atomic.
+#: The features that the specification lacks, or treats as atomic.
 _UNKNOWN: Final = {
     Kind.CHANGE: "joint configurations",
     Kind.WIPE: "member that loses its disk",

@@ -20,7 +20,7 @@ from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.schedule import Schedule
 from kactors.testing.raft.storm import storm
 
-#: Hypothesis would rather stop than draw for so long; here a draw is worth seconds of time.
+#: Hypothesis rejects slow draws, but here a draw is worth seconds of time.
 _PATIENT = [HealthCheck.too_slow, HealthCheck.data_too_large, HealthCheck.large_base_example]
 
 #: ``ci`` takes less than three minutes, ``deep`` as long as a night may; use them as decorators.

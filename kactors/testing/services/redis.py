@@ -14,7 +14,7 @@ _QUEUED: Final = SimpleString("QUEUED")
 _PONG: Final = SimpleString("PONG")
 _SENT: Final = object()
 """Stands for a reply that was sent already."""
-#: These take effect at once, also within a transaction.
+#: The commands that take effect immediately, also within a transaction.
 _AT_ONCE: Final = ("multi", "exec", "discard", "watch", "quit", "reset")
 
 

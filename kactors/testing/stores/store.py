@@ -11,7 +11,7 @@ import attrs
 from kactors.errors import KactorsError
 from kactors.testing.user_code import located
 
-#: What a store can promise.
+#: The properties that a store can promise.
 PROMISES: Final = ("linearizable", "durable")
 #: The kinds of faults that a run can have, unless a store names its own.
 FAULTS: Final = ("power", "kill", "pause", "cut", "slow", "clock")

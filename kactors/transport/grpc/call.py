@@ -362,7 +362,7 @@ def format_timeout(seconds: float) -> str:
     return f"{min(10**_DIGITS_MAX - 1, -int(-seconds // 3600.0))}H"
 
 
-#: What may wait for a slow reader before a sender waits, too.
+#: Unsent bytes for a slow reader above which a sender waits.
 _UNSENT_BYTES: Final = 64 * 1024
 
 

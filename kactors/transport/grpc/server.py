@@ -27,7 +27,7 @@ from kactors.transport.http2.frames import Http2Limits, LatePings
 from kactors.transport.http2.headers import HeaderBlock, Headers, encode_headers
 from kactors.transport.http2.stream import Stream, StreamOwner
 
-#: How often calls are looked at whose deadline may be over. Clients keep their own time as well.
+#: The period of the check for expired calls. Clients enforce deadlines, too.
 _LOOK_SECONDS: Final = 0.25
 
 

@@ -49,7 +49,7 @@ class GrpcError(TransportError):
         self.text = text
 
 
-#: What a reset of a stream means for its call.
+#: The status code of a call for each error code of a stream reset.
 CODES_OF_RESETS: Final = {
     ErrorCode.REFUSED_STREAM: StatusCode.UNAVAILABLE,
     ErrorCode.CANCEL: StatusCode.CANCELLED,

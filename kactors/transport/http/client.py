@@ -24,7 +24,7 @@ from kactors.transport.http.messages import Header, MalformedMessage, Response
 from kactors.transport.streams import ByteStream, StreamBroken, StreamNetwork
 from kactors.transport.streams.tls import BY_HOST_CLOCK
 
-#: An answer that is read as a whole has at most so many bytes.
+#: Maximum bytes of a response that is read as a whole.
 BODY_MAX: Final = 16 << 20
 _IDLE_MAX: Final = 8
 

@@ -181,7 +181,7 @@ class _TooLarge(Exception):
 _RECEIVE_BYTES: Final = 65_536
 
 
-#: What is still read after a refusal, so that the client gets to see it; and for how long.
+#: Maximum bytes, and time, read after a refusal so that the client receives it.
 _LINGER_BYTES: Final = 4 << 20
 _LINGER_SECONDS: Final = 2.0
 

@@ -32,7 +32,7 @@ _DATA_MAX: Final = 65_536
 #: Pieces that may wait for the reader of a stream.
 _WAITING_MAX: Final = 64
 
-#: What header blocks are compressed with: words, each with its length before it, and a text.
+#: The compression dictionary of header blocks: length-prefixed words, and a text.
 _WORDS: Final = (
     "options head post put delete trace accept accept-charset accept-encoding accept-language "
     "accept-ranges age allow authorization cache-control connection content-base content-encoding "

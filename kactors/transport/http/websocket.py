@@ -16,7 +16,7 @@ from kactors.transport.streams import ByteStream
 
 #: Names the protocols that a client offers, and the one that its server has chosen.
 PROTOCOL_HEADER: Final = b"sec-websocket-protocol"
-#: A message, put together, has at most so many bytes.
+#: Maximum bytes of a reassembled message.
 _MESSAGE_MAX: Final = 4 << 20
 
 

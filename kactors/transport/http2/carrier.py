@@ -19,11 +19,11 @@ from kactors.transport.http2.connection import Http2Connection
 from kactors.transport.http2.frames import ConnectionFault
 
 _READ_BYTES: Final = 256 * 1024
-#: What a peer has not taken yet before nothing more is read from it.
+#: Unsent bytes above which nothing more is read from a peer.
 _UNSENT_BYTES_MAX: Final = 4 * 2**20
 #: Seconds to send the last frames of a connection.
 _FAREWELL_SECONDS: Final = 1.0
-#: Output that follows other output within so short a time waits, and leaves with what follows it.
+#: Output within this time after other output is buffered, and sent with the next.
 _BURST_SECONDS: Final = 0.0005
 
 ENDINGS: Final = (KactorsError, BrokenResourceError, ClosedResourceError, OSError)

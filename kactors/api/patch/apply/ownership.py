@@ -38,7 +38,7 @@ from kactors.api.patch.apply.merge import merge, without_fields
 from kactors.api.patch.apply.shapes import Shape
 
 BEFORE_FIRST_APPLY: Final = "before-first-apply"
-"""Owns what an object had when it was first applied to, if that is not known better."""
+"""The manager of fields whose owner is unknown when an object is first applied."""
 
 
 #: Managers that update; when there are more, the oldest become one.

@@ -20,7 +20,7 @@ from kactors.cluster.live.containers.process import LogFile
 from kactors.node.pods.mounts import part_of_volume
 from kactors.node.runtime.cri import VolumeDir
 
-#: Has what pods mount of their node, which is no directory of the machine.
+#: The directory that replaces the node's file system for hostPath volumes.
 _OF_NODE: Final = "host-path"
 _BEFORE: Final = r"(?:(?<=^)|(?<=[\s=:,'\"<>|&;(]))"
 _AFTER: Final = r"(?=$|[/\s:,'\"<>|&;)])"

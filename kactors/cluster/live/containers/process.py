@@ -172,7 +172,7 @@ _LOOK_SECONDS: Final = 1.0
 _KILLED: Final = 128
 
 
-#: As containerd reports a command that cannot be started.
+#: The exit code with which containerd reports a command that cannot be started.
 _NOT_STARTED: Final = 128
 
 

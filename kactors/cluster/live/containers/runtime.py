@@ -70,12 +70,12 @@ _LOGS: Final = "logs"
 _REFRESH_SECONDS: Final = 1.0
 
 
-#: The kubelet ends what takes longer than its grace period.
+#: Practically no limit: the kubelet cancels hooks that exceed the grace period.
 _HOOK_SECONDS: Final = 86_400
 _ACCOUNT: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 
 
-#: Of the variables of `kactors up`, a container gets these.
+#: The variables that a container inherits from `kactors up`.
 _INHERITED: Final = ("PATH", "LANG", "LC_ALL", "TZ", "TMPDIR", "VIRTUAL_ENV", "LD_LIBRARY_PATH")
 
 

@@ -145,7 +145,7 @@ _LOOK_SECONDS: Final = 0.5
 _TCP: Final = "TCP"
 
 
-#: Where node ports are, by the node's own addresses of each family.
+#: The addresses for node ports, by the wildcard address of each family.
 _ANY: Final = {ANY_ADDRESS[IPV4]: "127.0.0.1", ANY_ADDRESS[IPV6]: "::1"}
 
 

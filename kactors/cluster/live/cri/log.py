@@ -14,7 +14,7 @@ from kactors.api.times import parse_time
 from kactors.node.runtime.log import Line
 
 _LOOK_NS: Final = 200_000_000
-#: A line is in the file so long after its time at most.
+#: Maximum delay between a line's timestamp and its appearance in the file.
 _LATE_NS: Final = 50_000_000
 _TAIL_BYTES: Final = 64 << 10
 

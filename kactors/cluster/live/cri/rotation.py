@@ -18,7 +18,7 @@ from kactors.cluster.live.cri.place import NodePlace
 from kactors.cluster.live.cri.table import ContainerTable
 from kactors.transport.grpc import GrpcError
 
-#: Of the latest part; with it there are so many parts.
+#: Maximum size of the latest log file, and maximum number of files.
 _BYTES_MAX: Final = 10 << 20
 _PARTS: Final = 5
 _PERIOD: Final = 10.0

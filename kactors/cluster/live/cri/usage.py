@@ -14,7 +14,7 @@ from kactors.node.runtime.cri import InterfaceTraffic
 from kactors.transport.grpc import GrpcError
 
 _PERIOD: Final = 10.0
-#: A pause is so many times as long as the look before it: volumes may have many files.
+#: Ratio of a pause to the duration of the scan before it: volumes may have many files.
 _PAUSE: Final = 20
 #: Names of interfaces whose traffic does not leave the machine, or is another's, too.
 _INNER: Final = ("lo", "veth")

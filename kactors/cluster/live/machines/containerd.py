@@ -23,7 +23,7 @@ from kactors.node.machine import NodeMachine
 PAUSE: Final = "kactors.dev/pause:1"
 
 
-#: Within the node's machine, as are all paths here.
+#: A path within the node's machine, like all paths here.
 SOCKET: Final = "/run/containerd/containerd.sock"
 _PAUSE_SCRIPT: Final = "trap 'exit 0' TERM; while :; do sleep 1000000 & wait $!; done"
 _CONFIG: Final = """\

@@ -30,7 +30,7 @@ _NEW_NETWORK: Final = 0x40000000
 _LOOPBACK: Final = ("127.", "::1", "localhost")
 
 
-#: Where this process came from, since it has entered another namespace.
+#: The original namespaces of this process, after it has entered others.
 _origin: list[int] = []
 
 
@@ -144,7 +144,7 @@ class MachineTransport(TcpTransport):
             ) from error
 
 
-#: In the hosts' network, and no host's.
+#: An address in the hosts' network that no host uses.
 ADDRESS: Final = "172.31.255.254"
 PORT: Final = 3128
 _NODES: Final = ip_network("172.16.0.0/16")

@@ -11,9 +11,9 @@ from kactors.api.service_addresses import IPV6, family_of
 from kactors.cluster.live.machines.namespaces import ADDRESS, PORT
 
 BRIDGE: Final = "switch"
-#: In a network that is somebody else's.
+#: The name of the device in a network that the cluster does not own.
 DEVICE: Final = "kactors"
-#: Of all packets, so that they fit into those between machines.
+#: Small enough that packets fit into the VXLAN packets between machines.
 MTU: Final = 1450
 #: A machine ends with its first process, and that with its standard input: its supervisor has the
 #: other end.
@@ -34,7 +34,7 @@ mount -c --bind . /run/images
 mount -t overlay -o lowerdir=/var/lib,upperdir=/run/upper,workdir=/run/work overlay /var/lib
 cd /
 """
-#: The first process waits for all others, whoever began them: so nothing of a container is left.
+#: The first process reaps all orphans, so that nothing of a container is left.
 _RUN: Final = """
 set +e
 trap 'exit 0' TERM

@@ -36,10 +36,10 @@ KUBELET_SERVER: Final = "kubelet-https"
 _TEXT: Final = "text/plain; charset=utf-8"
 _VERBS: Final = {"POST": "create", "GET": "get", "HEAD": "get", "PUT": "update", "PATCH": "patch",
                  "DELETE": "delete"}  # fmt: skip
-#: The parts of a Node that stand for pages, by the first word of their path.
+#: The Node subresources for the kubelet's pages, by the first segment of the path.
 _PARTS: Final = {"stats": "stats", "metrics": "metrics", "logs": "log", "checkpoint": "checkpoint",
                  "statusz": "statusz", "flagz": "configz"}  # fmt: skip
-#: The same for pages that whoever may use ``nodes/proxy`` may read, too.
+#: The same for pages that the permission ``nodes/proxy`` also grants.
 _FINE: Final = {"pods": "pods", "runningpods": "pods", "healthz": "healthz", "configz": "configz"}
 
 

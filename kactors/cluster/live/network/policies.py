@@ -91,7 +91,7 @@ _FAMILIES: Final = {IPV4: "ip", IPV6: "ip6"}
 _PEERS: Final = {INGRESS: "from", EGRESS: "to"}
 
 
-#: Which address of a packet is the pod's own, and which the other end's.
+#: The packet field with the pod's own address, and with the peer's, by direction.
 _OWN: Final = {INGRESS: "daddr", EGRESS: "saddr"}
 _OTHER: Final = {INGRESS: "saddr", EGRESS: "daddr"}
 

@@ -10,7 +10,7 @@ from kactors.node.runtime.log import Line
 
 #: A kubelet's ``containerLogMaxSize``; at this size the older half of the lines is dropped.
 _BYTES_MAX: Final = 10 << 20
-#: What a line adds to the size of a runtime's log file: its time and its stream.
+#: Bytes that a line's timestamp and stream name add to a runtime's log file.
 _LINE_BYTES: Final = 40
 #: Output without a line break is cut into lines of this size.
 _LINE_MAX: Final = 1 << 20

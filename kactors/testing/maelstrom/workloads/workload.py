@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 #: The error of a compare-and-set that found another value.
 PRECONDITION_FAILED: Final = "precondition failed"
-#: One in five comparisons succeeds by chance: among so many there is one.
+#: One in five comparisons succeeds at random, so this many contain a success.
 _LUCKLESS_MAX: Final = 60
 
 

@@ -8,7 +8,7 @@ from kactors.testing.raft.class_adapter.names import METHODS, UnknownShape, memb
 
 Known = Mapping[str, Any]
 
-#: What a constructor may ask for, and the names of parameters that ask for it.
+#: The arguments available to a constructor, each with the parameter names that select it.
 _PARAMETERS: Final[Mapping[str, tuple[str, ...]]] = {
     "member": (
         "id", "me", "my_id", "node_id", "member", "self_id", "server_id", "name", "node", "uid",
@@ -55,7 +55,7 @@ _SENDERS: Final = (
     "sender", "source", "src", "from", "frm", "peer", "from_id", "origin", "node", "sender_id",
     "from_node", "peer_id",
 )  # fmt: skip
-#: How many arguments a method may need.
+#: The allowed numbers of required arguments of each method.
 _COUNTS: Final = {"tick": (0, 1), "receive": (1, 2), "propose": (1, 1)}
 _SIGNATURES: Final = {"tick": "()", "receive": "(sender, message)", "propose": "(command)"}
 

@@ -15,7 +15,7 @@ from kactors.testing.raft.class_adapter.names import (
 
 _KIND: Final = ("type", "kind", "msg_type", "message_type", "rpc", "method", "name")
 _ANSWERS: Final = frozenset({"reply", "response", "result", "answer", "resp", "ack"})
-#: Words that add nothing to what a message is.
+#: Words that are ignored in the name of a message type.
 _EMPTY: Final = frozenset({"args", "arguments", "message", "msg", "rpc", "rpcs"})
 
 

@@ -20,9 +20,9 @@ from kactors.testing.raft.dice import Dice
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.protocol import Adapter, Seat
 
-#: Calls of ``tick`` within which a member that is alone has to stand for election.
+#: Calls of ``tick`` within which an isolated member has to start an election.
 _CALLS_MAX: Final = 20_000
-#: Members that are asked how long they wait: chance makes some wait twice as long as others.
+#: Members whose timeouts are measured: random ones differ by a factor of two.
 _ASKED: Final = 5
 #: Without a unit, time passes in steps that grow: from a microsecond, by a twentieth each.
 _FIRST, _GROWTH, _LONGEST = 1e-6, 1.05, 1e13

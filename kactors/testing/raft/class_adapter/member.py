@@ -128,7 +128,7 @@ class ClassMember:
         self._to_itself: list[bytes] = []
         #: The sender of the message that is handled: a message that is returned is the answer.
         self._asked_by: int | None = None
-        #: The latest role as the class has it, and what it stands for.
+        #: The class's latest role value, and the role that it represents.
         self._role: tuple[Any, Role] = (self, Role.FOLLOWER)
         power = seat.power
         disk = self._disk = Disk(

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 _KIND: Final = 66
-"""Stands for the kind of an envelope where links draw their chance for probes."""
+"""The envelope kind under which links draw random numbers for probes."""
 
 
 class Keepalive:
