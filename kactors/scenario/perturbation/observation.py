@@ -199,7 +199,7 @@ class Observation:
         if self._hosts and host not in self._hosts:
             return
         self._reads_caches |= accepts_any_age(request)
-        if request.verb in _WRITES:
+        if request.verb in _WRITES and not request.query.get("dryRun"):
             now_s, address = (
                 self._environment.clock.now_s,
                 request.origin and request.origin.address,

@@ -158,10 +158,10 @@ class Planner:
         )
         plans = [
             *self._reverted_state_plans(moments),
+            *self._unseen_pods(),
             *self._unseen_steps(),
             *map(self._pause_plan, deletions if self.component.sort != "built-in" else ()),
             *map(self._crash_plan, moments),
-            *self._unseen_pods(),
             *self._unseen_objects(),
             *map(self._stale_cache_plan, firsts),
             *map(self._reordered_list_plan, self.seen.resources if not self.since_s else ()),
