@@ -6,14 +6,16 @@ import signal
 import subprocess
 import sys
 from collections.abc import Generator
-from itertools import count, islice
+from itertools import chain, count, islice, repeat
+from math import inf
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from click.testing import CliRunner, Result
 
-from kactors.cli import hunting
+from kactors.cli import hunting, progress, subjects
 from kactors.cli.main import main
 from kactors.testing.engine.workers import JobResult
 from kactors.testing.mutants.corpus import load_corpus
@@ -175,6 +177,21 @@ def test_a_failure_is_on_disk_before_it_is_shrunk(
 
     assert result.exit_code == 1
     assert "Interrupted: the schedule below is not fully shrunk." in result.stderr
+    assert "Schedule(" in result.stdout
+
+
+@pytest.mark.usefixtures("jobs_here")
+def test_shrinking_shows_its_progress_and_ends_at_the_time_limit(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    readings = chain([0.0] * 3, repeat(inf))  # the limit passes after three attempts
+    monkeypatch.setattr(subjects, "monotonic", lambda: next(readings))
+    monkeypatch.setattr(progress, "time", SimpleNamespace(monotonic=count(step=60).__next__))
+    with MUTANT.apply():
+        result = run("hunt", "--time-limit", "1h", "--pages", str(tmp_path))
+
+    assert 0 < len(re.findall(r"shrinking the schedule: .*faults left", result.stderr)) <= 4
+    assert "The time limit has passed: the schedule below is not fully shrunk." in result.stderr
     assert "Schedule(" in result.stdout
 
 

@@ -4,6 +4,7 @@
 * ``one-check``: it makes five Secrets, and one check guards the third and the fourth.
 * ``goes-on``: after the finalizer, it makes the Secret again if that has gone with its owner.
 * ``elect``: it works only while it holds a Lease.
+* ``generated``: it makes a Secret with a generated name, unless it finds one.
 * ``old``: the version before the label ``version``.
 """
 
@@ -82,6 +83,9 @@ def reconcile(database: Any) -> None:
         return
     if "finalizers" not in metadata:
         call("PATCH", f"{DATABASES}/{name}", {"metadata": {"finalizers": ["example.com/data"]}})
+    if "generated" in sys.argv and not call("GET", f"{CORE}/secrets?labelSelector=key")["items"]:
+        generated = {"generateName": f"{name}-key-", "labels": {"key": name}}
+        call("POST", f"{CORE}/secrets", {"metadata": generated})
     more = {"metadata": owned} if "goes-on" in sys.argv else {}
     secret = ensure("secrets", name, stringData={"password": secrets.token_hex()}, **more)
     if "one-check" in sys.argv:

@@ -70,11 +70,16 @@ def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("deploy")
-def test_a_second_replica_takes_over_from_a_leader_that_stands_still() -> None:
-    done, result = perturbed("elect", "--pattern=leaders", "--workload=db-create")
+def test_the_late_write_of_a_former_leader_makes_a_duplicate() -> None:
+    """The other writes of the leader, which name their objects, do no harm."""
+    done, result = perturbed("elect generated", "--pattern=leaders", "--workload=db-create")
 
-    assert (done.exit_code, result["skipped"]) == (0, [])
-    assert result["patterns"]["leaders"] > 0
+    (failure,) = result["failures"]
+    assert (failure["runs"], result["untried"], result["skipped"]) == (1, 0, [])
+    assert result["patterns"]["leaders"] > 1
+    assert failure["text"].endswith("there are 2 secrets named db-key-*; without faults 1")
+    assert failure["what"].startswith("the leader stands still, and its create secrets, number 1")
+    assert "the program is an administrator: --deployment gives it its own rights" in done.stderr
 
 
 @pytest.mark.usefixtures("deploy")
