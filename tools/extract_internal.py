@@ -18,8 +18,8 @@ from typing import Final, NamedTuple
 PACKAGE: Final = Path(__file__).parent.parent / "kactors" / "api"
 OUTPUT: Final = PACKAGE / "schema" / "internal.json"
 GROUPS: Final = (
-    "apps", "autoscaling", "batch", "core", "flowcontrol", "networking", "policy", "rbac",
-    "resource", "storage",
+    "apps", "autoscaling", "batch", "certificates", "core", "flowcontrol", "networking", "policy",
+    "rbac", "resource", "storage",
 )  # fmt: skip
 _COMMENTS: Final = re.compile(r"/\*.*?\*/|//[^\n]*", re.DOTALL)
 _STRUCT: Final = re.compile(r"^type (\w+) struct \{\n(.*?)^\}", re.DOTALL | re.MULTILINE)

@@ -20,7 +20,7 @@ _STRUCT: Final = re.compile(r"^type (\w+) struct \{\n(.*?)^\}", re.DOTALL | re.M
 _FIELD: Final = re.compile(
     r'^\t\w+\s+([\[\]\w.]+)\s+`[^`]*json:"([\w$-]+),[^"]*omit(?:empty|zero)', re.MULTILINE
 )
-_EMBEDDED: Final = re.compile(r'^\t(\w+)\s+`[^`]*json:",inline', re.MULTILINE)
+_EMBEDDED: Final = re.compile(r'^\t(\w+)\s+`[^`]*json:"(?:,inline)?"', re.MULTILINE)
 #: Folders with types, and the names of their packages in OpenAPI.
 _OTHERS: Final = {
     "apimachinery/pkg/apis/meta/v1": "meta.v1",

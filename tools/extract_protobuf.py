@@ -21,12 +21,12 @@ from tools.go_types import MAP, POINTER, SLICE, Field, Program, Type
 OUTPUT: Final = Path(__file__).parent.parent / "kactors" / "apiserver" / "http" / "protobuf.json"
 _PACKAGE: Final = re.compile(
     r"k8s\.io/(?:api|apimachinery/pkg/apis|apiextensions-apiserver/pkg/apis"
-    r"|kube-aggregator/pkg/apis)/(\w+)/(v\d+)"
+    r"|kube-aggregator/pkg/apis)/(\w+)/(v\d+|(?<=scheduling/)v1alpha3)"  # for fields of Jobs
 )
 _NUMBER: Final = re.compile(r'protobuf:"\w+,(\d+),')
 _JSON: Final = re.compile(r'json:"([^",]*)([^"]*)"')
 
-#: What these programs do not have, from ``generated.proto`` and ``types.go`` of Kubernetes 1.36.
+#: What these programs do not have, from ``generated.proto`` and ``types.go`` of Kubernetes 1.37.
 _ADDED: Final[dict[str, dict[str, str]]] = {
     "apiregistration.v1.APIService": {"1": "metadata?", "2": "spec?", "3": "status?"},
     "apiregistration.v1.APIServiceList": {"1": "metadata?", "2": "items"},
@@ -48,9 +48,6 @@ _ADDED: Final[dict[str, dict[str, str]]] = {
     },
     "apiregistration.v1.APIServiceStatus": {"1": "conditions"},
     "apiregistration.v1.ServiceReference": {"1": "namespace?", "2": "name?", "3": "port"},
-    "core.v1.NodeAllocatableResourceClaimStatus": {"3": "resources"},
-    "resource.v1.Device": {"13": "nodeAllocatableResourceMappings"},
-    "resource.v1.NodeAllocatableResourceMapping": {"1": "capacityKey", "2": "allocationMultiplier"},
 }
 
 

@@ -15,6 +15,8 @@ of T, ``{T`` a map to T. A list that is more than its type says is ``[type, keys
 patch strategy]``, where keys are those of its items, or ``["="]`` of a set; ``["!"]`` says that a
 map is atomic, ``["+"]`` that it is not although its definition (``"a": 1``) is.
 
+``previous.json`` has those definitions of the release before that are different or gone.
+
 ``descriptions.json.gz`` has the descriptions: of a definition under ``""``, of its fields by name.
 """
 
@@ -25,11 +27,13 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
 
-from kactors.api.registry import MINOR
+from kactors.api.features import MINOR
 from kactors.api.resource import VERBS
 
 OPTIONS: Final = ("meta.v1.DeleteOptions", "meta.v1.Status", "meta.v1.ListMeta")
 """What no resource reaches."""
+DISABLED: Final = ("storage.k8s.io/v1 csinodes/status",)
+"""Subresources that are only served with a feature gate that is off by default."""
 OUTPUT: Final = Path(__file__).parent.parent / "kactors" / "api" / "schema"
 PREFIXES = ("io.k8s.api.", "io.k8s.apimachinery.pkg.apis.", "io.k8s.kube-aggregator.pkg.apis.",
             "io.k8s.apiextensions-apiserver.pkg.apis.")  # fmt: skip
@@ -71,6 +75,8 @@ def resources() -> dict[str, Any]:
                     else:
                         by_path[path] = _entry(info, namespaced="Namespaced" in base)
     for path, action, info in actions:
+        if f"{path}/{action}" in DISABLED:
+            continue
         group, version, kind = info["resource"]
         verbs = _verbs(info["verbs"])
         by_path[path].setdefault("subresources", {})[action] = [group, version, kind, *verbs]
@@ -204,7 +210,7 @@ def write_table(served: dict[str, Any]) -> None:
     text = "\n".join(
         (
             '"""The resources that upstream serves; written by ``tools/extract_schema.py``."""',
-            "# ruff: noqa: E501, Q000",
+            "# ruff: noqa: E501",
             "",
             "from typing import Any, Final",
             "",
@@ -217,18 +223,24 @@ def write_table(served: dict[str, Any]) -> None:
     (OUTPUT.parent / "resources.py").write_text(text + "\n")
 
 
+def definitions_of(minor: int) -> dict[str, Any]:
+    """Return the OpenAPI definitions of a release by their short names."""
+    schemas = package("kubernetes_validate") / "kubernetes-json-schema" / f"v1.{minor}.0-local"
+    document = json.loads((schemas / "_definitions.json").read_text())
+    return {short(name): schema for name, schema in (document.get("$defs") or document).items()}
+
+
 def main() -> None:
     """Read the packages, and write the extracts."""
-    schemas = package("kubernetes_validate") / "kubernetes-json-schema" / f"v1.{MINOR}.0-local"
-    definitions = json.loads((schemas / "_definitions.json").read_text())
-    by_name = {
-        short(name): definition
-        for name, definition in (definitions.get("$defs") or definitions).items()
-    }
+    by_name, before = definitions_of(MINOR), definitions_of(MINOR - 1)
     served = resources()
     structure = extract(by_name, roots(served))
     write_table(served)
     write("structure.json", structure)
+    previous = extract(before, roots(served) & before.keys())
+    write(
+        "previous.json", {name: old for name, old in previous.items() if old != structure.get(name)}
+    )
     text = json.dumps(describe(by_name, structure), separators=(",", ":"), ensure_ascii=False)
     (OUTPUT / "descriptions.json.gz").write_bytes(gzip.compress(text.encode(), 9, mtime=0))
 

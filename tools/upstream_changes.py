@@ -112,7 +112,9 @@ class Repository:
         module = self._git("show", "HEAD:go.mod").partition("module k8s.io/")[2].split()[0]
         is_main = module == "kubernetes"
         self._prefix = "" if is_main else f"{_STAGING}/{module}/"
-        self._tags = [f"v{1 if is_main else 0}.{text.partition('.')[2]}" for text in (old, new)]
+        self._revisions = [
+            re.sub(r"^1\.(?=\d+\.\d)", "v1." if is_main else "v0.", text) for text in (old, new)
+        ]
 
     def _git(self, *words: str, check: bool = True) -> str:
         command = ["git", "-C", str(self._path), *words]
@@ -123,7 +125,9 @@ class Repository:
 
     def changed_files(self) -> list[str]:
         """Return the Go files that differ, without tests and generated code."""
-        names = self._git("diff", "--name-only", "--no-renames", *self._tags, "--", "*.go").split()
+        names = self._git(
+            "diff", "--name-only", "--no-renames", *self._revisions, "--", "*.go"
+        ).split()
         ignored = ("_test.go", ".pb.go", "generated")
         return [self._prefix + name for name in names if not any(part in name for part in ignored)]
 
@@ -131,7 +135,8 @@ class Repository:
         """Yield the declarations of a file that differ."""
         path = file.removeprefix(self._prefix)
         old, new = (
-            declarations_in(self._git("show", f"{tag}:{path}", check=False)) for tag in self._tags
+            declarations_in(self._git("show", f"{revision}:{path}", check=False))
+            for revision in self._revisions
         )
         for name in {**old, **new}:
             if old.get(name) != new.get(name):
@@ -168,8 +173,12 @@ def cited_by_modules() -> dict[str, Citations]:
 def main() -> None:
     """Print the open changes, or record some as reviewed."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
-    parser.add_argument("old", help="Release that kactors follows, such as 1.36.2.")
-    parser.add_argument("new", help="Release to compare it with, such as 1.37.0.")
+    parser.add_argument(
+        "old", help="Release that kactors follows, such as 1.36.2, or a git revision."
+    )
+    parser.add_argument(
+        "new", help="Release to compare it with, such as 1.37.0, or a git revision."
+    )
     parser.add_argument("repositories", nargs="+", type=Path, help="Git repositories with tags.")
     parser.add_argument(
         "--reviewed",

@@ -39,6 +39,8 @@ _SYSCTLS: Final[Mapping[str, int]] = {
     "net.ipv4.tcp_keepalive_probes": 29,
     "net.ipv4.tcp_rmem": 32,
     "net.ipv4.tcp_wmem": 32,
+    "net.ipv4.tcp_slow_start_after_idle": 37,
+    "net.ipv4.tcp_notsent_lowat": 37,
 }
 
 
@@ -424,7 +426,8 @@ _RULES: Final[Sequence[_Rule]] = (
     _Rule("sysctls", _BASE, "forbidden sysctls", _sysctls(0), 0, 27),
     _Rule("sysctls", _BASE, "forbidden sysctls", _sysctls(27), 27, 29),
     _Rule("sysctls", _BASE, "forbidden sysctls", _sysctls(29), 29, 32),
-    _Rule("sysctls", _BASE, "forbidden sysctls", _sysctls(32), 32),
+    _Rule("sysctls", _BASE, "forbidden sysctls", _sysctls(32), 32, 37),
+    _Rule("sysctls", _BASE, "forbidden sysctls", _sysctls(37), 37),
     _Rule("windowsHostProcess", _BASE, "hostProcess", _check_host_process),
     _Rule("allowPrivilegeEscalation", _STRICT, "allowPrivilegeEscalation != false",
         _check_escalation,

@@ -74,14 +74,16 @@ def total_requests(spec: Object, of: Callable[[Object], Amounts] = container_req
 def total_quantities(pod: Object, part: str) -> Quantities:
     """Return a pod's exact requests or limits; see `total_requests`.
 
-    For a container that is being resized, the largest of three amounts counts: its present one, the
-    one that the node has reserved, and the requested one unless that is infeasible.
+    For a pod that is being resized, the largest of three totals counts: its present one, the one
+    that the node has reserved, and the requested one unless that is infeasible.
 
     Args:
         part: ``requests`` or ``limits``.
     """
     spec: Object = pod.get("spec") or {}
-    total = _of_containers(spec, _present_quantities(pod, part))
+    total: Quantities = {}
+    for quantities_of in _resize_stages(pod, part):
+        _raise_to_maximum(total, _of_containers(spec, quantities_of))
     for name, text in field(spec, "resources", part, default={}).items():
         if is_pod_level(name):
             total[name] = parse_quantity(text)
@@ -118,41 +120,37 @@ def _of_containers(spec: Object, of: Callable[[Object], dict[str, AmountT]]) -> 
     return running
 
 
-def _present_quantities(pod: Object, part: str) -> Callable[[Object], Quantities]:
-    """Return a function for the requests or limits of one container of this pod.
+def _resize_stages(pod: Object, part: str) -> list[Callable[[Object], Quantities]]:
+    """Return functions for a container's requested, reserved and present requests or limits.
 
-    Source: ``determineEffectiveRequests``, ``determineEffectiveLimits``.
+    Source: component-helpers resource/helpers.go, ``AggregateContainerRequests``.
     """
     status: Object = pod.get("status") or {}
-    started_once = {
-        container.get("name")
-        for container in field(pod, "spec", "initContainers", default=())
-        if container.get("restartPolicy") != "Always"
-    }
     statuses = {
         container_status.get("name"): container_status
         for kind in ("containerStatuses", "initContainerStatuses")
         for container_status in status.get(kind) or ()
-        if container_status.get("resources") is not None
-        and container_status.get("name") not in started_once
+        if "resources" in container_status or "allocatedResources" in container_status
     }
     infeasible = any(
         condition.get("type") == "PodResizePending" and condition.get("reason") == "Infeasible"
         for condition in status.get("conditions") or ()
     )
 
-    def present(container: Object) -> Quantities:
-        asked = _parse_quantities(field(container, "resources", part, default={}))
-        status = statuses.get(container.get("name"))
-        if status is None:
-            return asked
-        total = {} if infeasible else asked
-        _raise_to_maximum(total, _parse_quantities(status["resources"].get(part) or {}))
-        if part == "requests":
-            _raise_to_maximum(total, _parse_quantities(status.get("allocatedResources") or {}))
-        return total
+    def requested(container: Object) -> Quantities:
+        return (
+            {} if infeasible else _parse_quantities(field(container, "resources", part, default={}))
+        )
 
-    return present
+    def reserved(container: Object) -> Quantities:
+        texts = field(statuses, container.get("name") or "", "allocatedResources")
+        return _parse_quantities(texts) if texts and part == "requests" else requested(container)
+
+    def present(container: Object) -> Quantities:
+        texts = field(statuses, container.get("name") or "", "resources", part)
+        return _parse_quantities(texts) if texts else reserved(container)
+
+    return [requested, reserved, present] if statuses else [requested]
 
 
 def _parse_quantities(texts: Mapping[str, str]) -> Quantities:

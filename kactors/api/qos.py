@@ -18,7 +18,7 @@ def qos_class(pod: Object) -> str:
     """
     spec: Object = pod.get("spec") or {}
     containers = [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]
-    if spec.get("resources") is not None:
+    if any((spec.get("resources") or {}).values()):
         containers = [spec]
     guaranteed, anything = True, False
     for container in containers:

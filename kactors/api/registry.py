@@ -14,6 +14,7 @@ from typing import Final
 import attrs
 
 from kactors.api.errors import UnknownKind
+from kactors.api.features import MINOR, PATCHES
 from kactors.api.kinds import ALL
 from kactors.api.objects import Object
 from kactors.api.resource import Resource
@@ -121,6 +122,7 @@ _ORDER: Final = (
     "policy", "rbac.authorization.k8s.io", "storage.k8s.io", "admissionregistration.k8s.io",
     "apiextensions.k8s.io", "scheduling.k8s.io", "coordination.k8s.io", "node.k8s.io",
     "discovery.k8s.io", "resource.k8s.io", "flowcontrol.apiserver.k8s.io",
+    "storagemigration.k8s.io",
 )  # fmt: skip
 
 
@@ -211,9 +213,5 @@ def describe(definition: str, field: str = "") -> str:
     return _load_descriptions(file).get(definition, {}).get(field, "")
 
 
-MINOR: Final = 36
-"""The second number of the release."""
-
-
-RELEASE: Final = f"1.{MINOR}.2"
+RELEASE: Final = f"1.{MINOR}.{PATCHES[MINOR]}"
 """The release, as nodes and servers report it."""

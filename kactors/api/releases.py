@@ -1,17 +1,20 @@
 """The releases of Kubernetes that a cluster can have, and the resources that each one serves.
 
 An older release serves the groups and versions that it had by default. Fields, defaults, validation
-and all components are those of `kactors.api.registry.RELEASE`.
+and all components are its own if it is in `kactors.api.features.PATCHES`, and otherwise those of
+the oldest release there.
 """
 
 import re
+from copy import copy
 from functools import cache
 from typing import Final
 
 import attrs
 
+from kactors.api.features import MINOR, PATCHES
 from kactors.api.kinds import ALL
-from kactors.api.registry import MINOR, REGISTRY, RELEASE, Registry
+from kactors.api.registry import REGISTRY, Registry
 from kactors.api.resource import Resource
 
 #: The first release without Deployments in ``extensions/v1beta1``.
@@ -29,6 +32,8 @@ _STABLE_SINCE: Final = {
     "autoscaling/v2": 23,
     "batch/v1 cronjobs": 21,
     "certificates.k8s.io/v1": 19,
+    "certificates.k8s.io/v1 clustertrustbundles": 37,
+    "certificates.k8s.io/v1 podcertificaterequests": 37,
     "discovery.k8s.io/v1": 21,
     "events.k8s.io/v1": 19,
     "flowcontrol.apiserver.k8s.io/v1": 29,
@@ -39,10 +44,12 @@ _STABLE_SINCE: Final = {
     "node.k8s.io/v1": 20,
     "policy/v1": 21,
     "resource.k8s.io/v1": 34,
+    "resource.k8s.io/v1 devicetaintrules": 37,
     "storage.k8s.io/v1 csidrivers": 18,
     "storage.k8s.io/v1 csinodes": 17,
     "storage.k8s.io/v1 csistoragecapacities": 24,
     "storage.k8s.io/v1 volumeattributesclasses": 34,
+    "storagemigration.k8s.io/v1": 37,
 }
 
 
@@ -66,7 +73,7 @@ def minor_of(release: object) -> int:
 
 def full_version(minor: int) -> str:
     """Return a release as nodes and servers report it, such as ``1.24.0``."""
-    return RELEASE if minor == MINOR else f"1.{minor}.0"
+    return f"1.{minor}.{PATCHES.get(minor, 0)}"
 
 
 @cache
@@ -88,7 +95,17 @@ def internal_registry(minor: int) -> Registry:
         for version in REMOVED_VERSIONS
         if version.introduced <= minor < version.removed
     ]
-    return Registry((*ALL, *removed))
+    return Registry(_in_release(resource, minor) for resource in (*ALL, *removed))
+
+
+def _in_release(resource: Resource, minor: int) -> Resource:
+    """Return a copy of a resource whose strategy follows an older release."""
+    strategy = copy(resource.strategy)
+    strategy.minor = minor
+    conversion = resource.conversion
+    if conversion is not None:
+        conversion = attrs.evolve(conversion, stored=_in_release(conversion.stored, minor))
+    return attrs.evolve(resource, strategy=strategy, conversion=conversion)
 
 
 @cache

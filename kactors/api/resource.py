@@ -191,6 +191,11 @@ class Resource:
         return bool(self.storage_prefix) and self.conversion is None
 
     @property
+    def minor(self) -> int:
+        """The second number of the release whose fields and rules the resource has."""
+        return self.strategy.minor
+
+    @property
     def singular(self) -> str:
         """The singular name, in lower case."""
         return self.kind.lower()

@@ -29,6 +29,8 @@ SERVED: Final[dict[str, dict[str, Any]]] = {
     'batch/v1 cronjobs': {'kind': 'CronJob', 'namespaced': True, 'subresources': {'status': ['batch', 'v1', 'CronJob', 'get', 'patch', 'update']}},
     'batch/v1 jobs': {'kind': 'Job', 'namespaced': True, 'subresources': {'status': ['batch', 'v1', 'Job', 'get', 'patch', 'update']}},
     'certificates.k8s.io/v1 certificatesigningrequests': {'kind': 'CertificateSigningRequest', 'namespaced': False, 'subresources': {'approval': ['certificates.k8s.io', 'v1', 'CertificateSigningRequest', 'get', 'patch', 'update'], 'status': ['certificates.k8s.io', 'v1', 'CertificateSigningRequest', 'get', 'patch', 'update']}},
+    'certificates.k8s.io/v1 clustertrustbundles': {'kind': 'ClusterTrustBundle', 'namespaced': False},
+    'certificates.k8s.io/v1 podcertificaterequests': {'kind': 'PodCertificateRequest', 'namespaced': True, 'subresources': {'status': ['certificates.k8s.io', 'v1', 'PodCertificateRequest', 'get', 'patch', 'update']}},
     'coordination.k8s.io/v1 leases': {'kind': 'Lease', 'namespaced': True},
     'v1 componentstatuses': {'kind': 'ComponentStatus', 'namespaced': False, 'verbs': ['get', 'list', 'watch']},
     'v1 configmaps': {'kind': 'ConfigMap', 'namespaced': True},
@@ -63,6 +65,7 @@ SERVED: Final[dict[str, dict[str, Any]]] = {
     'rbac.authorization.k8s.io/v1 rolebindings': {'kind': 'RoleBinding', 'namespaced': True},
     'rbac.authorization.k8s.io/v1 roles': {'kind': 'Role', 'namespaced': True},
     'resource.k8s.io/v1 deviceclasses': {'kind': 'DeviceClass', 'namespaced': False},
+    'resource.k8s.io/v1 devicetaintrules': {'kind': 'DeviceTaintRule', 'namespaced': False, 'subresources': {'status': ['resource.k8s.io', 'v1', 'DeviceTaintRule', 'get', 'patch', 'update']}},
     'resource.k8s.io/v1 resourceclaims': {'kind': 'ResourceClaim', 'namespaced': True, 'subresources': {'status': ['resource.k8s.io', 'v1', 'ResourceClaim', 'get', 'patch', 'update']}},
     'resource.k8s.io/v1 resourceclaimtemplates': {'kind': 'ResourceClaimTemplate', 'namespaced': True},
     'resource.k8s.io/v1 resourceslices': {'kind': 'ResourceSlice', 'namespaced': False},
@@ -73,4 +76,5 @@ SERVED: Final[dict[str, dict[str, Any]]] = {
     'storage.k8s.io/v1 storageclasses': {'kind': 'StorageClass', 'namespaced': False},
     'storage.k8s.io/v1 volumeattachments': {'kind': 'VolumeAttachment', 'namespaced': False, 'subresources': {'status': ['storage.k8s.io', 'v1', 'VolumeAttachment', 'get', 'patch', 'update']}},
     'storage.k8s.io/v1 volumeattributesclasses': {'kind': 'VolumeAttributesClass', 'namespaced': False},
+    'storagemigration.k8s.io/v1 storageversionmigrations': {'kind': 'StorageVersionMigration', 'namespaced': False, 'subresources': {'status': ['storagemigration.k8s.io', 'v1', 'StorageVersionMigration', 'get', 'patch', 'update']}},
 }

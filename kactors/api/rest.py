@@ -8,8 +8,10 @@ Source: kubernetes staging/src/k8s.io/apiserver/pkg/registry/rest/{create,update
 """
 
 from collections.abc import Callable
+from functools import partial
 
 from kactors.api.errors import BadRequest, Invalid
+from kactors.api.features import VALIDATED_MINOR
 from kactors.api.field_errors import FieldError
 from kactors.api.meta import name_of
 from kactors.api.names import generate_name
@@ -76,12 +78,12 @@ def before_create(resource: Resource, obj: Object) -> list[str]:
     early = resource.strategy.early_warnings(obj)
     resource.strategy.prepare_for_create(obj)
     try:
-        _raise_if_invalid(resource, obj, resource.strategy.validate(obj))
+        _raise_if_invalid(resource, obj, resource.strategy.validate)
     except Invalid as refusal:
         refusal.warnings = tuple(early)
         raise
     if resource.structure is None:
-        fill_written(resource.schema, obj)
+        fill_written(resource.schema, obj, resource.minor)
     return early + resource.strategy.warnings(obj)
 
 
@@ -126,14 +128,15 @@ def before_update(
     if (grace := before.get(_GRACE)) is not None:
         after.setdefault(_GRACE, grace)
     if status:
-        errors = strategy.validate_status_update(new, old)
+        _raise_if_invalid(resource, new, strategy.validate_status_update, old)
     elif subresource:
-        errors = strategy.validate_subresource_update(subresource, new, old)
+        _raise_if_invalid(
+            resource, new, partial(strategy.validate_subresource_update, subresource), old
+        )
     else:
-        errors = strategy.validate_update(new, old)
-    _raise_if_invalid(resource, new, errors)
+        _raise_if_invalid(resource, new, strategy.validate_update, old)
     if resource.structure is None:
-        fill_written(resource.schema, new)
+        fill_written(resource.schema, new, resource.minor)
     return strategy.status_warnings(new) if status else strategy.update_warnings(new, old)
 
 
@@ -145,6 +148,14 @@ def _take(after: Object, before: Object, name: str) -> None:
         after.pop(name, None)
 
 
-def _raise_if_invalid(resource: Resource, obj: Object, errors: list[FieldError]) -> None:
+def _raise_if_invalid(
+    resource: Resource, obj: Object, validate: Callable[..., list[FieldError]], *old: Object
+) -> None:
+    """Raise `Invalid` if an object breaks the rules of the resource's release."""
+    token = VALIDATED_MINOR.set(resource.strategy.minor)
+    try:
+        errors = validate(obj, *old)
+    finally:
+        VALIDATED_MINOR.reset(token)
     if errors:
         raise Invalid(resource.kind, name_of(obj), errors, group=resource.group)

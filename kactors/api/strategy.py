@@ -16,6 +16,7 @@ from typing import ClassVar, Final
 
 import attrs
 
+from kactors.api.features import MINOR, enabled
 from kactors.api.field_errors import FieldError, invalid
 from kactors.api.meta import name_of
 from kactors.api.names import Faults, is_dns1123_subdomain, is_path_segment_name
@@ -93,8 +94,10 @@ class Strategy:
         deprecation: a warning for all clients that use the kind; may be empty.
         spec_fields: the top-level fields whose change is a new generation.
         pod_spec: the path of the spec of a pod, or of the template of one.
+        minor: the second number of the release whose rules these are.
     """
 
+    minor: int = MINOR
     rules: ClassVar[Rules] = Rules(finalizers=False)
     namespaced: ClassVar[bool] = True
     has_status: ClassVar[bool] = True
@@ -123,7 +126,7 @@ class Strategy:
         if self.has_generation:
             obj.setdefault("metadata", {})["generation"] = 1
         if self.pod_spec:
-            drop_disabled_fields(field(obj, *self.pod_spec, default={}), None)
+            drop_disabled_fields(field(obj, *self.pod_spec, default={}), None, self.minor)
 
     def validate(self, obj: Object) -> list[FieldError]:
         """Return the errors in a new object, metadata included."""
@@ -166,7 +169,7 @@ class Strategy:
             _take(new, old, "status")
         if self.pod_spec:
             after, before = (field(obj, *self.pod_spec, default={}) for obj in (new, old))
-            drop_disabled_fields(after, before)
+            drop_disabled_fields(after, before, self.minor)
         self.count_generation(new, old)
 
     def count_generation(self, new: Object, old: Object) -> None:
@@ -271,11 +274,14 @@ def _take(new: Object, old: Object, name: str) -> None:
         new.pop(name, None)
 
 
-_SOURCES: Final = ("clusterTrustBundle", "podCertificate")
+_SOURCES: Final = {
+    "clusterTrustBundle": "ClusterTrustBundle",
+    "podCertificate": "PodCertificateRequest",
+}
 _CONTAINERS: Final = ("containers", "initContainers", "ephemeralContainers")
 
 
-def drop_disabled_fields(spec: Object, old: Object | None) -> None:
+def drop_disabled_fields(spec: Object, old: Object | None, minor: int) -> None:
     """Remove fields of disabled features from a pod's spec, which the caller may change.
 
     Source: kubernetes pkg/api/pod/util.go, ``dropDisabledFields``; pkg/features/kube_features.go.
@@ -285,7 +291,7 @@ def drop_disabled_fields(spec: Object, old: Object | None) -> None:
         del spec["schedulingGroup"]
     for volume in spec.get("volumes") or ():
         if projected := volume.get("projected"):
-            _drop_sources(projected, before)
+            _drop_sources(projected, before, minor)
     for name in _CONTAINERS:
         for container in spec.get(name) or ():
             if "stopSignal" in (container.get("lifecycle") or ()) and not _has_signals(before):
@@ -294,10 +300,10 @@ def drop_disabled_fields(spec: Object, old: Object | None) -> None:
                     del container["lifecycle"]
 
 
-def _drop_sources(projected: Object, old: Object) -> None:
+def _drop_sources(projected: Object, old: Object, minor: int) -> None:
     for source in projected.get("sources") or ():
-        for name in _SOURCES:
-            if name in source and not _has_source(old, name):
+        for name, feature in _SOURCES.items():
+            if name in source and not enabled(feature, minor) and not _has_source(old, name):
                 del source[name]
 
 

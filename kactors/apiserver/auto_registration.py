@@ -15,6 +15,7 @@ from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.meta import labels_of, name_of
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
+from kactors.api.releases import public_registry
 from kactors.apiserver.authentication.user import LOOPBACK
 from kactors.apiserver.cache.watchers import EVERYTHING
 from kactors.apiserver.custom_resources import CustomResources
@@ -55,6 +56,7 @@ _PRIORITIES: Final[Mapping[str, tuple[int, Mapping[str, int]]]] = {
     "resource.k8s.io": (16200, {"v1": 21, "v1beta2": 15, "v1beta1": 9, "v1alpha3": 1}),
     "scheduling.k8s.io": (16600, {"v1": 15}),
     "storage.k8s.io": (16800, {"v1": 15, "v1beta1": 9, "v1alpha1": 1}),
+    "storagemigration.k8s.io": (15800, {"v1": 15}),
 }
 _CUSTOM_PRIORITY: Final = (1000, 100)
 _PAUSE_SECONDS: Final = 1.0
@@ -65,12 +67,14 @@ class LocalApiServices:
 
     Args:
         store: writes the objects.
+        minor: the second number of the release.
         log: called with each log message.
     """
 
     def __init__(
-        self, store: ObjectStore, custom: CustomResources, log: Callable[[str], None]
+        self, store: ObjectStore, custom: CustomResources, minor: int, log: Callable[[str], None]
     ) -> None:
+        self._minor = minor
         self._store = store
         self._custom = custom
         self._log = log
@@ -108,10 +112,10 @@ class LocalApiServices:
 
     def _wanted(self) -> dict[str, Object]:
         """Return the APIServices of all served group versions by name."""
-        services = {}
+        services, served = {}, public_registry(self._minor)
         for group, (priority, versions) in _PRIORITIES.items():
             for version, version_priority in versions.items():
-                if REGISTRY.has_version(group, version):
+                if served.has_version(group, version):
                     service = _api_service(group, version, (priority, version_priority), _BUILT_IN)
                     services[name_of(service)] = service
         for body in self._custom.definitions():

@@ -7,7 +7,7 @@ from typing import Final
 
 import attrs
 
-from kactors.api.registry import MINOR
+from kactors.api.features import MINOR
 from kactors.apiserver.admission.chain import PLUGINS
 from kactors.apiserver.admission.configuration import (
     limited_resources,

@@ -151,7 +151,7 @@ class ApiServer(Actor):
         )
         self.backend.custom_forms = self.custom.forms_of
         self.backend.custom_form = self.custom.form_in
-        authorizer = self.backend.authorizer = _build_authorizer(caches)
+        authorizer = self.backend.authorizer = _build_authorizer(caches, config.minor)
         admission = self._admission_configuration()
         store = ObjectStore(
             self.backend,
@@ -166,8 +166,8 @@ class ApiServer(Actor):
             limited=(*config.limited_resources, *admission.limited_resources),
         )
         self._caches = caches
-        self._bootstrap = Bootstrap(store, self._log)
-        self._api_services = LocalApiServices(store, self.custom, self._log)
+        self._bootstrap = Bootstrap(store, config.minor, self._log)
+        self._api_services = LocalApiServices(store, self.custom, config.minor, self._log)
         self._kubernetes_service = KubernetesService(store, config, self._log)
         self.api = Api(
             self.backend,
@@ -407,11 +407,11 @@ def _starting_error() -> ServiceUnavailable:
     return ServiceUnavailable("the apiserver is starting: ask another, or again", retry_after_s=1)
 
 
-def _build_authorizer(caches: Caches) -> Authorizer:
+def _build_authorizer(caches: Caches, minor: int) -> Authorizer:
     rbac = RbacCaches(
         roles=caches.of(_RBAC, "roles"),
         role_bindings=caches.of(_RBAC, "rolebindings"),
         cluster_roles=caches.of(_RBAC, "clusterroles"),
         cluster_role_bindings=caches.of(_RBAC, "clusterrolebindings"),
     )
-    return Authorizer(NodeAuthorizer(NodeCaches.of(caches)), RbacAuthorizer(rbac))
+    return Authorizer(NodeAuthorizer(NodeCaches.of(caches), minor), RbacAuthorizer(rbac))

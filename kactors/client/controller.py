@@ -18,6 +18,7 @@ from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
 from kactors.api.errors import ApiError
+from kactors.api.features import MINOR
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, namespace_of, owner_of_controller
@@ -57,12 +58,14 @@ class ControllerContext:
         election: the settings of the leader election; None if the controller is always active.
         informers: shared with others in the same process; its own unless given.
         guard: checked before each write, if an enclosing manager runs the leader election.
+        minor: the second number of the cluster's release.
     """
 
     config: ClientConfig
     election: LeaderElectionConfig | None = None
     informers: SharedInformerFactory | None = None
     guard: Guard | None = None
+    minor: int = MINOR
 
 
 @message("client.controller-report")

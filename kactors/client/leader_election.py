@@ -319,5 +319,7 @@ class LeaderElector:
             lease = self._renewal(current)
             lease["spec"] |= {"holderIdentity": "", "leaseDurationSeconds": 1}
             self._observe(await self._leases.update(lease))
+        except Conflict:  # a renewal was still under way
+            await self._release()
         except (ApiError, ClientError):
             return

@@ -6,6 +6,7 @@ import attrs
 
 from kactors.actors.supervision import above
 from kactors.api.errors import MalformedQuantity
+from kactors.api.features import enabled
 from kactors.api.quantity import milli_value
 from kactors.api.registry import REGISTRY
 from kactors.apiserver.authentication.user import (
@@ -55,7 +56,7 @@ from kactors.controllers.controller_manager import (
 )
 from kactors.controllers.node_lifecycle.controller import NodeLifecycleController
 from kactors.controllers.node_lifecycle.decisions import EvictionRates, Grace
-from kactors.controllers.root_ca_publisher import RootCACertPublisher
+from kactors.controllers.root_ca_publisher import RootCACertPublisher, TrustBundlePublisher
 from kactors.controllers.service_account_tokens import TokensController
 from kactors.etcd.grpc.config import FRONT, ClientUrl, FrontConfig
 from kactors.etcd.server.config import MemberConfig
@@ -175,7 +176,7 @@ def scheduler(blueprint: Blueprint) -> ActorPlan:
     config, new_core = scheduler_with(blueprint.plugins, configured)
     context = SchedulerContext(
         config=blueprint.client_of(component_user(KUBE_SCHEDULER), SCHEDULER_LIMIT),
-        scheduler=config,
+        scheduler=attrs.evolve(config, minor=blueprint.topology.minor),
         election=blueprint.election(SCHEDULER),
         new_core=new_core,
     )
@@ -193,6 +194,7 @@ def controller_manager(blueprint: Blueprint) -> ActorPlan:
         client=blueprint.client_of(component_user(KUBE_CONTROLLER_MANAGER), CONTROLLER_LIMIT),
         as_account=as_account,
         election=blueprint.election(CONTROLLER_MANAGER),
+        minor=blueprint.topology.minor,
     )
     return ActorPlan(CONTROLLER_MANAGER, lambda: ControllerManager(config))
 
@@ -213,6 +215,9 @@ def controllers(blueprint: Blueprint) -> Mapping[str, Kind]:
     class Publisher(RootCACertPublisher):
         root_ca = certificates
 
+    class BundlePublisher(TrustBundlePublisher):
+        root_ca = certificates
+
     class Tokens(TokensController):
         root_ca = certificates
 
@@ -220,11 +225,13 @@ def controllers(blueprint: Blueprint) -> Mapping[str, Kind]:
         "node-lifecycle-controller": Tuned,
         "certificatesigningrequest-signing-controller": Signer,
         "root-ca-certificate-publisher-controller": Publisher,
+        "kube-apiserver-serving-clustertrustbundle-publisher-controller": BundlePublisher,
         "serviceaccount-token-controller": Tokens,
     }
     return {
         name: attrs.evolve(kind, factory=classes.get(name, kind.factory))
         for name, kind in CONTROLLERS.items()
+        if not kind.feature or enabled(kind.feature, blueprint.topology.minor)
     }
 
 

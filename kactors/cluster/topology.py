@@ -135,7 +135,7 @@ class Topology:
 
     Attributes:
         kubernetes: the release, from ``"1.16"`` on, whose groups and versions the API serves; the
-            newest by default.
+            newest by default. The last two releases also have their own fields and behaviour.
         masters: hosts of the control plane; an odd number bears the most losses.
         pools: the pools of worker nodes, in the order of their numbers.
         zones: failure domains; masters and nodes are dealt out to them in turn.

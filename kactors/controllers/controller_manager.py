@@ -18,6 +18,7 @@ import attrs
 from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
+from kactors.api.features import MINOR
 from kactors.client.config import ClientConfig
 from kactors.client.controller import Controller, ControllerContext
 from kactors.client.events import EventRecorder
@@ -28,6 +29,7 @@ from kactors.controllers.bootstrap import BootstrapSigner, TokenCleaner
 from kactors.controllers.certificates.controllers import (
     ApprovingController,
     CleanerController,
+    PodCertificateRequestCleaner,
     SigningController,
 )
 from kactors.controllers.clusterrole_aggregation import ClusterRoleAggregationController
@@ -67,11 +69,12 @@ from kactors.controllers.replicaset.controller import (
 )
 from kactors.controllers.resourceclaim import ResourceClaimController
 from kactors.controllers.resourcequota import ResourceQuotaController
-from kactors.controllers.root_ca_publisher import RootCACertPublisher
+from kactors.controllers.root_ca_publisher import RootCACertPublisher, TrustBundlePublisher
 from kactors.controllers.service_account_tokens import TokensController
 from kactors.controllers.serviceaccount import ServiceAccountController
 from kactors.controllers.servicecidrs import ServiceCIDRController
 from kactors.controllers.statefulset.controller import StatefulSetController
+from kactors.controllers.storage_version_migrator import StorageVersionMigrator
 from kactors.controllers.taint_eviction import TaintEvictionController
 from kactors.controllers.ttl import TTLController
 from kactors.controllers.ttl_after_finished import TTLAfterFinishedController
@@ -97,12 +100,14 @@ class Kind:
         account: its service account in ``kube-system``, as in RBAC's bootstrap policy; empty
             if it writes under the manager's own identity.
         qps_factor, burst_factor: the factors by which its limit of requests is raised.
+        feature: the feature of `kactors.api.features` without which it does not run.
     """
 
     factory: Callable[[ControllerContext], Controller]
     account: str = ""
     qps_factor: int = attrs.field(default=1, kw_only=True)
     burst_factor: int = attrs.field(default=1, kw_only=True)
+    feature: str = attrs.field(default="", kw_only=True)
 
 
 CONTROLLERS: Final[Mapping[str, Kind]] = {
@@ -181,6 +186,21 @@ CONTROLLERS: Final[Mapping[str, Kind]] = {
     ),
     "simulated-volume-provisioner": Kind(SimulatedProvisioner, "persistent-volume-binder"),
     "root-ca-certificate-publisher-controller": Kind(RootCACertPublisher, "root-ca-cert-publisher"),
+    "kube-apiserver-serving-clustertrustbundle-publisher-controller": Kind(
+        TrustBundlePublisher,
+        "kube-apiserver-serving-clustertrustbundle-publisher",
+        feature="ClusterTrustBundle",
+    ),
+    "podcertificaterequest-cleaner-controller": Kind(
+        PodCertificateRequestCleaner,
+        "podcertificaterequestcleaner",
+        feature="PodCertificateRequest",
+    ),
+    "storage-version-migrator-controller": Kind(
+        StorageVersionMigrator,
+        "storage-version-migrator-controller",
+        feature="StorageVersionMigrator",
+    ),
 }
 """By upstream's names."""
 
@@ -200,12 +220,14 @@ class ManagerConfig:
             the account's name.
         controllers: the names of the enabled controllers.
         election: the settings of the leader election.
+        minor: the second number of the cluster's release.
     """
 
     client: ClientConfig
     as_account: Callable[[str], ClientConfig]
     controllers: Mapping[str, Kind] = CONTROLLERS
     election: LeaderElectionConfig = attrs.field(factory=_default_election)
+    minor: int = MINOR
 
     def config_of(self, kind: Kind) -> ClientConfig:
         """Return the client configuration of a controller."""
@@ -289,6 +311,7 @@ class ControllerManager(Actor):
                     config=self._config.config_of(kind),
                     informers=self.informers,
                     guard=self._elector.remaining,
+                    minor=self._config.minor,
                 )
                 self.spawn(partial(kind.factory, context), name)
             await sleep_forever()

@@ -1,27 +1,42 @@
 """Device taint eviction controller: deletes pods whose devices have taints they do not tolerate.
 
-Drivers publish taints with their devices, in ResourceSlices. The tolerations are in the allocation
-of a ResourceClaim.
+Drivers publish taints with their devices, in ResourceSlices, and administrators add others with
+DeviceTaintRules. The tolerations are in the allocation of a ResourceClaim.
 
 Source: kubernetes pkg/controller/devicetainteviction/device_taint_eviction.go.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from functools import partial
 from typing import ClassVar, Final
 
 from kactors.api.errors import NotFound
-from kactors.api.meta import is_being_deleted, key_of, namespace_of, uid_of
-from kactors.api.objects import Object, field
+from kactors.api.meta import (
+    generation_of,
+    get_condition,
+    is_being_deleted,
+    key_of,
+    name_of,
+    namespace_of,
+    uid_of,
+    with_condition,
+)
+from kactors.api.objects import Object, field, replaced
 from kactors.api.placement import NO_EXECUTE, tolerates
-from kactors.api.times import parse_time
+from kactors.api.times import format_time, parse_time
 from kactors.client.events import NORMAL
+from kactors.client.indexer import Lister
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.pods import SECOND, node_of
 from kactors.controllers.resourceclaim import CLAIMS, claim_names
 from kactors.controllers.taint_eviction import add_condition_and_delete
 
 _BY_POOL: Final = "pool"
+_RULES: Final = "devicetaintrules"
+_IN_PROGRESS: Final = "EvictionInProgress"
+_REPORT_SECONDS: Final = 10.0
 
 
 def device_taints(slices: Iterable[Object], device: str) -> list[Object]:
@@ -71,6 +86,7 @@ def pod_evicted_at(
     pod: Object,
     find_claim: Callable[[str], Object | None],
     find_slices: Callable[[str], Iterable[Object]],
+    rules: Iterable[Object] = (),
 ) -> int | None:
     """Return when a pod is evicted, in nanoseconds since 1970; ``None`` for never.
 
@@ -78,6 +94,7 @@ def pod_evicted_at(
         pod: the pod; one without a node is never evicted.
         find_claim: returns a claim of its namespace by name.
         find_slices: returns the ResourceSlices of a pool, ``DRIVER/POOL``.
+        rules: the DeviceTaintRules with the effect NoExecute.
 
     Source: ``podEvictionTime``.
     """
@@ -93,10 +110,26 @@ def pod_evicted_at(
             taints = device_taints(
                 find_slices(_pool_key(result["driver"], result["pool"])), result["device"]
             )
+            taints += [rule["spec"]["taint"] for rule in rules if _selects(rule, result)]
             end = evicted_at(taints, result.get("tolerations") or ())
             if end is not None:
                 ends.append(end)
     return min(ends, default=None)
+
+
+def _selects(rule: Object, device: Object) -> bool:
+    """Return whether a rule applies to a device, given by ``driver``, ``pool`` and ``device``."""
+    selector = rule["spec"].get("deviceSelector")
+    return selector is not None and all(device[name] == value for name, value in selector.items())
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count} {noun}{'' if count == 1 else 's'}"
+
+
+def _namespaces_of(pods: Iterable[Object]) -> str:
+    count = len(set(map(namespace_of, pods)))
+    return "1 namespace" if count == 1 else f"{count} different namespaces"
 
 
 def _pool_key(driver: str, pool: str) -> str:
@@ -127,6 +160,17 @@ class DeviceTaintEvictionController(ObjectController):
             self._users_of_pool,
             indexes={_BY_POOL: _index_by_pool},
         ).indexer
+        self._evicted: Counter[str] = Counter()
+        self.rules: Lister | None = None
+        if self.has_feature("DRADeviceTaintRules"):
+            self.rules = self.observes(_RULES, self._rule_and_users).lister
+
+    def _rule_and_users(self, rule: Object) -> Iterator[str]:
+        """Yield the name of a rule, and the keys of the pods that use its devices."""
+        yield name_of(rule)
+        for claim in self.claims.list():
+            if any(_selects(rule, result) for result in _allocation_results(claim)):
+                yield from _users(claim)
 
     def on_leading(self) -> None:
         """Reset the recorded announcements."""
@@ -148,11 +192,26 @@ class DeviceTaintEvictionController(ObjectController):
 
     async def reconcile(self, key: str) -> float | None:
         """Delete a pod if its eviction is due; otherwise return the seconds until then."""
+        if "/" not in key:  # only the keys of pods have a namespace
+            await self._report(key)
+            return None
         pod = self.pods.get_by_key(key)
         if pod is None or is_being_deleted(pod):
             self._waiting.pop(key, None)
             return None
-        end = self._eviction_time_of(pod)
+        rules = [
+            rule
+            for rule in (() if self.rules is None else self.rules.list())
+            if rule["spec"]["taint"]["effect"] == NO_EXECUTE and self._evicts(rule, pod)
+        ]
+        for rule in rules:
+            self.queue.add_after(name_of(rule), _REPORT_SECONDS)
+        end = pod_evicted_at(
+            pod,
+            lambda name: self.claims.get(name, namespace_of(pod)),
+            lambda pool: self.slices.by_index(_BY_POOL, pool),
+            rules,
+        )
         if end is None:
             if self._waiting.pop(key, None) == uid_of(pod):
                 self._record_eviction_event(pod, "Cancelling deletion")
@@ -166,14 +225,77 @@ class DeviceTaintEvictionController(ObjectController):
             await add_condition_and_delete(
                 self.client, pod, "DeletionByDeviceTaintManager", why, self.now_ns()
             )
+            self._evicted.update(map(uid_of, rules))
         self._waiting.pop(key, None)
         return None
 
-    def _eviction_time_of(self, pod: Object) -> int | None:
-        return pod_evicted_at(
-            pod,
-            lambda name: self.claims.get(name, namespace_of(pod)),
-            lambda pool: self.slices.by_index(_BY_POOL, pool),
+    def _evicts(self, rule: Object, pod: Object) -> bool:
+        """Return whether a rule would evict a pod, sooner or later, with the effect NoExecute."""
+        evicting = replaced(rule, NO_EXECUTE, "spec", "taint", "effect")
+        find_claim = partial(self.claims.get, namespace=namespace_of(pod))
+        return pod_evicted_at(pod, find_claim, lambda _: (), [evicting]) is not None
+
+    async def _report(self, name: str) -> None:
+        """Set the condition ``EvictionInProgress`` of a rule; source: ``maybeUpdateRuleStatus``."""
+        rule = None if self.rules is None else self.rules.get(name)
+        if rule is None:
+            return
+        users = map(self.pods.get_by_key, dict.fromkeys(self._rule_and_users(rule)))
+        pods = [
+            pod for pod in users if pod and not is_being_deleted(pod) and self._evicts(rule, pod)
+        ]
+        effect, evicted = rule["spec"]["taint"]["effect"], self._evicted[uid_of(rule)]
+        reason, message = "Completed" if evicted else "NotStarted", ""
+        if effect == "None":
+            if (get_condition(rule, _IN_PROGRESS) or {}).get("observedGeneration") == generation_of(
+                rule
+            ):
+                return
+            reason, message = "NoEffect", self._forecast(rule, pods)
+        elif effect != NO_EXECUTE:
+            reason, message = "OtherEffect", "Eviction only happens for the NoExecute effect."
+        elif pods:
+            need = f"{_counted(len(pods), 'pod')} {'needs' if len(pods) == 1 else 'need'}"
+            reason, message = (
+                "PodsPendingEviction",
+                f"{need} to be evicted in {_namespaces_of(pods)}.",
+            )
+            self.queue.add_after(name, _REPORT_SECONDS)
+        if evicted:
+            message += f" {_counted(evicted, 'pod')} evicted since starting the controller."
+        condition = {
+            "type": _IN_PROGRESS,
+            "status": str(reason == "PodsPendingEviction"),
+            "reason": reason,
+            "message": message.strip(),
+            "observedGeneration": generation_of(rule),
+            "lastTransitionTime": format_time(self.now_ns()),
+        }
+        before = field(rule, "status", "conditions", default=[])
+        if (conditions := with_condition(before, condition)) != before:
+            patch = {"status": {"conditions": conditions}}
+            await self.client.resource(_RULES).patch(name, patch, subresource="status")
+
+    def _forecast(self, rule: Object, pods: list[Object]) -> str:
+        published = sum(
+            _selects(
+                rule,
+                {"driver": spec["driver"], "pool": spec["pool"]["name"], "device": device["name"]},
+            )
+            for spec in (resource_slice["spec"] for resource_slice in self.slices.list())
+            for device in spec.get("devices") or ()
+        )
+        allocated = sum(
+            _selects(rule, result)
+            for claim in self.claims.list()
+            for result in _allocation_results(claim)
+        )
+        return (
+            f"{_counted(published, 'published device')} selected. "
+            f"{_counted(allocated, 'allocated device')} selected. "
+            f"{_counted(len(pods), 'pod')} would be evicted in {_namespaces_of(pods)} if the "
+            "effect was NoExecute. This information will not be updated again. Recreate the "
+            "DeviceTaintRule to trigger an update."
         )
 
     def _record_eviction_event(self, pod: Object, message: str) -> None:

@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Final, TypeVar
 
 from kactors.api.errors import Conflict, NotFound
+from kactors.api.features import enabled
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     is_being_deleted,
@@ -102,6 +103,10 @@ class ObjectController(Controller):
     def now_ns(self) -> int:
         """Return the wall-clock time of this host, in nanoseconds since 1970."""
         return self.host.clock.wall_ns()
+
+    def has_feature(self, feature: str) -> bool:
+        """Return whether the cluster's release has a feature of `kactors.api.features`."""
+        return enabled(feature, self._context.minor)
 
     async def write_status(
         self, resource: str, obj: Object, status: Object, *, over_changes: bool = False

@@ -1,8 +1,11 @@
-"""Puts the cluster's root certificates into each namespace, so that pods can verify apiservers.
+"""Publishes the cluster's root certificates, so that pods can verify apiservers.
 
-Source: kubernetes pkg/controller/certificates/rootcacertpublisher/publisher.go.
+Source: kubernetes pkg/controller/certificates/rootcacertpublisher/publisher.go,
+pkg/controller/certificates/clustertrustbundlepublisher/publisher.go.
 """
 
+from contextlib import suppress
+from hashlib import sha256
 from typing import ClassVar
 
 from kactors.api.errors import AlreadyExists, ApiError, Conflict, NotFound
@@ -15,6 +18,8 @@ from kactors.api.objects import Object, replaced
 from kactors.controllers.object_controller import ObjectController
 
 CONFIG_MAP = "kube-root-ca.crt"
+SERVING_SIGNER = "kubernetes.io/kube-apiserver-serving"
+_BUNDLES = "clustertrustbundles"
 _DESCRIPTION = (
     "Contains a CA bundle that can be used to verify the kube-apiserver when using internal "
     "endpoints such as the internal service IP or kubernetes.default.svc. No other usage is "
@@ -71,3 +76,39 @@ def _config_map(namespace: str, data: Object) -> Object:
         },
         "data": data,
     }
+
+
+class TrustBundlePublisher(ObjectController):
+    """Keeps exactly one ClusterTrustBundle for the signer of the apiservers' certificates.
+
+    Attributes:
+        root_ca: certificates, as PEM.
+    """
+
+    workers: ClassVar[int] = 1
+    root_ca: ClassVar[str] = ""
+
+    def setup(self) -> None:
+        """Watch the ClusterTrustBundles."""
+        self.bundles = self.observes(_BUNDLES, lambda _: (SERVING_SIGNER,)).lister
+
+    def on_leading(self) -> None:
+        """Look at the signer even if it has no bundle."""
+        self.queue.add(SERVING_SIGNER)
+
+    async def reconcile(self, key: str) -> float | None:
+        """Create or correct the bundle, and delete those of earlier certificates."""
+        if not self.root_ca:
+            return None
+        name = f"{key.replace('/', ':')}:{sha256(self.root_ca.encode()).hexdigest()[:24]}"
+        spec = {"signerName": key, "trustBundle": self.root_ca}
+        bundle, client = self.bundles.get(name), self.client.resource(_BUNDLES)
+        with suppress(AlreadyExists, NotFound):  # the event of that change follows
+            if bundle is None:
+                await client.create({"metadata": {"name": name}, "spec": spec})
+            elif bundle["spec"] != spec:
+                await client.update(replaced(bundle, spec, "spec"))
+            for other in self.bundles.list():
+                if other["spec"].get("signerName") == key and name_of(other) != name:
+                    await client.delete(name_of(other))
+        return None

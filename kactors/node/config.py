@@ -6,8 +6,8 @@ from typing import Final
 import attrs
 
 from kactors.actors.supervision import above
+from kactors.api.features import MINOR
 from kactors.api.objects import Object
-from kactors.api.registry import MINOR
 from kactors.client.config import ClientConfig
 from kactors.node.capacity import DEFAULT_CAPACITY
 
@@ -28,7 +28,7 @@ class KubeletConfig:
         labels: of the Node, besides those of every node.
         capacity: resources of the Node, as quantities.
         reserved: what of it is not for pods.
-        minor: the second number of the Kubernetes release that the Node reports.
+        minor: the second number of the Kubernetes release.
         external_cloud: a cloud controller manager initialises the Node: it is tainted until then,
             and its addresses and zone come from there.
         provider_id: of the Node, if known.
@@ -42,6 +42,7 @@ class KubeletConfig:
         events: whether the course of pods is reported as Events.
         detailed_events: whether Events also report that an image was pulled and that a container
             was created, as upstream's do. Each is a write: simulated clusters save it.
+        secure_keys: whether the keys of pods are really random, instead of following from the seed.
         eviction_hard: what must be available, as quantities or percentages by signal; pods are
             evicted below that.
         pressure_seconds: for how long the condition of a shortage outlasts it.
@@ -67,6 +68,7 @@ class KubeletConfig:
     sync_seconds: float = attrs.field(default=60.0, validator=above(0))
     events: bool = True
     detailed_events: bool = False
+    secure_keys: bool = False
     eviction_hard: Mapping[str, str] = DEFAULT_EVICTION
     pressure_seconds: float = attrs.field(default=300.0, validator=above(0))
     controller_attach_detach: bool = True

@@ -5,6 +5,7 @@ Source: kubernetes pkg/kubelet/kubelet.go.
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final, NoReturn
 
 from kactors.actors import Actor
@@ -122,6 +123,7 @@ class Kubelet(Actor):
             config.sync_seconds,
             self._claimed,
             allocatable_of(config),
+            None if config.secure_keys else partial(self.random, "pod keys"),
         )
         self._context = PodContext(
             config=config,

@@ -434,6 +434,7 @@ class PodWorker:
                 waiting=self._starter.waiting,
                 failure=self._failure,
                 over=over,
+                minor=self._node.config.minor,
             )
             self._resizer.add_to(status, old, format_time(self._node.host.clock.wall_ns()))
         self._node.statuses.set(self.pod, status, over=over)

@@ -7,7 +7,7 @@ Source: kubernetes pkg/kubelet/util/manager/cache_based_manager.go,
 pkg/kubelet/token/token_manager.go.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Final
 
@@ -21,10 +21,12 @@ from kactors.client.errors import ClientError
 from kactors.client.rest import Client
 from kactors.node.claimed_volumes import ClaimedVolumes
 from kactors.node.errors import SandboxFailed, VolumeNotReady
+from kactors.node.pod_certificates import PodCertificates, trust_bundle_files
 from kactors.node.pods.environment import environment_references
 from kactors.node.pods.volumes import (
     Reference,
     TokenWanted,
+    certificate_sources,
     is_written_by_cluster,
     references_of,
     tokens_of,
@@ -33,6 +35,7 @@ from kactors.node.pods.volumes import (
 from kactors.node.runtime.cri import VolumeDir
 from kactors.runtime import Clock, current_time
 from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.random import Random
 
 _CACHE_MAX: Final = 4096
 
@@ -62,6 +65,7 @@ class VolumeManager:
         volumes: a dictionary for the mounted directories, by pod uid and volume name.
         keep_seconds: the time for which objects are cached.
         claimed: mounts PersistentVolumes; without it, they are empty directories.
+        chance: the source of keys that repeat with the seed; None for secure keys.
     """
 
     def __init__(
@@ -72,7 +76,10 @@ class VolumeManager:
         keep_seconds: float,
         claimed: ClaimedVolumes | None = None,
         allocatable: Mapping[str, str] = MappingProxyType({}),
+        chance: Callable[[], Random] | None = None,
     ) -> None:
+        self._chance = chance
+        self._certificates: PodCertificates | None = None
         self._client = client
         self._volumes = volumes
         self._clock = clock
@@ -93,6 +100,11 @@ class VolumeManager:
             await self.read(namespace, reference)
         for wanted in tokens_of(pod):
             await self._refresh_token(pod, wanted)
+        certificates: dict[str, dict[str, bytes]] = {}
+        for name, source in certificate_sources(pod):
+            certificates.setdefault(name, {}).update(
+                await self._certificate_files(pod, name, source)
+            )
         claimed = {} if self._claimed is None else await self._claimed.mount(pod)
         # From here on nothing waits: all volumes change at one instant.
         volumes = pod["spec"].get("volumes") or ()
@@ -107,6 +119,8 @@ class VolumeManager:
             )
             for volume in volumes
         }
+        for name, added in certificates.items():
+            contents[name] = {**contents[name], **added}
         mounted = self._volumes.setdefault(uid, {})
         for name, files in contents.items():
             if name in claimed:
@@ -117,11 +131,25 @@ class VolumeManager:
                 mounted[name].files = files
         return mounted
 
+    async def _certificate_files(
+        self, pod: Object, volume: str, source: Object
+    ) -> dict[str, bytes]:
+        if "clusterTrustBundle" in source:
+            return await trust_bundle_files(self._client, source["clusterTrustBundle"])
+        if self._certificates is None:
+            self._certificates = PodCertificates(
+                self._client, self._chance() if self._chance else None
+            )
+        now_ns = self._clock.wall_ns()
+        return await self._certificates.files(pod, volume, source["podCertificate"], now_ns)
+
     def unmount(self, uid: str) -> bool:
         """Unmount the volumes of a pod; return whether all of them are unmounted."""
         if self._claimed is not None and not self._claimed.unmount(uid):
             return False
         self._volumes.pop(uid, None)
+        if self._certificates is not None:
+            self._certificates.forget(uid)
         for key in [key for key in self._tokens if key[0] == uid]:
             del self._tokens[key]
         return True

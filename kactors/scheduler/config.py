@@ -9,6 +9,7 @@ from typing import Final
 
 import attrs
 
+from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.api.times import duration_or_none
 from kactors.scheduler.config_validation import check_configuration
@@ -104,6 +105,7 @@ class SchedulerConfig:
         extenders: programs outside that have a say.
         ties: the choice among several best nodes: the ``first`` in the order of the scan, or a
             ``random`` one.
+        minor: the second number of the cluster's release.
     """
 
     profiles: tuple[Profile, ...] = (Profile(),)
@@ -113,6 +115,7 @@ class SchedulerConfig:
     unschedulable_flush_ns: int = 300_000_000_000
     ties: str = "random"
     extenders: tuple[Extender, ...] = ()
+    minor: int = MINOR
 
     def __attrs_post_init__(self) -> None:
         """Check the constraints that the types do not express."""

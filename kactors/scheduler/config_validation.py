@@ -440,8 +440,7 @@ def _volume_binding_faults(path: str, args: Object) -> Iterator[FieldError]:
     detail = "invalid BindTimeoutSeconds, should not be a negative value"
     yield from _range_faults(f"{path}.", args, "bindTimeoutSeconds", 0, 2**31, detail)
     if args.get("shape"):
-        detail = "unless feature StorageCapacityScoring is enabled"
-        yield forbidden(f"{path}.shape", detail)
+        yield from _shape_faults(f"{path}.shape", args["shape"])
 
 
 def _device_faults(path: str, args: Object) -> Iterator[FieldError]:

@@ -87,6 +87,7 @@ class SchedulerCore:
                 nominator=self.nominator,
                 chance=stream(seed, "preemption", profile.scheduler_name),
                 groups=self.groups,
+                minor=self.config.minor,
             )
             self.frameworks[profile.scheduler_name] = build_framework(
                 _ignoring(profile, ignored), chosen, handle

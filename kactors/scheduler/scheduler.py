@@ -16,6 +16,7 @@ from kactors.actors import Actor, serves
 from kactors.actors.request import Request
 from kactors.api import costs
 from kactors.api.errors import ApiError, MalformedQuantity, MalformedSelector
+from kactors.api.features import enabled
 from kactors.api.objects import Object
 from kactors.client.config import ClientConfig
 from kactors.client.errors import ClientError
@@ -102,6 +103,7 @@ STORAGE: Final = {
     "CSINode": "csinodes",
     "CSIStorageCapacity": "csistoragecapacities",
     "DeviceClass": "deviceclasses",
+    "DeviceTaintRule": "devicetaintrules",
     "PersistentVolume": "persistentvolumes",
     "PersistentVolumeClaim": "persistentvolumeclaims",
     "ResourceClaim": "resourceclaims",
@@ -282,12 +284,14 @@ class Scheduler(Actor):
 
     def _observe_storage(self) -> None:
         """Start to watch volumes and devices, and wait for their lists."""
-        for kind, resource in STORAGE.items():
-            informer = self.informers.informer(resource)
+        has_rules = enabled("DRADeviceTaintRules", self._context.scheduler.minor)
+        kinds = [kind for kind in STORAGE if has_rules or kind != "DeviceTaintRule"]
+        for kind in kinds:
+            informer = self.informers.informer(STORAGE[kind])
             self._informers[kind] = informer
             self._storage[kind] = informer.lister
             self._awaited.append(informer)
-        for kind in STORAGE:
+        for kind in kinds:
             self._informers[kind].add_handler(_Handler(kind, self._changed))
 
     def _changed(self, kind: str, old: Object | None, new: Object | None) -> None:

@@ -48,6 +48,8 @@ autoscaling/v2 horizontalpodautoscalers HorizontalPodAutoscaler ns hpa
 batch/v1 cronjobs CronJob ns cj
 batch/v1 jobs Job ns
 certificates.k8s.io/v1 certificatesigningrequests CertificateSigningRequest cluster csr
+certificates.k8s.io/v1 clustertrustbundles ClusterTrustBundle cluster
+certificates.k8s.io/v1 podcertificaterequests PodCertificateRequest ns
 coordination.k8s.io/v1 leases Lease ns
 discovery.k8s.io/v1 endpointslices EndpointSlice ns
 events.k8s.io/v1 events Event ns ev
@@ -65,6 +67,7 @@ rbac.authorization.k8s.io/v1 clusterroles ClusterRole cluster
 rbac.authorization.k8s.io/v1 rolebindings RoleBinding ns
 rbac.authorization.k8s.io/v1 roles Role ns
 resource.k8s.io/v1 deviceclasses DeviceClass cluster
+resource.k8s.io/v1 devicetaintrules DeviceTaintRule cluster
 resource.k8s.io/v1 resourceclaims ResourceClaim ns
 resource.k8s.io/v1 resourceclaimtemplates ResourceClaimTemplate ns
 resource.k8s.io/v1 resourceslices ResourceSlice cluster
@@ -75,8 +78,9 @@ storage.k8s.io/v1 csistoragecapacities CSIStorageCapacity ns
 storage.k8s.io/v1 storageclasses StorageClass cluster sc
 storage.k8s.io/v1 volumeattachments VolumeAttachment cluster
 storage.k8s.io/v1 volumeattributesclasses VolumeAttributesClass cluster vac
+storagemigration.k8s.io/v1 storageversionmigrations StorageVersionMigration cluster
 """
-"""Version, plural, kind, scope, short names and verbs, unless all, of Kubernetes 1.36."""
+"""Version, plural, kind, scope, short names and verbs, unless all, of Kubernetes 1.37."""
 METRICS = "metrics.k8s.io"
 ADMISSION = "admissionregistration.k8s.io/v1"
 

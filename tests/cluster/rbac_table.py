@@ -260,6 +260,14 @@ CONTROLLERS: Final[Mapping[str, Rows]] = {
         "resourceclaims/status.resource.k8s.io": "update patch",
         **_EVENTS,
     },
+    "kube-apiserver-serving-clustertrustbundle-publisher": {
+        "clustertrustbundles.certificates.k8s.io": "get list watch create update delete",
+        **_EVENTS,
+    },
+    "podcertificaterequestcleaner": {
+        "podcertificaterequests.certificates.k8s.io": "get list watch delete"
+    },
+    "storage-version-migrator-controller": dict.fromkeys(FOREIGN, "list patch"),
     "root-ca-cert-publisher": {"configmaps": "create update", **_EVENTS},
     "service-account-controller": {"serviceaccounts": "create", **_EVENTS},
     "service-cidrs-controller": {

@@ -92,7 +92,7 @@ def test_a_leader_that_is_cut_off_stops_and_begins_anew() -> None:
 
 def test_every_controller_is_there_under_upstreams_name() -> None:
     """Names are upstream's; most have an account of their own."""
-    assert len(CONTROLLERS) == 43
+    assert len(CONTROLLERS) == 46
     assert [name for name, kind in CONTROLLERS.items() if not kind.account] == [
         "serviceaccount-token-controller"
     ]
@@ -119,6 +119,7 @@ COMPONENTS = {
     "horizontal-pod-autoscaler-controller": "horizontal-pod-autoscaler",
     "persistentvolume-attach-detach-controller": "attachdetach-controller",
     "resourceclaim-controller": "resource_claim",
+    "storage-version-migrator-controller": "storage-version-migrator-controller",
 }
 
 
@@ -128,12 +129,14 @@ WORKERS = {
     "daemonset-controller": 2,
     "disruption-controller": 1,
     "garbage-collector-controller": 20,
+    "kube-apiserver-serving-clustertrustbundle-publisher-controller": 1,
     "namespace-controller": 10,
     "node-lifecycle-controller": 8,
     "persistentvolume-binder-controller": 2,
     "persistentvolume-expander-controller": 10,
     "persistentvolume-protection-controller": 1,
     "persistentvolumeclaim-protection-controller": 1,
+    "podcertificaterequest-cleaner-controller": 1,
     "resourceclaim-controller": 10,
     "root-ca-certificate-publisher-controller": 1,
     "serviceaccount-controller": 1,

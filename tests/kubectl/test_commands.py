@@ -119,7 +119,7 @@ def test_descriptions_of_the_api(kubectl: Program) -> None:
     assert "metrics.k8s.io/v1beta1" in kubectl("api-versions").split()
     assert "deployments.apps" in kubectl("api-resources", "--api-group=apps", "-o", "name")
     assert "pods" not in kubectl("api-resources", "--namespaced=false", "-o", "name").split()
-    assert "Server Version: v1.36" in kubectl("version")
+    assert "Server Version: v1.37" in kubectl("version")
     assert json.loads(kubectl("version", "-o", "json"))["serverVersion"]["major"] == "1"
     assert "FIELDS" in kubectl("explain", "cronjob.spec.jobTemplate")
 

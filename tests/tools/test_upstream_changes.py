@@ -85,5 +85,7 @@ def test_changes_of_cited_files_are_listed_until_they_are_reviewed(tmp_path):
         ("removed", "gone"),
         ("added", "Fresh"),
     ]
+    by_revisions = [Repository(tmp_path, "HEAD~1", "HEAD")]
+    assert list(open_changes(by_revisions, modules, "")) == [(followers, changes)]
     reviewed = "\n".join(f"{change.key} a note" for change in changes[1:])
     assert list(open_changes(repositories, modules, reviewed)) == [(followers, changes[:1])]

@@ -8,6 +8,7 @@ k8s.io/apiextensions-apiserver; ``pkg/apihelpers/helpers.go`` of k8s.io/apiexten
 """
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from kactors.api.custom.structural import holds_anywhere, schemas_of, shown_versions
@@ -251,6 +252,21 @@ def unknown_formats(obj: Object) -> list[str]:
     for schema in schemas_of(obj.get("spec") or {}):
         holds_anywhere(schema, note)
     return formats
+
+
+def compound_set_items(obj: Object) -> list[str]:
+    """Return which of ``array`` and ``object`` are the items of sets in a definition's schemas."""
+
+    def is_set_of(item_type: str, schema: Object) -> bool:
+        is_set = schema.get("x-kubernetes-list-type") == "set"
+        return is_set and (schema.get("items") or {}).get("type") == item_type
+
+    schemas = list(schemas_of(obj.get("spec") or {}))
+    return [
+        item_type
+        for item_type in ("array", "object")
+        if any(holds_anywhere(schema, partial(is_set_of, item_type)) for schema in schemas)
+    ]
 
 
 _REVIEWS: Final = ("v1", "v1beta1")

@@ -28,7 +28,7 @@ from kactors.api.expressions.types import (
     struct,
 )
 from kactors.api.field_errors import FieldError, forbidden
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.schema import definition
 
 REQUEST_BYTES: Final = 3 * 1024 * 1024
@@ -42,10 +42,7 @@ _RESERVED: Final = frozenset(
 _NAME: Final = re.compile(r"[A-Za-z_./-][A-Za-z0-9_./-]*", re.ASCII)
 _ESCAPES: Final = {"__": "__underscores__", ".": "__dot__", "-": "__dash__", "/": "__slash__"}
 _TEXT: Final[Object] = {"type": "string"}
-_META: Final[Object] = {
-    "type": "object",
-    "properties": {"name": _TEXT, "generateName": _TEXT},
-}
+_LONGEST_NAME: Final = 253
 
 
 #: Formats of text: the type, the least size in JSON and the greatest length.
@@ -80,7 +77,14 @@ def with_type_and_meta(schema: Object) -> Object:
     )
     if meta.get("type") == "object" and all((text or {}).get("type") == "string" for text in texts):
         return schema
-    own = {"kind": _TEXT, "apiVersion": _TEXT, "metadata": _META}
+    limits = {
+        name: field(names, name, "maxLength", default=_LONGEST_NAME)
+        for name in ("name", "generateName")
+    }
+    names = {
+        name: {**_TEXT, "maxLength": min(limit, _LONGEST_NAME)} for name, limit in limits.items()
+    }
+    own = {"kind": _TEXT, "apiVersion": _TEXT, "metadata": {"type": "object", "properties": names}}
     return {**schema, "properties": {**properties, **own}}
 
 
@@ -334,10 +338,10 @@ def structures_of(name: str) -> Mapping[str, Declared]:
         if current in structures:
             continue
         declared = structures[current] = Declared(struct(current))
-        for field, member in definition(current).fields.items():
+        for field_name, member in definition(current).fields.items():
             kind = _type(member.type)
             if kind is not None:
-                declared.fields[escaped(field)] = Declared(kind)
+                declared.fields[escaped(field_name)] = Declared(kind)
             if member.definition is not None:
                 waiting.append(member.definition.name)
     return structures

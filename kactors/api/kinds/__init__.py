@@ -20,7 +20,11 @@ from kactors.api.kinds.apps import (
 from kactors.api.kinds.auth import CLUSTER_ROLE, CLUSTER_ROLE_BINDING, ROLE, ROLE_BINDING
 from kactors.api.kinds.autoscaling import HORIZONTAL_POD_AUTOSCALER, HORIZONTAL_POD_AUTOSCALER_V1
 from kactors.api.kinds.batch import CRON_JOB, JOB
-from kactors.api.kinds.certificates import CERTIFICATE_SIGNING_REQUEST
+from kactors.api.kinds.certificates import (
+    CERTIFICATE_SIGNING_REQUEST,
+    CLUSTER_TRUST_BUNDLE,
+    POD_CERTIFICATE_REQUEST,
+)
 from kactors.api.kinds.coordination import LEASE
 from kactors.api.kinds.core import (
     CONFIG_MAP,
@@ -48,6 +52,7 @@ from kactors.api.kinds.pod_classes import PRIORITY_CLASS, RUNTIME_CLASS
 from kactors.api.kinds.policy import POD_DISRUPTION_BUDGET
 from kactors.api.kinds.resource_claims import (
     DEVICE_CLASS,
+    DEVICE_TAINT_RULE,
     RESOURCE_CLAIM,
     RESOURCE_CLAIM_TEMPLATE,
     RESOURCE_SLICE,
@@ -64,6 +69,7 @@ from kactors.api.kinds.storage import (
     VOLUME_ATTACHMENT,
     VOLUME_ATTRIBUTES_CLASS,
 )
+from kactors.api.kinds.storage_migration import STORAGE_VERSION_MIGRATION
 from kactors.api.resource import Resource
 
 __all__ = ["ALL"]
@@ -79,7 +85,7 @@ ALL: tuple[Resource, ...] = (
     EVENT_V1,
     HORIZONTAL_POD_AUTOSCALER, HORIZONTAL_POD_AUTOSCALER_V1,
     CRON_JOB, JOB,
-    CERTIFICATE_SIGNING_REQUEST,
+    CERTIFICATE_SIGNING_REQUEST, CLUSTER_TRUST_BUNDLE, POD_CERTIFICATE_REQUEST,
     INGRESS_CLASS, INGRESS, IP_ADDRESS, NETWORK_POLICY, SERVICE_CIDR,
     POD_DISRUPTION_BUDGET,
     CLUSTER_ROLE, CLUSTER_ROLE_BINDING, ROLE, ROLE_BINDING,
@@ -93,8 +99,9 @@ ALL: tuple[Resource, ...] = (
     LEASE,
     RUNTIME_CLASS,
     ENDPOINT_SLICE,
-    DEVICE_CLASS, RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE, RESOURCE_SLICE,
+    DEVICE_CLASS, DEVICE_TAINT_RULE, RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE, RESOURCE_SLICE,
     FLOW_SCHEMA, PRIORITY_LEVEL_CONFIGURATION,
+    STORAGE_VERSION_MIGRATION,
     # What is only answered.
     BINDING, COMPONENT_STATUS, *REVIEWS, NODE_METRICS, POD_METRICS,
 )  # fmt: skip

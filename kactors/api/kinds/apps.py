@@ -5,6 +5,7 @@ pkg/apis/core/v1/defaults.go: SetDefaults_ReplicationController.
 """
 
 from kactors.api.defaults import default_claim, default_template, fill, part
+from kactors.api.features import enabled
 from kactors.api.kinds.entry import served
 from kactors.api.meta import annotations_of, labels_of
 from kactors.api.names import is_dns1123_label
@@ -136,6 +137,8 @@ class StatefulSetStrategy(Strategy):
         fill(update, type="RollingUpdate")
         if update["type"] == "RollingUpdate" and "rollingUpdate" in update:
             fill(update["rollingUpdate"], partition=0)
+            if enabled("MaxUnavailableStatefulSet", self.minor):
+                fill(update["rollingUpdate"], maxUnavailable=1)
         fill(spec, podManagementPolicy="OrderedReady", replicas=1, revisionHistoryLimit=10)
         retention = part(spec, "persistentVolumeClaimRetentionPolicy")
         fill(retention, whenDeleted="Retain", whenScaled="Retain")
@@ -145,13 +148,15 @@ class StatefulSetStrategy(Strategy):
             default_claim(claim)
 
     def prepare_for_create(self, obj: Object) -> None:
-        """Remove ``maxUnavailable``, whose feature is off by default."""
+        """Remove ``maxUnavailable`` in releases without it."""
         super().prepare_for_create(obj)
-        _rolling_update(obj).pop("maxUnavailable", None)
+        if not enabled("MaxUnavailableStatefulSet", self.minor):
+            _rolling_update(obj).pop("maxUnavailable", None)
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
-        """Remove ``maxUnavailable``, unless it was set before."""
-        if "maxUnavailable" not in _rolling_update(old):
+        """Remove ``maxUnavailable`` in releases without it, unless it was set before."""
+        is_known = enabled("MaxUnavailableStatefulSet", self.minor)
+        if not is_known and "maxUnavailable" not in _rolling_update(old):
             _rolling_update(new).pop("maxUnavailable", None)
         super().prepare_for_update(new, old)
 

@@ -4,6 +4,7 @@ import json
 from typing import Any, Final
 
 from kactors.api.defaults import fill, part
+from kactors.api.features import enabled
 from kactors.api.kinds.entry import served
 from kactors.api.meta import annotations_of
 from kactors.api.objects import Object, field
@@ -33,6 +34,18 @@ class HorizontalPodAutoscalerStrategy(Strategy):
     """The rules of HorizontalPodAutoscalers, which adjust replicas to metrics."""
 
     rules = Rules(validate_autoscaler, validate_autoscaler_update, validate_autoscaler_status)
+    has_generation = True
+
+    def prepare_for_create(self, obj: Object) -> None:
+        """Remove the generation in releases that do not count them."""
+        super().prepare_for_create(obj)
+        if not enabled("HPAGeneration", self.minor):
+            del obj["metadata"]["generation"]
+
+    def count_generation(self, new: Object, old: Object) -> None:
+        """Increment the generation if the spec has changed, in releases that count them."""
+        if enabled("HPAGeneration", self.minor):
+            super().count_generation(new, old)
 
     def default(self, obj: Object) -> None:
         """Set one replica as the minimum, 80 % CPU utilization, and the scaling policies."""

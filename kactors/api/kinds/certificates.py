@@ -1,11 +1,13 @@
-"""CertificateSigningRequest.
+"""CertificateSigningRequest, ClusterTrustBundle and PodCertificateRequest.
 
-Source: kubernetes pkg/registry/certificates/certificates/strategy.go.
+Source: kubernetes pkg/registry/certificates/*/strategy.go.
 """
+
+from functools import partial
 
 from kactors.api.field_errors import FieldError
 from kactors.api.kinds.entry import served
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.resource import text_at
 from kactors.api.strategy import Rules, Strategy
 from kactors.api.validation.auth import (
@@ -14,6 +16,13 @@ from kactors.api.validation.auth import (
     validate_signing_request_update,
     validate_signing_status,
 )
+from kactors.api.validation.metadata import validate_object_meta, validate_standard_finalizers
+from kactors.api.validation.pod_certificates import (
+    validate_request,
+    validate_request_status,
+    validate_request_update,
+)
+from kactors.api.validation.trust_bundles import is_bundle_name, validate_trust_bundle
 
 
 def _accept_any_name(name: str) -> tuple[str, ...]:
@@ -78,4 +87,47 @@ class CertificateSigningRequestStrategy(Strategy):
 CERTIFICATE_SIGNING_REQUEST = served(
     "certificates.k8s.io/v1 certificatesigningrequests", CertificateSigningRequestStrategy(),
     short_names=("csr",), field_labels={"spec.signerName": text_at("spec", "signerName")},
+)  # fmt: skip
+
+
+def _validate_bundle(bundle: Object, old: Object | None = None) -> list[FieldError]:
+    is_name = partial(is_bundle_name, signer=field(bundle, "spec", "signerName", default=""))
+    errors = validate_object_meta(bundle, is_name, namespaced=False, any_prefix=True)
+    errors += validate_standard_finalizers(bundle["metadata"], "metadata")
+    return errors + validate_trust_bundle(bundle, old)
+
+
+class ClusterTrustBundleStrategy(Strategy):
+    """The rules of ClusterTrustBundles, which hold the certificates of authorities."""
+
+    # The rule for names depends on the signer, so `_validate_bundle` checks the metadata.
+    rules = Rules(_validate_bundle, _validate_bundle, name=None)
+    namespaced = False
+    has_status = False
+    allow_unconditional_update = False
+
+
+CLUSTER_TRUST_BUNDLE = served(
+    "certificates.k8s.io/v1 clustertrustbundles", ClusterTrustBundleStrategy(),
+    field_labels={"spec.signerName": text_at("spec", "signerName")},
+)  # fmt: skip
+
+
+class PodCertificateRequestStrategy(Strategy):
+    """The rules of PodCertificateRequests, with which kubelets request certificates for pods."""
+
+    rules = Rules(validate_request, validate_request_update, validate_request_status)
+    allow_unconditional_update = False
+    status_leaves_metadata = True
+
+    def default(self, obj: Object) -> None:
+        """Set a lifetime of one day."""
+        obj.setdefault("spec", {}).setdefault("maxExpirationSeconds", 86400)
+
+
+POD_CERTIFICATE_REQUEST = served(
+    "certificates.k8s.io/v1 podcertificaterequests", PodCertificateRequestStrategy(),
+    field_labels={
+        f"spec.{name}": text_at("spec", name) for name in ("signerName", "podName", "nodeName")
+    },
 )  # fmt: skip

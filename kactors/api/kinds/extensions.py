@@ -1,6 +1,7 @@
 """CustomResourceDefinition and APIService."""
 
 from kactors.api.defaults import fill, part
+from kactors.api.features import enabled
 from kactors.api.field_errors import FieldError
 from kactors.api.kinds.entry import served
 from kactors.api.meta import metadata_of
@@ -52,10 +53,17 @@ class CustomResourceDefinitionStrategy(Strategy):
         new["status"] = {**status, "storedVersions": stored}
 
     def warnings(self, obj: Object) -> list[str]:
-        """Return warnings about unknown formats."""
-        from kactors.api.custom.definition_validation import unknown_formats
+        """Return warnings about unknown formats, and about sets of objects or lists."""
+        from kactors.api.custom.definition_validation import compound_set_items, unknown_formats
 
-        return [f'unrecognized format "{name}"' for name in unknown_formats(obj)]
+        warnings = [f'unrecognized format "{name}"' for name in unknown_formats(obj)]
+        if enabled("CompoundSetWarning", self.minor):
+            warnings += [
+                f'x-kubernetes-list-type: set for items of type "{item_type}" is not supported by '
+                "server-side apply or CEL validation rules"
+                for item_type in compound_set_items(obj)
+            ]
+        return warnings
 
     def validate_object(self, obj: Object) -> list[FieldError]:
         """Return the errors in names, versions and schemas."""

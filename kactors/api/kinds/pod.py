@@ -6,7 +6,7 @@ from kactors.api.defaults import containers_of, default_pod, fill, part
 from kactors.api.field_errors import FieldError
 from kactors.api.kinds.entry import served
 from kactors.api.meta import annotations_of, labels_of, owners_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, deep_copy, field
 from kactors.api.placement import with_label_keys
 from kactors.api.qos import qos_class
 from kactors.api.resource import PROXIED, Subresource, text_at
@@ -86,6 +86,10 @@ class PodStrategy(Strategy):
         if quality := field(old, "status", "qosClass"):
             fill(part(new, "status"), qosClass=quality)
         _keep_generations(new["status"], old.get("status") or {})
+        for name in ("resourceClaimStatuses", "extendedResourceClaimStatus"):
+            # Older clients drop these fields, and the pod could then never be cleaned up.
+            if claims := field(old, "status", name):
+                new["status"].setdefault(name, deep_copy(claims))
 
     def grace_period(self, obj: Object, asked_s: int | None) -> int | None:
         """Return the requested grace period, or the pod's own; 0 if no container runs."""

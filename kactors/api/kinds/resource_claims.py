@@ -1,13 +1,14 @@
-"""Dynamic resource allocation: ResourceClaim, ResourceClaimTemplate, DeviceClass, ResourceSlice.
+"""Dynamic resource allocation: claims, their templates, device classes, slices and taint rules.
 
 Source: kubernetes pkg/registry/resource/*/strategy.go, pkg/apis/resource/v1/defaults.go.
 """
 
-from kactors.api.defaults import fill
+from kactors.api.defaults import fill, part
 from kactors.api.kinds.entry import served
 from kactors.api.objects import Object
 from kactors.api.resource import text_at
 from kactors.api.strategy import Rules, Strategy
+from kactors.api.validation.device_parts import validate_taint_rule, validate_taint_rule_status
 from kactors.api.validation.resource_claims import (
     validate_device_class,
     validate_device_class_update,
@@ -107,9 +108,6 @@ def _drop_disabled_fields(new: Object, old: Object | None) -> None:
             for attribute in (device.get("attributes") or {}).values():
                 for name in _OF_LISTS:
                     attribute.pop(name, None)
-    if not any("nodeAllocatableResourceMappings" in device for device in _devices_of(old)):
-        for device in _devices_of(new):
-            device.pop("nodeAllocatableResourceMappings", None)
 
 
 class ResourceSliceStrategy(Strategy):
@@ -144,6 +142,34 @@ class ResourceSliceStrategy(Strategy):
                 fill(taint, timeAdded=now)
 
 
+class DeviceTaintRuleStrategy(Strategy):
+    """The rules of DeviceTaintRules, which taint devices without a change of their slices."""
+
+    rules = Rules(validate_taint_rule, status=validate_taint_rule_status)
+    returns_deleted = True
+    namespaced = False
+    has_generation = True
+    allow_unconditional_update = False
+    status_leaves_metadata = True
+
+    def prepare_for_create(self, obj: Object) -> None:
+        """Set the time at which the taint was added."""
+        super().prepare_for_create(obj)
+        fill(_taint_of(obj), timeAdded=obj["metadata"]["creationTimestamp"])
+
+    def set_times(self, new: Object, old: Object, now: str) -> None:
+        """Set that time again for another effect, because tolerations count from it."""
+        taint, before = _taint_of(new), old["spec"]["taint"]
+        fill(taint, timeAdded=now)
+        if taint.get("effect") != before["effect"] and taint["timeAdded"] == before["timeAdded"]:
+            taint["timeAdded"] = now
+        self.count_generation(new, old)
+
+
+def _taint_of(rule: Object) -> Object:
+    return part(part(rule, "spec"), "taint")
+
+
 _GROUP = "resource.k8s.io/v1"
 RESOURCE_CLAIM = served(f"{_GROUP} resourceclaims", ResourceClaimStrategy())
 RESOURCE_CLAIM_TEMPLATE = served(
@@ -155,5 +181,7 @@ RESOURCE_SLICE = served(
     field_labels={
         "spec.nodeName": text_at("spec", "nodeName"),
         "spec.driver": text_at("spec", "driver"),
+        "spec.pool.name": text_at("spec", "pool", "name"),
     },
 )  # fmt: skip
+DEVICE_TAINT_RULE = served(f"{_GROUP} devicetaintrules", DeviceTaintRuleStrategy())

@@ -4,6 +4,7 @@ Source: kubernetes pkg/registry/storage/*/strategy.go, pkg/apis/storage/v1/defau
 """
 
 from kactors.api.defaults import default_claim, default_source, fill, part
+from kactors.api.features import enabled
 from kactors.api.field_errors import FieldError
 from kactors.api.kinds.entry import served
 from kactors.api.objects import Object
@@ -179,20 +180,24 @@ class CSIDriverStrategy(Strategy):
         )
         if not spec.get("volumeLifecycleModes"):
             spec["volumeLifecycleModes"] = ["Persistent"]
+        if enabled("VolumeLimitScaling", self.minor):
+            spec.setdefault(_PREVENTS_SCHEDULING, False)
 
     def prepare_for_create(self, obj: Object) -> None:
-        """Remove fields of features that are off by default."""
+        """Remove ``preventPodSchedulingIfMissing`` in releases without it."""
         super().prepare_for_create(obj)
-        (obj.get("spec") or {}).pop(_DISABLED, None)
+        if not enabled("VolumeLimitScaling", self.minor):
+            (obj.get("spec") or {}).pop(_PREVENTS_SCHEDULING, None)
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
-        """Remove fields of features that are off by default, unless they were set before."""
+        """Remove the same field, unless it was set before."""
         super().prepare_for_update(new, old)
-        if (old.get("spec") or {}).get(_DISABLED) is None:
-            (new.get("spec") or {}).pop(_DISABLED, None)
+        was_set = _PREVENTS_SCHEDULING in (old.get("spec") or {})
+        if not was_set and not enabled("VolumeLimitScaling", self.minor):
+            (new.get("spec") or {}).pop(_PREVENTS_SCHEDULING, None)
 
 
-_DISABLED = "preventPodSchedulingIfMissing"
+_PREVENTS_SCHEDULING = "preventPodSchedulingIfMissing"
 
 
 class CSINodeStrategy(Strategy):

@@ -5,10 +5,12 @@ Source: kubernetes pkg/printers/internalversion/printers.go.
 
 from typing import Any, Final
 
-from kactors.api.meta import get_condition
+from kactors.api.errors import qualified
+from kactors.api.meta import get_condition, is_true
 from kactors.api.objects import Object, field
 from kactors.api.printers.columns import (
     AGE,
+    CREATED_AT,
     NAME,
     NONE,
     Cell,
@@ -17,9 +19,12 @@ from kactors.api.printers.columns import (
     Value,
     at,
     human_duration,
+    labels_text,
     number,
+    since,
     wide,
 )
+from kactors.api.validation.pod_certificates import outcome_of
 
 _UNSET: Final = "<unset>"
 
@@ -297,3 +302,63 @@ RESOURCE_QUOTA: Table = (
     Column("Limit", _used(limits=True)),
     AGE,
 )
+
+
+def _served_versions(definition: Object, now_ns: int) -> str:
+    del now_ns
+    versions = field(definition, "spec", "versions", default=())
+    names = [
+        version["name"] + ("(storage)" if version.get("storage") else "")
+        for version in versions
+        if version.get("served")
+    ]
+    return ",".join(sorted(names))
+
+
+def _device_taint(rule: Object, now_ns: int) -> str:
+    del now_ns
+    taint = field(rule, "spec", "taint", default={})
+    value = f"={taint['value']}" if taint.get("value") else ""
+    return f"{taint.get('key')}{value}:{taint.get('effect')}"
+
+
+def _migrated_resource(migration: Object, now_ns: int) -> str:
+    del now_ns
+    target = field(migration, "spec", "resource", default={})
+    return qualified(target.get("resource", ""), target.get("group", ""))
+
+
+CUSTOM_RESOURCE_DEFINITION: Table = (
+    NAME,
+    Column("Scope", at("spec", "scope")),
+    Column("Versions", _served_versions),
+    CREATED_AT,
+    wide("Group", at("spec", "group")),
+    wide("Kind", at("spec", "names", "kind")),
+    wide(
+        "ShortNames", lambda obj, _: ",".join(field(obj, "spec", "names", "shortNames", default=()))
+    ),
+    Column("Established", lambda obj, _: is_true(obj, "Established"), type="boolean", wide=True),
+)
+CLUSTER_TRUST_BUNDLE: Table = (NAME, Column("SignerName", at("spec", "signerName")))
+POD_CERTIFICATE_REQUEST: Table = (
+    NAME,
+    Column("PodName", at("spec", "podName")),
+    Column("ServiceAccountName", at("spec", "serviceAccountName")),
+    Column("NodeName", at("spec", "nodeName")),
+    Column("SignerName", at("spec", "signerName")),
+    Column("State", lambda obj, _: outcome_of(obj) or "Pending"),
+    wide(
+        "UnverifiedUserAnnotations",
+        lambda obj, _: labels_text(field(obj, "spec", "unverifiedUserAnnotations")),
+    ),
+)
+DEVICE_TAINT_RULE: Table = (
+    NAME,
+    Column("Taint", _device_taint),
+    Column(
+        "TimeAdded", lambda obj, now_ns: since(field(obj, "spec", "taint", "timeAdded"), now_ns)
+    ),
+    AGE,
+)
+STORAGE_VERSION_MIGRATION: Table = (NAME, Column("Resource", _migrated_resource))

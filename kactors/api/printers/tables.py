@@ -8,6 +8,7 @@ from typing import Final
 
 import attrs
 
+from kactors.api.features import enabled
 from kactors.api.objects import Object
 from kactors.api.printers import extensions, networking, others, workloads
 from kactors.api.printers.columns import AGE, CREATED_AT, NAME, NONE, Column, Table, Value
@@ -21,6 +22,7 @@ _TABLES: Final[dict[str, Table]] = {
     "certificatesigningrequests.certificates.k8s.io": extensions.CERTIFICATE_SIGNING_REQUEST,
     "clusterrolebindings.rbac.authorization.k8s.io": extensions.BINDING,
     "clusterroles.rbac.authorization.k8s.io": _CREATED,
+    "clustertrustbundles.certificates.k8s.io": extensions.CLUSTER_TRUST_BUNDLE,
     "componentstatuses": others.COMPONENT_STATUS,
     "configmaps": others.CONFIG_MAP,
     "controllerrevisions.apps": workloads.CONTROLLER_REVISION,
@@ -28,9 +30,10 @@ _TABLES: Final[dict[str, Table]] = {
     "csidrivers.storage.k8s.io": others.CSI_DRIVER,
     "csinodes.storage.k8s.io": others.CSI_NODE,
     "csistoragecapacities.storage.k8s.io": _CREATED,
-    "customresourcedefinitions.apiextensions.k8s.io": _CREATED,
+    "customresourcedefinitions.apiextensions.k8s.io": extensions.CUSTOM_RESOURCE_DEFINITION,
     "daemonsets.apps": workloads.DAEMON_SET,
     "deployments.apps": workloads.DEPLOYMENT,
+    "devicetaintrules.resource.k8s.io": extensions.DEVICE_TAINT_RULE,
     "endpoints": networking.ENDPOINTS,
     "endpointslices.discovery.k8s.io": networking.ENDPOINT_SLICE,
     "events": others.EVENT,
@@ -50,6 +53,7 @@ _TABLES: Final[dict[str, Table]] = {
     "nodes": others.NODE,
     "persistentvolumeclaims": others.PERSISTENT_VOLUME_CLAIM,
     "persistentvolumes": others.PERSISTENT_VOLUME,
+    "podcertificaterequests.certificates.k8s.io": extensions.POD_CERTIFICATE_REQUEST,
     "poddisruptionbudgets.policy": others.POD_DISRUPTION_BUDGET,
     "pods": workloads.POD,
     "podtemplates": workloads.POD_TEMPLATE,
@@ -68,6 +72,7 @@ _TABLES: Final[dict[str, Table]] = {
     "services": networking.SERVICE,
     "statefulsets.apps": workloads.STATEFUL_SET,
     "storageclasses.storage.k8s.io": others.STORAGE_CLASS,
+    "storageversionmigrations.storagemigration.k8s.io": extensions.STORAGE_VERSION_MIGRATION,
     f"validatingadmissionpolicies.{_ADMISSION}": extensions.VALIDATING_ADMISSION_POLICY,
     f"validatingadmissionpolicybindings.{_ADMISSION}": extensions.POLICY_BINDING,
     f"validatingwebhookconfigurations.{_ADMISSION}": extensions.WEBHOOK_CONFIGURATION,
@@ -91,6 +96,9 @@ def columns_of(resource: Resource, *, wide: bool = False) -> Table:
             for column in columns_of(conversion.stored, wide=wide)
         )
     table = _TABLES.get(resource.qualified_name, _OTHERS)
+    is_new = table is extensions.CUSTOM_RESOURCE_DEFINITION
+    if is_new and not enabled("DefinitionColumns", resource.minor):
+        return _CREATED
     return tuple(column for column in table if wide or not column.wide)
 
 

@@ -17,6 +17,7 @@ from msgpack import unpackb
 
 from kactors.api.codec import Memo
 from kactors.api.errors import BadRequest, MalformedQuantity, MalformedTime
+from kactors.api.features import MINOR
 from kactors.api.objects import Object, deep_copy
 from kactors.api.quantity import canonical
 from kactors.api.schema.types import Field, definition
@@ -98,8 +99,8 @@ class Conformed:
     unknown: tuple[str, ...] = ()
 
 
-def conform(name: str, obj: Object) -> Conformed:
-    """Return ``obj`` as a valid value of a definition, such as ``core.v1.Pod``.
+def conform(name: str, obj: Object, minor: int = MINOR) -> Conformed:
+    """Return ``obj`` as a valid value of a definition, such as ``core.v1.Pod``, in a release.
 
     Raises:
         BadRequest: a value has the wrong type; the message is upstream's.
@@ -107,7 +108,7 @@ def conform(name: str, obj: Object) -> Conformed:
     """
     unknown: list[str] = []
     try:
-        conformed = _checker(f"@{name}")(obj, None, unknown)
+        conformed = _checker(f"@{name}", minor)(obj, None, unknown)
     except _Mistyped as error:
         raise _unmarshal_error(error, name) from None
     return Conformed(conformed, tuple(unknown))
@@ -258,20 +259,20 @@ _ZEROES: dict[str, Any] = {"s": "", "i": 0, "l": 0, "f": 0, "b": False, "q": "0"
 
 
 @cache
-def _checker(kind: str) -> Checker:
+def _checker(kind: str, minor: int) -> Checker:
     """Return a function that checks and converts values of a type."""
     if kind[0] == "[":
-        return _list_checker(kind)
+        return _list_checker(kind, minor)
     if kind[0] == "{":
-        return _map_checker(kind)
+        return _map_checker(kind, minor)
     if kind[0] == "@":
-        check = _struct_checker(kind[1:])
+        check = _struct_checker(kind[1:], minor)
         return _remembering(check) if kind in _REPEATED else check
     return _SCALARS[kind]
 
 
-def _list_checker(kind: str) -> Checker:
-    item = _checker(kind[1:])
+def _list_checker(kind: str, minor: int) -> Checker:
+    item = _checker(kind[1:], minor)
     zero = _ZEROES.get(kind[1], {})
 
     def check(value: Any, location: Place | None, unknown: list[str]) -> Any:
@@ -285,8 +286,8 @@ def _list_checker(kind: str) -> Checker:
     return check
 
 
-def _map_checker(kind: str) -> Checker:
-    item = _checker(kind[1:])
+def _map_checker(kind: str, minor: int) -> Checker:
+    item = _checker(kind[1:], minor)
     zero = _ZEROES.get(kind[1], {})
 
     def check(value: Any, location: Place | None, unknown: list[str]) -> Any:
@@ -300,9 +301,48 @@ def _map_checker(kind: str) -> Checker:
     return check
 
 
-def _struct_checker(name: str) -> Checker:
-    structure = definition(name)
-    texts = frozenset(key for key, field in structure.fields.items() if field.type == "s")
+#: The fields of features that are off by default. Upstream's strategies drop them without a
+#: warning. Here they go as they are read, which takes no further walk through each pod.
+_DISABLED: Final = {
+    "authentication.v1.TokenRequestSpec": "attestations",
+    "batch.v1.JobSpec": "scheduling",
+    "core.v1.ClusterTrustBundleProjection": "user",
+    "core.v1.ConfigMapVolumeSource": "defaultUser",
+    "core.v1.DownwardAPIVolumeFile": "user",
+    "core.v1.DownwardAPIVolumeSource": "defaultUser",
+    "core.v1.EmptyDirVolumeSource": "mode",
+    "core.v1.GRPCAction": "mode",
+    "core.v1.HTTPGetAction": "protocol",
+    "core.v1.KeyToPath": "user",
+    "core.v1.NodeSpec": "podPreemptionPolicy",
+    "core.v1.PersistentVolumeClaimStatus": "healthStatus",
+    "core.v1.PodCertificateProjection": "user",
+    "core.v1.PodSpec": "evictionResponders",
+    "core.v1.PodStatus": "volumeHealth",
+    "core.v1.ProjectedVolumeSource": "defaultUser",
+    "core.v1.SecretVolumeSource": "defaultUser",
+    "core.v1.ServiceAccountTokenProjection": "user",
+    "core.v1.VolumeMount": "bindMountOptions",
+    "resource.v1.Device": "nodeAllocatableResourceMappings nodeAllocatableResources",
+    "resource.v1.DeviceCounterConsumption": "compatibilityGroups",
+    "resource.v1.DeviceRequestAllocationResult": "skipNodeOperations",
+    "resource.v1.DeviceSubRequest": "derivedAttributes",
+    "resource.v1.ExactDeviceRequest": "derivedAttributes",
+    "resource.v1.ResourceSliceSpec": "partitionTypeAttribute skipNodeOperations",
+    "storage.v1.CSINodeStatus": "storageHealth",
+}
+
+
+def _dropped(_value: Any, _place: Place | None, _: list[str]) -> None:
+    return None
+
+
+def _struct_checker(name: str, minor: int) -> Checker:
+    structure = definition(name, minor)
+    disabled = _DISABLED.get(name, "").split()
+    texts = frozenset(
+        key for key, field in structure.fields.items() if field.type == "s" and key not in disabled
+    )
     omitted = frozenset(key for key, field in structure.fields.items() if field.omitted)
     # Filled at the first use of each field: definitions may hold themselves.
     fields: dict[str, tuple[Checker, bool]] = {}
@@ -311,7 +351,9 @@ def _struct_checker(name: str) -> Checker:
         field = structure.fields.get(key)
         if field is None:
             return None
-        checks = fields[key] = (_checker(field.type), _may_be_empty(field))
+        if key in disabled:
+            return _dropped, False
+        checks = fields[key] = (_checker(field.type, minor), _may_be_empty(field))
         return checks
 
     def check(value: Any, location: Place | None, unknown: list[str]) -> Any:

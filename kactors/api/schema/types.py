@@ -15,6 +15,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.errors import UnknownKind
+from kactors.api.features import MINOR
 from kactors.api.objects import Object, deep_copy
 
 
@@ -97,18 +98,27 @@ def removed_definitions() -> dict[str, Any]:
     return entries
 
 
-def _definition_entry(name: str) -> Any:
-    return _structure().get(name) or removed_definitions().get(name)
+@cache
+def _load_previous_definitions() -> dict[str, Any]:
+    """Return the entries that are different in the release before the newest."""
+    text = (files("kactors.api.schema") / "previous.json").read_text(encoding="utf-8")
+    entries: dict[str, Any] = json.loads(text)
+    return entries
+
+
+def _definition_entry(name: str, minor: int) -> Any:
+    previous = _load_previous_definitions().get(name) if minor < MINOR else None
+    return previous or _structure().get(name) or removed_definitions().get(name)
 
 
 @cache
-def definition(name: str) -> Definition:
-    """Return the definition of this name.
+def definition(name: str, minor: int = MINOR) -> Definition:
+    """Return the definition of this name in a release.
 
     Raises:
         UnknownKind: no definition has this name.
     """
-    entry = _definition_entry(name)
+    entry = _definition_entry(name, minor)
     if entry is None:
         raise UnknownKind(f"the structure of {name!r}")
     required, omitted = entry["r"], _load_omitted_fields().get(name, entry.get("o", "")).split()
@@ -145,7 +155,7 @@ _OF_MAPS = (["!"], ["+"])
 
 def _is_atomic(kind: str) -> bool:
     """Return whether a type is a definition that is always atomic."""
-    return kind[0] == "@" and "a" in _definition_entry(kind[1:])
+    return kind[0] == "@" and "a" in _definition_entry(kind[1:], MINOR)
 
 
 _INTERNAL_EMPTY: Final = {"s": "", "i": 0, "b": False, "q": "0", "x": 0}
@@ -278,7 +288,7 @@ _REQUIRED_TOO: Final = ("Status", "NodeSystemInfo", "DaemonEndpoint")
 Filler = Callable[[Object], None]
 
 
-def fill_written(name: str, obj: Object) -> None:
+def fill_written(name: str, obj: Object, minor: int = MINOR) -> None:
     """Add the fields that upstream always writes to ``obj``, which the caller may change.
 
     Upstream's objects are Go structs: what is no pointer, and not marked ``omitempty``, has a value
@@ -287,7 +297,7 @@ def fill_written(name: str, obj: Object) -> None:
 
     Source: kubernetes staging/src/k8s.io/api/*/v1/types.go.
     """
-    if (fill := _filler(name)) is not None:
+    if (fill := _filler(name, minor)) is not None:
         fill(obj)
 
 
@@ -316,11 +326,11 @@ def _empty(kind: str) -> Any:
 
 
 @cache
-def _filler(name: str) -> Filler | None:
+def _filler(name: str, minor: int) -> Filler | None:
     """Return a function that adds the fields a definition always writes; None if there are none."""
     if name in _LEFT_OUT:
         return None
-    structure = definition(name)
+    structure = definition(name, minor)
     written = tuple(
         (key, None if key == "apiGroup" else _empty(structure.fields[key].type))
         for key in _always(structure)
@@ -328,7 +338,7 @@ def _filler(name: str) -> Filler | None:
     parts = []
     for field_name, field in structure.fields.items():
         inner = field.type.lstrip("[{")
-        if inner[0] == "@" and (fill := _filler(inner[1:])) is not None:
+        if inner[0] == "@" and (fill := _filler(inner[1:], minor)) is not None:
             parts.append((field_name, field.type[0], fill))
     if not written and not parts:
         return None

@@ -5,6 +5,7 @@ Source: kubernetes pkg/apis/autoscaling/validation/validation.go.
 
 from typing import Final
 
+from kactors.api.features import VALIDATED_MINOR, enabled
 from kactors.api.field_errors import FieldError, forbidden, required
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity
@@ -50,7 +51,8 @@ validate_autoscaler_status: Final = k8s.status(
 
 
 def _min_replicas(least: int, path: str, zero_replicas: bool) -> list[FieldError]:
-    return k8s.minimum(0 if zero_replicas else 1)(least, path)
+    may_be_zero = zero_replicas or enabled("HPAScaleToZero", VALIDATED_MINOR.get())
+    return k8s.minimum(0 if may_be_zero else 1)(least, path)
 
 
 def _replica_range(spec: Object, path: str) -> list[FieldError]:

@@ -21,6 +21,7 @@ from kactors.api.names import (
 from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import faulty
+from kactors.api.validation.metadata import CONDITIONS
 from kactors.api.validation.volume_sources import DRIVER_NAME
 
 _LONGEST_POOL: Final = 253
@@ -96,6 +97,19 @@ validate_device_taint: Final = k8s.table(
     k8s.text("key", k8s.LABEL_KEY),
     k8s.optional("value", k8s.LABEL_VALUE),
     k8s.required("effect", _EFFECT),
+)
+_TAINTED_DEVICES: Final = k8s.table(
+    k8s.pointer("driver", k8s.first(k8s.not_empty(), DRIVER_NAME)),
+    k8s.pointer("pool", validate_pool_name),
+    k8s.pointer("device", k8s.DNS_LABEL),
+)
+validate_taint_rule: Final = k8s.struct(
+    "spec",
+    k8s.optional("deviceSelector", _TAINTED_DEVICES),
+    k8s.struct("taint", validate_device_taint),
+)
+validate_taint_rule_status: Final = k8s.status(
+    k8s.optional("conditions", CONDITIONS, k8s.max_items(8))
 )
 DEVICE_TOLERATION: Final = k8s.table(
     k8s.optional("key", k8s.LABEL_KEY),

@@ -8,10 +8,12 @@ finalizers of built-in kinds.
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
+from kactors.api.features import VALIDATED_MINOR, enabled
 from kactors.api.field_errors import (
     FieldError,
     forbidden,
     invalid,
+    not_supported,
     required,
     too_long,
 )
@@ -113,18 +115,39 @@ def validate_annotations(annotations: Mapping[str, str], path: str) -> list[Fiel
     return errors
 
 
+def _has_new_messages() -> bool:
+    return enabled("MetadataMessages", VALIDATED_MINOR.get())
+
+
+_EMPTY: Final = "must not be empty"
+_NO_EVENT: Final = k8s.satisfies(
+    lambda owner: owner.get("kind") != "Event" or owner.get("apiVersion") != "v1",
+    "/v1, Kind=Event is disallowed from being an owner",
+)
+_OWNER: Final = k8s.table(
+    k8s.required(
+        "apiVersion",
+        k8s.pattern("([^/]*/)?[^/]+", "must be <group>/<version> or <version>"),
+        detail=_EMPTY,
+    ),
+    *(k8s.required(name, detail=_EMPTY) for name in ("kind", "name", "uid")),
+    _NO_EVENT,
+)
+_FORMER_OWNER: Final = k8s.table(
+    k8s.text("apiVersion", k8s.pattern("([^/]*/)?[^/]+", f"version {_EMPTY}")),
+    *(k8s.text(name, k8s.satisfies(bool, _EMPTY)) for name in ("kind", "name", "uid")),
+    _NO_EVENT,
+)
+
+
 def _owners(references: Sequence[Object], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     controller = ""
-    for reference in references:
-        version = reference.get("apiVersion") or ""
-        if not version.rpartition("/")[2]:
-            errors.append(invalid(f"{path}.apiVersion", version, "version must not be empty"))
-        errors += [invalid(f"{path}.{name}", "", "must not be empty")
-                   for name in ("kind", "name", "uid") if not reference.get(name)]  # fmt: skip
-        if (version, reference.get("kind")) == ("v1", "Event"):
-            detail = "/v1, Kind=Event is disallowed from being an owner"
-            errors.append(invalid(path, reference, detail))
+    for index, reference in enumerate(references):
+        if _has_new_messages():
+            errors += _OWNER(reference, f"{path}[{index}]")
+        else:
+            errors += _FORMER_OWNER(reference, path)
         if not reference.get("controller"):
             continue
         named = f"{reference.get('kind') or ''}/{reference.get('name') or ''}"
@@ -161,14 +184,20 @@ def _managers(meta: Object, path: str) -> list[FieldError]:
         field_path = f"{path}.managedFields[{index}]"
         operation, kind = entry.get("operation") or "", entry.get("fieldsType") or ""
         if operation not in {"Apply", "Update"}:
-            errors.append(
-                invalid(f"{field_path}.operation", operation, "must be `Apply` or `Update`")
-            )
+            errors.append(_unknown_operation(operation, f"{field_path}.operation"))
         if kind not in {"", "FieldsV1"}:
             errors.append(invalid(f"{field_path}.fieldsType", kind, "must be `FieldsV1`"))
         if len((entry.get("manager") or "").encode()) > _LONGEST_MANAGER:
             errors.append(too_long(f"{field_path}.manager", _LONGEST_MANAGER))
     return errors
+
+
+def _unknown_operation(operation: str, path: str) -> FieldError:
+    if not _has_new_messages():
+        return invalid(path, operation, "must be `Apply` or `Update`")
+    if not operation:
+        return required(path, _EMPTY)
+    return not_supported(path, operation, ("Apply", "Update"))
 
 
 def immutable(new: Any, old: Any, path: str) -> list[FieldError]:
@@ -243,12 +272,28 @@ _NOT_A_REASON: Final = mentioned_pattern(
     _REASON,
     *("my_name", "MY_NAME", "MyName", "ReasonA,ReasonB", "ReasonA:ReasonB"),
 )
-CONDITIONS: Final = k8s.items(
-    k8s.text("type", k8s.unique(), k8s.LABEL_KEY),
-    k8s.text("status", k8s.enum("False", "True", "Unknown")),
+_STATUS: Final = k8s.enum("False", "True", "Unknown")
+_REST_OF_CONDITION: Final = k8s.table(
     k8s.optional("observedGeneration", k8s.minimum(0, "must be greater than or equal to zero")),
     k8s.required("lastTransitionTime"),
     k8s.required("reason", k8s.pattern(_REASON, _NOT_A_REASON), k8s.max_bytes(1024)),
     k8s.optional("message", k8s.max_bytes(32 * 1024)),
 )
+_CONDITIONS: Final = k8s.items(
+    k8s.text("type", k8s.unique(), at=""),
+    k8s.required("type", k8s.LABEL_KEY, detail="is required"),
+    k8s.required("status", _STATUS),
+    _REST_OF_CONDITION,
+)
+_FORMER_CONDITIONS: Final = k8s.items(
+    k8s.text("type", k8s.unique(), k8s.LABEL_KEY), k8s.text("status", _STATUS), _REST_OF_CONDITION
+)
+
+
+def _conditions(conditions: Sequence[Object], path: str) -> list[FieldError]:
+    rule = _CONDITIONS if _has_new_messages() else _FORMER_CONDITIONS
+    return rule(conditions, path)
+
+
+CONDITIONS: Final = k8s.table(_conditions)
 """A list of ``meta/v1.Condition``."""

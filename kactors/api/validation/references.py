@@ -20,6 +20,11 @@ from kactors.api.names import (
 from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import RELATIVE_PATH, TOKEN_LIFETIME, faulty, without_backsteps
+from kactors.api.validation.pod_certificates import (
+    CREDENTIAL_PATHS,
+    validate_bundle_source,
+    validate_certificate_source,
+)
 
 _OF_VARIABLES: Final = ("metadata.name", "metadata.namespace", "metadata.uid", "spec.nodeName",
                         "spec.serviceAccountName", "status.hostIP", "status.hostIPs",
@@ -178,6 +183,10 @@ _TOKEN_LIFETIME: Final = k8s.number("expirationSeconds", TOKEN_LIFETIME)
 _TOKEN_PATH: Final = k8s.required("path", k8s.unless("any_token_path", _PATH_IN_VOLUME))
 _valid_projections: Final[Memo[bool]] = Memo()
 """Nearly every pod has the same projected volume, that of its service account's token."""
+_TRUST_BUNDLE: Final = k8s.table(validate_bundle_source, k8s.required("path", _PATH_IN_VOLUME))
+_POD_CERTIFICATE: Final = k8s.table(
+    validate_certificate_source, *(k8s.optional(name, _PATH_IN_VOLUME) for name in CREDENTIAL_PATHS)
+)
 
 
 def validate_projected(source: Object, path: str, any_token_path: bool = False) -> list[FieldError]:
@@ -204,6 +213,13 @@ def validate_projected(source: Object, path: str, any_token_path: bool = False) 
             errors += _TOKEN_LIFETIME(token, f"{field_path}.serviceAccountToken")
             # Upstream reports the token's path as a field of the volume.
             errors += _TOKEN_PATH(token, path, any_token_path=any_token_path)
+        if (bundles := projection.get("clusterTrustBundle")) is not None:
+            errors += _TRUST_BUNDLE(bundles, f"{field_path}.clusterTrustBundle")
+            errors += _take(bundles.get("path") or "", path, taken)
+        if (certificate := projection.get("podCertificate")) is not None:
+            errors += _POD_CERTIFICATE(certificate, f"{field_path}.podCertificate")
+            for name in CREDENTIAL_PATHS:
+                errors += _take(certificate.get(name) or "", path, taken)
         if len(projection) > 1:
             detail = "may not specify more than 1 volume type per source"
             errors.append(forbidden(field_path, detail))

@@ -1,4 +1,4 @@
-"""Admission of CertificateSigningRequests: rights on signers, and forbidden subjects.
+"""Admission of certificates and their requests: rights on signers, and forbidden subjects.
 
 A write to ``certificatesigningrequests/approval`` or ``/status`` also needs the verb ``approve`` or
 ``sign`` on the resource ``signers``, for the name of the signer or for its whole domain
@@ -9,7 +9,10 @@ Source: ``plugin/pkg/admission/certificates`` of Kubernetes.
 
 from typing import ClassVar, Final
 
+from kactors.api.errors import Invalid
+from kactors.api.field_errors import forbidden, invalid
 from kactors.api.objects import field
+from kactors.api.times import parse_time
 from kactors.api.validation.auth import MalformedCertificateRequest, parse_certificate_request
 from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plugin
 from kactors.apiserver.authentication.user import SYSTEM_PRIVILEGED, User
@@ -18,6 +21,7 @@ from kactors.apiserver.authorization.attributes import Attributes
 GROUP: Final = "certificates.k8s.io"
 REQUESTS: Final = "certificatesigningrequests"
 CLIENT_SIGNER: Final = "kubernetes.io/kube-apiserver-client"
+_SKEW_NS: Final = 300 * 10**9
 
 
 class _SignerRights(Plugin):
@@ -73,6 +77,60 @@ class CertificateSigning(_SignerRights):
             != (field(request.existing, "status", name) or None)
             for name in ("certificate", "conditions")
         )
+
+
+class ClusterTrustBundleAttest(_SignerRights):
+    """Requires the verb ``attest`` on the signer of a ClusterTrustBundle."""
+
+    operations = (Operation.CREATE, Operation.UPDATE)
+    resources = frozenset({f"clustertrustbundles.{GROUP}"})
+    verb = "attest"
+
+    async def validate(self, request: AdmissionRequest) -> None:
+        """Refuse a bundle for a signer on which the user lacks the right.
+
+        Raises:
+            Forbidden: the user lacks the right.
+        """
+        signer = field(request.new, "spec", "signerName")
+        # The garbage collector and storage migrations have no rights on signers.
+        is_upkeep = request.operation is Operation.UPDATE and all(
+            field(request.new, *path) == field(request.existing, *path)
+            for path in (("spec",), ("metadata", "labels"), ("metadata", "annotations"))
+        )
+        if signer and not is_upkeep and not self._may_use_signer(request.user, signer):
+            raise request.refusal(f'user not permitted to attest for signerName "{signer}"')
+
+
+class PodCertificateSigning(_SignerRights):
+    """Checks the answers to PodCertificateRequests that need the user and the time.
+
+    Upstream does this in the strategy, so the errors are those of validation.
+
+    Source: kubernetes pkg/registry/certificates/podcertificaterequest/strategy.go.
+    """
+
+    resources = frozenset({f"podcertificaterequests.{GROUP}/status"})
+    verb = "sign"
+
+    async def validate(self, request: AdmissionRequest) -> None:
+        """Refuse an answer of another than the signer, and a certificate that does not begin now.
+
+        Raises:
+            Invalid: the user lacks the right, or the time is wrong.
+        """
+        if request.new.get("status") == request.existing.get("status"):
+            return
+        signer, start = request.new["spec"]["signerName"], field(request.new, "status", "notBefore")
+        if start and abs(parse_time(start) - self.backend.wall_ns()) >= _SKEW_NS:
+            detail = "must be set to within 5 minutes of kube-apiserver's current time"
+            error = invalid("status.notBefore", start, detail)
+        elif not self._may_use_signer(request.user, signer):
+            detail = f'User "{request.user.name}" is not permitted to "sign" for signer "{signer}"'
+            error = forbidden("spec.signerName", detail)
+        else:
+            return
+        raise Invalid(request.resource.kind, request.name, [error], group=GROUP)
 
 
 class CertificateSubjectRestriction(Plugin):

@@ -12,6 +12,8 @@ from kactors.apiserver.admission.certificates import (
     CertificateApproval,
     CertificateSigning,
     CertificateSubjectRestriction,
+    ClusterTrustBundleAttest,
+    PodCertificateSigning,
 )
 from kactors.apiserver.admission.defaults import (
     DefaultIngressClass,
@@ -60,6 +62,8 @@ PLUGINS: Final[Sequence[type[Plugin]]] = (
     RuntimeClass,
     CertificateApproval,
     CertificateSigning,
+    ClusterTrustBundleAttest,
+    PodCertificateSigning,
     CertificateSubjectRestriction,
     DefaultIngressClass,
     PodTopologyLabels,

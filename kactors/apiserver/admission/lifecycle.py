@@ -25,7 +25,7 @@ class NamespaceLifecycle(Plugin):
     Source: ``staging/src/k8s.io/apiserver/pkg/admission/plugin/namespace/lifecycle`` of Kubernetes.
     """
 
-    operations = (Operation.CREATE, Operation.UPDATE, Operation.DELETE)
+    operations = (Operation.CREATE, Operation.DELETE)
 
     def __init__(self, backend: Backend) -> None:
         super().__init__(backend)
@@ -46,7 +46,8 @@ class NamespaceLifecycle(Plugin):
             if operation is Operation.DELETE and request.name in IMMORTAL:
                 raise request.refusal("this namespace may not be deleted")
             return
-        if not name or operation is Operation.DELETE:
+        # An object may outlive its namespace, and its finalizers must still be removable.
+        if not name or operation is not Operation.CREATE:
             return
         if self._version != self._namespaces.version:
             self._version = self._namespaces.version
@@ -57,8 +58,6 @@ class NamespaceLifecycle(Plugin):
         namespace = cached or await self.backend.find(NAMESPACE, "", name)
         if namespace is None:
             raise NotFound("namespaces", name)
-        if operation is not Operation.CREATE:
-            return
         if is_being_deleted(namespace) or field(namespace, "status", "phase") == "Terminating":
             refusal = request.refusal(
                 f"unable to create new content in namespace {name} because it is being terminated"

@@ -129,7 +129,7 @@ def _mutated(
         mutated = _merged(shape_of(resource.schema) if form is None else form.shape, obj, config)
     if form is not None:
         return form.conform(mutated).obj
-    conformed = conform(resource.schema, mutated)
+    conformed = conform(resource.schema, mutated, resource.minor)
     if conformed.unknown:
         fields = ", ".join(f'unknown field "{path}"' for path in conformed.unknown)
         raise InternalError(f"strict decoding error: {fields}")

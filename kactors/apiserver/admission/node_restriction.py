@@ -89,6 +89,7 @@ class NodeRestriction(Plugin):
             ("storage.k8s.io", "csinodes"): _admit_csi_node,
             ("resource.k8s.io", "resourceslices"): _slice,
             ("certificates.k8s.io", "certificatesigningrequests"): _certificate,
+            ("certificates.k8s.io", "podcertificaterequests"): self._pod_certificate,
         }
         check = checks.get((request.resource.group, request.resource.plural))
         if check is not None:
@@ -123,6 +124,41 @@ class NodeRestriction(Plugin):
                     f"unexpected pod subresource \"{request.subresource}\", only 'status' and "
                     "'eviction' are allowed"
                 )
+
+    async def _pod_certificate(self, request: AdmissionRequest, node: str) -> None:
+        """Refuse a PodCertificateRequest that does not describe a pod of the node truly."""
+        if request.operation is not Operation.CREATE:
+            raise request.refusal(f"unexpected operation {request.operation.value}")
+        spec: Object = request.new["spec"]
+        if spec.get("nodeName") != node:
+            raise request.refusal(
+                f'PodCertificateRequest.Spec.NodeName="{spec.get("nodeName", "")}", which is not '
+                f'the requesting node "{node}"'
+            )
+        named = {}
+        for owner in ("node", "pod", "serviceAccount"):
+            namespace = "" if owner == "node" else request.namespace
+            name = spec.get(f"{owner}Name") or ""
+            named[owner] = await _get(self.backend, owner.lower(), namespace, name)
+            if uid_of(named[owner]) != spec.get(f"{owner}UID"):
+                raise request.refusal(f'the {owner} "{name}" has another UID')
+        pod, shown = named["pod"], f'pod "{request.namespace}/{spec["podName"]}"'
+        signers = [
+            field(source, "podCertificate", "signerName")
+            for volume in field(pod, "spec", "volumes", default=())
+            for source in field(volume, "projected", "sources", default=())
+        ]
+        if pod["spec"].get("nodeName") != node:
+            fault = f'is not running on node "{node}" named in the PodCertificateRequest'
+        elif MIRROR_POD in annotations_of(pod):
+            fault = "is a mirror pod"
+        elif pod["spec"].get("serviceAccountName") != spec["serviceAccountName"]:
+            fault = "has another service account"
+        elif (signer := spec.get("signerName", "")) not in signers:
+            fault = f'does not mount a podCertificate projected volume for signer "{signer}"'
+        else:
+            return
+        raise request.refusal(f"{shown} {fault}")
 
     async def _bound_here(
         self, request: AdmissionRequest, name: str, node: str, may_only: str

@@ -14,6 +14,7 @@ from typing import ClassVar, Final, NamedTuple
 import attrs
 
 from kactors.api.errors import Invalid
+from kactors.api.features import MINOR, PATCHES
 from kactors.api.field_errors import FieldError, aggregate, invalid
 from kactors.api.meta import annotations_of, labels_of, name_of, owners_of
 from kactors.api.objects import Object, field
@@ -55,12 +56,14 @@ class Standard(NamedTuple):
         """Return whether the level is a stricter one."""
         return LEVELS.index(self.level) > LEVELS.index(other.level)
 
-    def violations(self, pod: Object) -> list[str]:
-        """Return the violations of a pod or a pod template."""
+    def violations(self, pod: Object, minor: int = MINOR) -> list[str]:
+        """Return the violations of a pod or a pod template, as far as a release knows the rules."""
+        newest = max(minor, min(PATCHES))
+        wanted = newest if self.version == "latest" else int(self.version.removeprefix("v1."))
         return pod_security_violations(
             self.level,
             pod.get("spec") or {},
-            version=self.version,
+            version=f"v1.{min(wanted, newest)}",
             annotations=annotations_of(pod),
         )
 
@@ -141,9 +144,9 @@ class PodSecurity(Plugin):
             return
         if request.notes is not None:
             _note_violations(request, pod, policy.audit, labels)
-        if is_pod and (violations := policy.enforce.violations(pod)):
+        if is_pod and (violations := policy.enforce.violations(pod, request.resource.minor)):
             raise request.refusal(f"violates PodSecurity {policy.enforce}: {', '.join(violations)}")
-        if violations := policy.warn.violations(pod):
+        if violations := policy.warn.violations(pod, request.resource.minor):
             request.warnings.append(
                 f"would violate PodSecurity {policy.warn}: {', '.join(violations)}"
             )
@@ -209,7 +212,7 @@ class PodSecurity(Plugin):
         )
         names: dict[str, list[str]] = {}
         for pod in pods[:_PODS_MAX]:
-            if violations := standard.violations(pod):
+            if violations := standard.violations(pod, request.resource.minor):
                 reasons = ", ".join(violation.partition(" (")[0] for violation in violations)
                 names.setdefault(reasons, []).append(name_of(pod))
         warnings = []
@@ -234,7 +237,7 @@ def _note_violations(
     """Annotate the audit events with a pod's violations and with errors in the labels."""
     if faults := _faults_of(labels, {}):
         request.note(f"{_PREFIX}error", f"Failed to parse policy: {aggregate(faults)}")
-    if violations := audited.violations(pod):
+    if violations := audited.violations(pod, request.resource.minor):
         message = f"would violate PodSecurity {audited}: {', '.join(violations)}"
         request.note(f"{_PREFIX}audit-violations", message)
 

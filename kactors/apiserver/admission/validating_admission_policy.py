@@ -22,6 +22,7 @@ _KIND: Final = "ValidatingAdmissionPolicy"
 #: Maximum bytes of a message that an expression returns.
 _LONGEST_MESSAGE: Final = 5 * 1024
 _LONGEST_NOTE: Final = 10 * 1024
+_AUDITED_MAX: Final = 50
 _CODES: Final = {"Invalid": 422, "Forbidden": 403, "Unauthorized": 401,
                  "RequestEntityTooLarge": 413}  # fmt: skip
 #: Annotates the audit events of a request that fails a validation.
@@ -50,13 +51,16 @@ class ValidatingAdmissionPolicy(PolicyPlugin):
         """
         denials: list[tuple[str, str]] = []
         notes: dict[str, dict[str, None]] = {}
+        audited: list[Object] = []
         for bound in await self.bound(request):
             if bound.problem:  # of the configuration: whatever the actions are
                 if not bound.is_tolerant:
                     denials.append((_denial_message(bound, bound.problem), "Invalid"))
                 continue
             seen = await converted(self.backend, request, bound.form)
-            denials += _judge(bound, seen, notes)
+            denials += _judge(bound, seen, notes, audited)
+        if audited:
+            request.note(_FAILURE, json_text(audited[:_AUDITED_MAX]))
         for name, texts in notes.items():
             request.note(name, ", ".join(texts))
         if denials:
@@ -64,13 +68,17 @@ class ValidatingAdmissionPolicy(PolicyPlugin):
 
 
 def _judge(
-    bound: BoundPolicy, request: AdmissionRequest, notes: dict[str, dict[str, None]]
+    bound: BoundPolicy,
+    request: AdmissionRequest,
+    notes: dict[str, dict[str, None]],
+    audited: list[Object],
 ) -> Iterator[tuple[str, str]]:
     """Evaluate a policy and carry out the ``validationActions`` of its binding.
 
     Args:
         request: converted to the version that the policy expects.
         notes: a dictionary to which the policy's ``auditAnnotations`` are added.
+        audited: a list to which the failures with the action ``Audit`` are added.
 
     Yields:
         the message and the reason of each denial.
@@ -80,12 +88,12 @@ def _judge(
         known = bound.known(request, budget)
     except ExpressionError as problem:
         if not bound.is_tolerant:
-            yield from _act(bound, request, _Failure(0, str(problem)))
+            yield from _act(bound, request, _Failure(0, str(problem)), audited)
         return
     if known is None:
         return
     for failure in _failures(bound, known, budget):
-        yield from _act(bound, request, failure)
+        yield from _act(bound, request, failure, audited)
     policy, audit_budget = name_of(bound.policy), Budget()
     for annotation in bound.spec.get("auditAnnotations") or ():
         try:
@@ -100,7 +108,7 @@ def _judge(
 
 
 def _act(
-    bound: BoundPolicy, request: AdmissionRequest, failure: _Failure
+    bound: BoundPolicy, request: AdmissionRequest, failure: _Failure, audited: list[Object]
 ) -> Iterator[tuple[str, str]]:
     """Carry out the ``validationActions`` for a failed validation; yield the denial, if any."""
     actions = bound.binding["spec"].get("validationActions") or ["Deny"]
@@ -120,7 +128,7 @@ def _act(
                     "expressionIndex": failure.number,
                     "validationActions": actions,
                 }
-                request.note(_FAILURE, json_text([value]))
+                audited.append(value)
 
 
 def _failures(bound: BoundPolicy, known: dict[str, Any], budget: Budget) -> list[_Failure]:

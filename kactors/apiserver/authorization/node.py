@@ -13,6 +13,7 @@ from typing import Final
 
 import attrs
 
+from kactors.api.features import MINOR
 from kactors.api.meta import annotations_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.apiserver.authentication.user import node_of
@@ -46,7 +47,7 @@ _OWN: Final = ("get", "create", "update", "patch", "delete")
 class NodeCaches:
     """The watch caches that relate objects to nodes.
 
-    The caches of VolumeAttachments and ResourceSlices are optional.
+    The caches of VolumeAttachments, ResourceSlices and PodCertificateRequests are optional.
     """
 
     pods: WatchCache
@@ -54,6 +55,7 @@ class NodeCaches:
     volumes: WatchCache
     attachments: WatchCache | None = None
     slices: WatchCache | None = None
+    certificates: WatchCache | None = None
 
     @classmethod
     def of(cls, caches: Caches) -> "NodeCaches":
@@ -64,15 +66,16 @@ class NodeCaches:
             volumes=caches.of("", "persistentvolumes"),
             attachments=caches.of("storage.k8s.io", "volumeattachments"),
             slices=caches.of("resource.k8s.io", "resourceslices"),
+            certificates=caches.of("certificates.k8s.io", "podcertificaterequests"),
         )
 
 
 class NodeAuthorizer:
     """Authorizes requests of kubelets; has no opinion on other users."""
 
-    def __init__(self, caches: NodeCaches) -> None:
+    def __init__(self, caches: NodeCaches, minor: int = MINOR) -> None:
         self._caches = caches
-        self._rules = node_rules()
+        self._rules = node_rules(minor)
         self._by_resource: dict[tuple[str, str], Callable[[str, Attributes], str]] = {
             ("", "secrets"): self._authorize_secret,
             ("", "configmaps"): self._read_related(config_maps_of),
@@ -81,6 +84,7 @@ class NodeAuthorizer:
             ("", "serviceaccounts"): self._authorize_service_account,
             ("", "nodes"): self._authorize_node,
             ("", "pods"): self._authorize_pod,
+            ("certificates.k8s.io", "podcertificaterequests"): self._authorize_certificate_request,
             ("coordination.k8s.io", "leases"): _authorize_lease,
             ("storage.k8s.io", "csinodes"): _authorize_csi_node,
             ("storage.k8s.io", "volumeattachments"): self._authorize_attachment,
@@ -185,6 +189,26 @@ class NodeAuthorizer:
         if asked.subresource != "token":
             return "can only create token subresource of serviceaccount"
         return self._related(node, asked, _service_account_of)
+
+    def _authorize_certificate_request(self, node: str, asked: Attributes) -> str:
+        if asked.subresource:
+            return "nodes may not access the status subresource of PodCertificateRequests"
+        match asked.verb:
+            case "create":
+                return ""  # NodeRestriction narrows it to pods of the node
+            case "get":
+                cache = self._caches.certificates
+                entry = None if cache is None else cache.get(asked.namespace, asked.name)
+                return (
+                    ""
+                    if entry and entry.object["spec"]["nodeName"] == node
+                    else _no_relationship_message(node)
+                )
+            case "list" | "watch" if asked.fields.required_value("spec.nodeName") == node:
+                return ""
+            case "list" | "watch":
+                return "can only list/watch podcertificaterequests with nodeName field selector"
+        return f"nodes may not {asked.verb} podcertificaterequests"
 
     def _authorize_resource_slice(self, node: str, asked: Attributes) -> str:
         if asked.subresource:

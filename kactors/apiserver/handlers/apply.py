@@ -83,6 +83,7 @@ class ApplyPatch:
                 resource.kind,
                 resource.api_version,
                 resource.structure or resource.schema,
+                minor=resource.minor,
                 validation="Ignore",
                 warnings=write.warnings,
             )

@@ -53,6 +53,7 @@ def object_in(body: bytes, resource: Resource, *, validation: str, warnings: lis
         resource.kind,
         resource.api_version,
         resource.structure or resource.schema,
+        minor=resource.minor,
         validation=validation,
         warnings=warnings,
     )
@@ -64,6 +65,7 @@ def sent_object(
     api_version: str,
     schema: str | Structure,
     *,
+    minor: int,
     validation: str,
     warnings: list[str],
 ) -> Object:
@@ -101,7 +103,9 @@ def sent_object(
         why = other_kind_text(str(found_version), str(found_kind), wanted)
         raise BadRequest(f"{handled}: {why}")
     try:
-        return shaped(obj, kind, api_version, schema, validation=validation, warnings=warnings)
+        return shaped(
+            obj, kind, api_version, schema, minor=minor, validation=validation, warnings=warnings
+        )
     except BadRequest as problem:
         raise BadRequest(f"{handled}: {problem}") from problem
 
@@ -133,6 +137,7 @@ def shaped(
     api_version: str,
     schema: str | Structure,
     *,
+    minor: int,
     validation: str,
     warnings: list[str],
 ) -> Object:
@@ -142,7 +147,7 @@ def shaped(
         BadRequest: a field has a wrong type, or is unknown and ``validation`` is Strict.
     """
     named = {**obj, "kind": kind, "apiVersion": api_version}
-    conformed = conform(schema, named) if isinstance(schema, str) else schema.conform(named)
+    conformed = conform(schema, named, minor) if isinstance(schema, str) else schema.conform(named)
     _report(conformed.unknown, validation, warnings)
     shaped_object = conformed.obj
     shaped_object.setdefault("metadata", {})

@@ -50,6 +50,7 @@ class Patch:
         operations: the decoded patch: a list for a JSON patch, else an object.
         validation: how to treat unknown fields in the result: Ignore, Warn or Strict.
         warnings: a list to which warnings for the client are added.
+        minor: the second number of the release whose fields the kind has.
     """
 
     content_type: str
@@ -59,6 +60,7 @@ class Patch:
     schema: str | Structure
     validation: str
     warnings: list[str]
+    minor: int
 
     def apply(self, old: Object) -> Object:
         """Return a patched copy of an object.
@@ -81,6 +83,7 @@ class Patch:
                 self.kind,
                 self.api_version,
                 self.schema,
+                minor=self.minor,
                 validation=self.validation,
                 warnings=self.warnings,
             )

@@ -169,6 +169,7 @@ async def _patch(
         resource.structure or resource.schema,
         options.field_validation,
         warnings,
+        resource.minor,
     )
     asked = evolve(moved, verb="get", query={}, body=b"", content_type="")
     for attempt in range(_ATTEMPTS):

@@ -139,6 +139,7 @@ class Writes:
             schema,
             options.field_validation,
             write.warnings,
+            write.resource.minor,
         )
 
         def change(old: Object | None) -> Object:
@@ -229,6 +230,7 @@ class Writes:
             kind,
             api_version,
             schema,
+            minor=write.resource.minor,
             validation=options.field_validation,
             warnings=write.warnings,
         )

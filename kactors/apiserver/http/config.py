@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 
 import attrs
 
-from kactors.api.registry import MINOR
+from kactors.api.features import MINOR
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.config import SECURE_PORT
 from kactors.transport.envelope import Address

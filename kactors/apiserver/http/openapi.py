@@ -11,6 +11,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.custom.schema import CustomStructure
+from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.api.registry import describe
 from kactors.api.resource import Resource
@@ -62,10 +63,12 @@ class Dialect:
     """Generates the schemas of one OpenAPI version, including all referenced schemas.
 
     Attributes:
+        minor: the second number of the release whose fields are described.
         schemas: the generated schemas by name.
     """
 
     prefix: str
+    minor: int = MINOR
     schemas: dict[str, Object] = attrs.field(factory=dict)
 
     def add(self, name: str, resource: Resource | None = None) -> str:
@@ -74,7 +77,7 @@ class Dialect:
         full = f"{_PACKAGES.get(group, f'io.k8s.api.{group}')}.{rest}"
         if full not in self.schemas:
             schema = self.schemas[full] = {}
-            structure = definition(name)
+            structure = definition(name, self.minor)
             schema |= {
                 "description": describe(name),
                 "type": "object",
@@ -95,6 +98,7 @@ class Dialect:
     def add_resource(self, resource: Resource) -> str:
         """Generate the schema of a resource; return its OpenAPI name."""
         if not isinstance(resource.structure, CustomStructure):
+            self.minor = resource.minor
             return self.add(resource.schema, resource)
         start = ".".join((*reversed(resource.group.split(".")), resource.version))
         name = f"{start}.{resource.kind}"

@@ -142,7 +142,8 @@ def _places(served: Iterable[Resource]) -> dict[str, list[Resource]]:
 def _hash(resources: Iterable[Resource], *others: bytes) -> str:
     """Return a hash that changes with the description of resources."""
     text = "\n".join(
-        f"{resource.api_version} {resource.plural} {resource.structure or resource.schema}"
+        f"{resource.api_version} {resource.plural} {resource.structure or resource.schema} "
+        f"{resource.minor}"
         for resource in resources
     )
     whole = f"{__version__}\n{text}".encode() + b"".join(others)

@@ -257,7 +257,9 @@ def _unknown_fields(value: Any, resource: Resource) -> tuple[str, ...]:
     if not isinstance(value, dict):
         return ()
     form = resource.structure
-    return (conform(resource.schema, value) if form is None else form.conform(value)).unknown
+    if form is not None:
+        return form.conform(value).unknown
+    return conform(resource.schema, value, resource.minor).unknown
 
 
 def _merged(value: Any, *, deep: bool) -> Any:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from kactors.api.errors import AlreadyExists, ApiError, Conflict
+from kactors.api.features import MINOR
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, deep_copy
@@ -39,14 +40,14 @@ _OTHERS_SECONDS: Final = 0.1
 """The head start of another replica that is writing the same objects."""
 
 
-def bootstrap_objects() -> list[Object]:
-    """Return all initial objects, in an order in which they can be created."""
+def bootstrap_objects(minor: int = MINOR) -> list[Object]:
+    """Return all initial objects of a release, in an order in which they can be created."""
     return [
         *(_namespace_object(name) for name in NAMESPACES),
-        *_aggregated(default_objects("ClusterRole")),
-        *default_objects("ClusterRoleBinding"),
-        *default_objects("Role"),
-        *default_objects("RoleBinding"),
+        *_aggregated(default_objects("ClusterRole", minor)),
+        *default_objects("ClusterRoleBinding", minor),
+        *default_objects("Role", minor),
+        *default_objects("RoleBinding", minor),
         *(_priority_class(name, *row) for name, row in _PRIORITIES.items()),
     ]
 
@@ -90,16 +91,18 @@ class Bootstrap:
 
     Args:
         store: writes the objects.
+        minor: the second number of the release.
         log: called with each log message.
     """
 
-    def __init__(self, store: ObjectStore, log: Callable[[str], None]) -> None:
+    def __init__(self, store: ObjectStore, minor: int, log: Callable[[str], None]) -> None:
+        self._minor = minor
         self._store = store
         self._log = log
 
     async def run(self) -> None:
         """Create missing objects, and retry until it succeeds."""
-        left = bootstrap_objects()
+        left = bootstrap_objects(self._minor)
         while left:
             try:
                 await self._create_or_restore(left[0])

@@ -92,7 +92,8 @@ class FieldManager:
     def _after_update(self, new: Object, old: Object | None) -> list[Object]:
         """Return the ``managedFields`` of an updated object."""
         if self.versions.stored.structure is None:
-            fill_written(self.versions.stored.schema, new)  # as the old one has it
+            stored = self.versions.stored
+            fill_written(stored.schema, new, stored.minor)  # as the old one has it
         if old is None:
             if not (self.name or self.always):
                 return []
@@ -182,7 +183,7 @@ def _unset(resource: Resource) -> Object:
     """Return an object with only the fields that every object has, which get no manager."""
     empty: Object = {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {}}
     if resource.structure is None:
-        fill_written(resource.schema, empty)
+        fill_written(resource.schema, empty, resource.minor)
     return empty
 
 
@@ -266,6 +267,8 @@ _OF_STATUS: Final[Mapping[str, tuple[Path, ...]]] = {
     "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io": (_METADATA,),
     "servicecidrs.networking.k8s.io": (_METADATA,),
     "resourceclaims.resource.k8s.io": (_METADATA,),
+    "devicetaintrules.resource.k8s.io": (_METADATA,),
+    "storageversionmigrations.storagemigration.k8s.io": (_METADATA,),
     "apiservices.apiregistration.k8s.io": (_METADATA,),
     "customresourcedefinitions.apiextensions.k8s.io": (_METADATA,),
     "volumeattachments.storage.k8s.io": (_METADATA,),

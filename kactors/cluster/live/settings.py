@@ -37,6 +37,7 @@ _KNOBS: Final[Mapping[str, Any]] = {
     # One process serves them all, on one core: more at once would only wait in there.
     "apiserver.flow_control.requests_max": 60,
     "kubelet.detailed_events": True,
+    "kubelet.secure_keys": True,
 }
 _ADDRESS: Final = "127.0.0.1"
 #: Below the ports from which the system takes those of outgoing connections: a port of ours is not
@@ -223,6 +224,8 @@ class LiveSettings:
                     f"the settings are of format {written!r}, this version reads {_FORMAT}: use "
                     "the version that made the cluster"
                 )
+            # Before the release could be chosen, every cluster had this one.
+            fields.setdefault("kubernetes", "1.36")
             return cls(**fields)
         except (AttributeError, KeyError, TypeError, ValueError) as problem:
             raise DataDirectoryBroken(f"these are no settings of a cluster: {problem}") from problem

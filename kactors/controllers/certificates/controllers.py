@@ -6,6 +6,7 @@ cleaner/cleaner.go.
 
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from hashlib import blake2b
 from typing import ClassVar, Final
@@ -14,7 +15,7 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from kactors.api.errors import NotFound
-from kactors.api.meta import creation_time_of, get_condition, is_true, name_of, uid_of
+from kactors.api.meta import creation_time_of, get_condition, is_true, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.times import format_time, parse_time
 from kactors.api.validation.auth import MalformedCertificateRequest, parse_certificate_request
@@ -292,4 +293,32 @@ class CleanerController(ObjectController):
             await self.client.resource(REQUESTS).delete(name_of(signing), options=options)
         except NotFound:
             return None
+        return None
+
+
+class PodCertificateRequestCleaner(ObjectController):
+    """Deletes PodCertificateRequests after 15 minutes, whether they were answered or not.
+
+    Source: kubernetes pkg/controller/certificates/cleaner/pcrcleaner.go.
+    """
+
+    workers: ClassVar[int] = 1
+
+    def setup(self) -> None:
+        """Watch the requests."""
+        self.requests = self.reconciles("podcertificaterequests").lister
+
+    async def reconcile(self, key: str) -> float | None:
+        """Delete a request if it is old enough; otherwise return the seconds until then."""
+        request = self.requests.get_by_key(key)
+        if request is None:
+            return None
+        age = (self.now_ns() - parse_time(request["metadata"]["creationTimestamp"])) / SECOND
+        if age < _HOUR / 4:
+            return _HOUR / 4 - age
+        options = {"preconditions": {"uid": uid_of(request)}}
+        with suppress(NotFound):
+            await self.client.resource("podcertificaterequests").delete(
+                name_of(request), namespace_of(request), options=options
+            )
         return None

@@ -199,6 +199,12 @@ class NodeLifecycleController(ObjectController):
         lease = self.leases.get(name, LEASE_NAMESPACE)
         health = self._health[name] = observe(self._health.get(name), node, lease, now)
         before = ready_status(node)
+        is_doubted = before != "Unknown" and health.silent_at(now, self.grace)
+        if is_doubted and self.has_feature("NodeControllerLeaseCircuitBreaker"):
+            # It may be the cache of Leases that is behind, not the node.
+            with suppress(NotFound):
+                lease = await self.client.resource("leases").get(name, LEASE_NAMESPACE)
+                health = self._health[name] = observe(health, node, lease, now)
         if health.silent_at(now, self.grace):
             conditions = conditions_of_silence(node, self.now_ns())
             if conditions is not None:

@@ -7,14 +7,31 @@ pvprotection/pv_protection_controller.go, vacprotection/vac_protection_controlle
 from collections.abc import Iterator
 from typing import ClassVar, Final
 
-from kactors.api.meta import finalizers_of, is_being_deleted, key_of, name_of, namespace_of
+from kactors.api.meta import (
+    finalizers_of,
+    is_being_deleted,
+    key_of,
+    name_of,
+    namespace_of,
+    with_condition,
+)
 from kactors.api.objects import Object, field, replaced
+from kactors.api.times import format_time
 from kactors.controllers.object_controller import ObjectController
-from kactors.controllers.pods import node_of
+from kactors.controllers.pods import is_terminal, node_of
 
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
 ATTRIBUTES_FINALIZER: Final = "kubernetes.io/vac-protection"
+_BY_CLAIM: Final = "claim in use"
+_USED: Final[Object] = {
+    "type": "Unused", "status": "False", "reason": "PodUsingPVC",
+    "message": "A pod is currently referencing this PVC",
+}  # fmt: skip
+_UNUSED: Final[Object] = {
+    "type": "Unused", "status": "True", "reason": "NoPodsUsingPVC",
+    "message": "No pods are currently referencing this PVC",
+}  # fmt: skip
 
 
 def claims_of_pod(pod: Object) -> Iterator[str]:
@@ -24,6 +41,10 @@ def claims_of_pod(pod: Object) -> Iterator[str]:
             yield name
         elif "ephemeral" in volume:
             yield f"{name_of(pod)}-{volume['name']}"
+
+
+def _claim_keys(pod: Object) -> list[str]:
+    return [f"{namespace_of(pod)}/{name}" for name in claims_of_pod(pod)]
 
 
 def _uses(pod: Object, claim: Object) -> bool:
@@ -73,13 +94,11 @@ class ClaimProtectionController(_ProtectionController):
     def setup(self) -> None:
         """Watch claims, and the pods that use them."""
         self.claims = self.reconciles(self.resource).lister
-        self.pods = self.observes(
-            "pods", lambda pod: [f"{namespace_of(pod)}/{name}" for name in claims_of_pod(pod)]
-        ).lister
+        self.pods = self.observes("pods", _claim_keys, indexes={_BY_CLAIM: _claim_keys}).indexer
 
     def in_use(self, obj: Object) -> bool:
         """Return whether a pod on a node uses a claim, even if the pod has ended."""
-        return any(_uses(pod, obj) for pod in self.pods.list(namespace_of(obj)))
+        return any(_uses(pod, obj) for pod in self.pods.by_index(_BY_CLAIM, key_of(obj)))
 
     async def certainly_unused(self, obj: Object) -> bool:
         """List the pods of the namespace, because the cache may lack new ones."""
@@ -87,9 +106,25 @@ class ClaimProtectionController(_ProtectionController):
         return not any(_uses(pod, obj) for pod in listed.items)
 
     async def reconcile(self, key: str) -> float | None:
-        """Add or remove the finalizer of a claim."""
-        await self.protect(self.claims.get_by_key(key))
+        """Add or remove the finalizer of a claim, and report whether it is unused."""
+        claim = self.claims.get_by_key(key)
+        if claim is not None and self.has_feature("PersistentVolumeClaimUnusedSinceTime"):
+            claim = await self._report_use(claim)
+        await self.protect(claim)
         return None
+
+    async def _report_use(self, claim: Object) -> Object:
+        """Set the condition ``Unused``; return the stored claim."""
+        # Before the claim is bound, the write would conflict with those of the binder.
+        if is_being_deleted(claim) or field(claim, "status", "phase") != "Bound":
+            return claim
+        is_used = not all(map(is_terminal, self.pods.by_index(_BY_CLAIM, key_of(claim))))
+        condition = {**(_USED if is_used else _UNUSED), "lastProbeTime": None}
+        condition["lastTransitionTime"] = format_time(self.now_ns())
+        conditions = with_condition(claim["status"].get("conditions") or (), condition)
+        return await self.write_status(
+            self.resource, claim, {**claim["status"], "conditions": conditions}
+        )
 
 
 class VolumeProtectionController(_ProtectionController):

@@ -7,7 +7,15 @@ import attrs
 
 from kactors.api.errors import ApiError, Conflict, MalformedSelector
 from kactors.api.labels import LabelSelector
-from kactors.api.meta import key_of, labels_of, name_of, namespace_of
+from kactors.api.meta import (
+    generation_of,
+    is_true,
+    key_of,
+    labels_of,
+    name_of,
+    namespace_of,
+    uid_of,
+)
 from kactors.api.objects import Object, field, replaced
 from kactors.api.quantity import milli_value
 from kactors.api.times import format_time
@@ -31,6 +39,8 @@ from kactors.controllers.pods import SECOND
 
 HISTORY_SECONDS = 3600
 """The longest stabilization window or policy period."""
+_AT_ZERO = ("True", "ScaledToZero", "the HPA controller scaled the workload to zero")
+_NOT_AT_ZERO = ("False", "NotScaledToZero", "the HPA controller did not scale the workload to zero")
 
 
 class _ScalingFailed(Exception):
@@ -78,9 +88,18 @@ class HorizontalPodAutoscalerController(ObjectController):
             batch_seconds=self.sync_seconds,
         )
         self.autoscalers = autoscalers.lister
+        self._generations: dict[str, tuple[str, int]] = {}
+        if self.has_feature("HPAGeneration"):
+            self.observes("horizontalpodautoscalers", self._if_changed)
         self.pods = self.observes("pods", lambda _: ()).lister
         self.kinds = Kinds(self.observes(DEFINITIONS, lambda _: ()))
         self.metrics = Metrics(self.client, self.informers, self.pods, self.kinds)
+
+    def _if_changed(self, autoscaler: Object) -> tuple[str, ...]:
+        """Return the key of an autoscaler that is new or has a new spec, to evaluate it at once."""
+        uid, generation = self._generations.get(key_of(autoscaler), ("", 0))
+        is_known = uid == uid_of(autoscaler) and generation >= generation_of(autoscaler)
+        return () if is_known else (key_of(autoscaler),)
 
     def rate_limiter(self) -> RateLimiter[str]:
         """Return a rate limiter with a constant delay."""
@@ -92,7 +111,9 @@ class HorizontalPodAutoscalerController(ObjectController):
         if autoscaler is None:
             self._histories.pop(key, None)
             self._selectors.pop(key, None)
+            self._generations.pop(key, None)
             return None
+        self._generations[key] = (uid_of(autoscaler), generation_of(autoscaler))
         conditions = list(field(autoscaler, "status", "conditions", default=()))
         status = _Status(conditions, format_time(self.now_ns()))
         try:
@@ -114,12 +135,13 @@ class HorizontalPodAutoscalerController(ObjectController):
         history.forget_before(now_ns - HISTORY_SECONDS * SECOND)
         metrics: list[Object] = []
         desired, reason = current, ""
-        if current == 0:
+        # Zero replicas that a user has set turn the autoscaler off, unlike its own.
+        if current == 0 and not is_true(autoscaler, "ScaledToZero"):
             message = "scaling is disabled since the replica count of the target is zero"
             status.set("ScalingActive", "False", "ScalingDisabled", message)
         elif current > most:
             desired, reason = most, "Current number of replicas above Spec.MaxReplicas"
-        elif current < least:
+        elif 0 < current < least:
             desired, reason = least, "Current number of replicas below Spec.MinReplicas"
         else:
             wanted, metrics, metric = await self._ask_metrics(autoscaler, scale, status)
@@ -130,8 +152,15 @@ class HorizontalPodAutoscalerController(ObjectController):
                     f"{metric} above target" if wanted > current else "All metrics below target"
                 )
             desired = self._limit(spec, history, current, wanted, status)
+            if current == 0 and desired < least:
+                desired, reason = (
+                    least,
+                    reason or "Current number of replicas below Spec.MinReplicas",
+                )
         if desired != current:
             await self._write_replicas(autoscaler, client, scale, desired, reason, status)
+            if self.has_feature("HPAScaleToZero"):
+                status.set("ScaledToZero", *(_NOT_AT_ZERO if desired else _AT_ZERO))
             if spec.get("behavior"):
                 history.note_scaling(current, desired, now_ns)
             return {
@@ -140,15 +169,16 @@ class HorizontalPodAutoscalerController(ObjectController):
             }
         return self._build_status(autoscaler, current, desired, metrics)
 
-    @staticmethod
     def _build_status(
-        autoscaler: Object, current: int, desired: int | None, metrics: Sequence[Object]
+        self, autoscaler: Object, current: int, desired: int | None, metrics: Sequence[Object]
     ) -> Object:
         before: Object = autoscaler.get("status") or {}
         new_status: Object = {
             "currentReplicas": current,
             "desiredReplicas": before.get("desiredReplicas", 0) if desired is None else desired,
         }
+        if self.has_feature("HPAGeneration"):
+            new_status["observedGeneration"] = generation_of(autoscaler)
         if "lastScaleTime" in before:
             new_status["lastScaleTime"] = before["lastScaleTime"]
         if metrics:

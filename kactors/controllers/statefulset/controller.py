@@ -92,7 +92,14 @@ class StatefulSetController(ObjectController):
             await self.client.resource("statefulsets").update_status(counted)
             raise
         current = history.find(field(stateful_set, "status", "currentRevision", default=""))
-        step = plan(stateful_set, current or history.update, history.update, pods, self.now_ns())
+        step = plan(
+            stateful_set,
+            current or history.update,
+            history.update,
+            pods,
+            self.now_ns(),
+            self._context.minor,
+        )
         problem = await self._execute_plan(key, stateful_set, step)
         await self.write_status("statefulsets", stateful_set, step.status, over_changes=True)
         await self._truncate_history(stateful_set, history, pods, step)

@@ -23,6 +23,7 @@ from collections.abc import Iterable, Sequence
 
 import attrs
 
+from kactors.api.features import MINOR, enabled
 from kactors.api.meta import generation_of, is_being_deleted, name_of
 from kactors.api.objects import Object
 from kactors.controllers.fields import scaled_value
@@ -52,7 +53,12 @@ class Plan:
 
 
 def plan(
-    stateful_set: Object, current: Object, update: Object, pods: Sequence[Object], now_ns: int
+    stateful_set: Object,
+    current: Object,
+    update: Object,
+    pods: Sequence[Object],
+    now_ns: int,
+    minor: int = MINOR,
 ) -> Plan:
     """Return the next actions.
 
@@ -62,13 +68,14 @@ def plan(
         update: the revision of the present template.
         pods: the pods that it controls.
         now_ns: nanoseconds since 1970.
+        minor: the second number of the cluster's release.
     """
     step = _Step(stateful_set, current, update, pods, now_ns)
     if not is_being_deleted(stateful_set):
         step.run()
     repair = tuple(fixed for pod in pods if (fixed := with_identity(pod)) is not None)
     return Plan(
-        step.status(),
+        step.status(minor),
         tuple(step.create),
         tuple(step.delete),
         repair,
@@ -197,10 +204,10 @@ class _Step:
 
     # -- the status ------------------------------------------------------------------------------
 
-    def status(self) -> Object:
+    def status(self, minor: int) -> Object:
         """Return the status; after a complete update, the current revision is the new one.
 
-        But not with the strategy ``OnDelete``. Source: ``completeRollingUpdate``.
+        Source: ``completeUpdate``.
         """
         old: Object = self.set.get("status") or {}
         running = [pod for pod in self.pods if phase_of(pod) == "Running" and is_ready(pod)]
@@ -221,7 +228,8 @@ class _Step:
             "collisionCount": old.get("collisionCount") or 0,
         }
         everywhere = updated == status["replicas"] == status["readyReplicas"]
-        if self._rolls and everywhere and updated == self.end - self.start:
+        completes = self._rolls or enabled("OnDeleteCompletesUpdates", minor)
+        if completes and everywhere and updated == self.end - self.start:
             status["currentRevision"] = name_of(self.update)
             status["currentReplicas"] = updated
         return status

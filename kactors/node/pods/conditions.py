@@ -7,6 +7,7 @@ Source: kubernetes pkg/kubelet/status/generate.go, pkg/kubelet/kubelet_pods.go
 from collections.abc import Mapping
 from typing import Any, Final
 
+from kactors.api.features import enabled
 from kactors.api.meta import generation_of, get_condition
 from kactors.api.objects import Object
 from kactors.api.pods import RESTART_ALL, all_containers, could_restart_all, matching_action
@@ -25,7 +26,7 @@ _REASONS: Final = {"Succeeded": "PodCompleted", "Failed": "PodFailed"}
 
 
 def pod_conditions(
-    pod: Object, status: Object, runtime: PodRuntime, old: Object, now: str
+    pod: Object, status: Object, runtime: PodRuntime, old: Object, now: str, minor: int
 ) -> list[Object]:
     """Return all conditions of a pod: the kubelet's, then those of other components.
 
@@ -34,14 +35,19 @@ def pod_conditions(
         runtime: the pod's sandbox and containers in the runtime.
         old: the previously reported status.
         now: the time, in the format of the API.
+        minor: the second number of the cluster's release.
     """
     completed = {"reason": _REASONS["Succeeded"]} if status["phase"] == "Succeeded" else {}
     incomplete = _incomplete(pod, status, old)
     unready = _unready(pod, status)
     gate = {} if unready else _readiness_gate_problem(pod, old)
     sandbox = runtime.sandbox is not None and runtime.sandbox.ready
+    no_sandbox = {}
+    if not sandbox and enabled("SandboxConditionReason", minor):
+        message = "no pod sandbox exists" if runtime.sandbox is None else "pod sandbox is not ready"
+        no_sandbox = {"reason": "PodSandboxNotReady", "message": message}
     mine = [
-        condition_of("PodReadyToStartContainers", sandbox, {}, old, now),
+        condition_of("PodReadyToStartContainers", sandbox, no_sandbox, old, now),
         condition_of("Initialized", not incomplete, incomplete or completed, old, now),
         condition_of("Ready", not unready and not gate, unready or gate, old, now),
         condition_of("ContainersReady", not unready, unready, old, now),

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 
 import attrs
 
+from kactors.api.features import MINOR
 from kactors.api.meta import generation_of, get_condition
 from kactors.api.objects import Object
 from kactors.api.pods import should_restart
@@ -143,6 +144,7 @@ def generate_pod_status(
     waiting: Mapping[str, Waiting] | None = None,
     failure: PodFailure | None = None,
     over: bool = False,
+    minor: int = MINOR,
 ) -> Object:
     """Return the ``PodStatus`` of a pod on this node.
 
@@ -157,6 +159,7 @@ def generate_pod_status(
         waiting: the reasons why containers are waiting; see `container_status`.
         failure: the reason for a failure of the whole pod, if any.
         over: whether the pod was terminated: no container is running or will be started.
+        minor: the second number of the cluster's release.
     """
     init, containers, ephemeral = _container_statuses(pod, runtime, probes, old, waiting or {})
     phase = _phase_of(pod, runtime, init, containers, over=over)
@@ -193,7 +196,7 @@ def generate_pod_status(
         status["reason"], status["message"] = failure.reason, failure.message
     elif old.get("phase") == status["phase"]:
         status.update({name: old[name] for name in ("reason", "message") if name in old})
-    status["conditions"] = pod_conditions(pod, status, runtime, old, format_time(now_ns))
+    status["conditions"] = pod_conditions(pod, status, runtime, old, format_time(now_ns), minor)
     # The phase stays until all containers have stopped. The scheduler would give their resources to
     # a pod that this node then rejects (https://github.com/kubernetes/kubernetes/issues/106884).
     if ending and is_terminal(status):
@@ -203,7 +206,7 @@ def generate_pod_status(
         conditions = [
             condition for condition in status["conditions"] if condition["type"] != DISRUPTION
         ]
-        condition = condition_of(DISRUPTION, True, why_gone, old, format_time(now_ns))
+        condition = condition_of(DISRUPTION, True, why_gone, old, format_time(now_ns), minor)
         status["conditions"] = [*conditions, observed(condition, pod)]
     return status
 

@@ -99,6 +99,16 @@ def tokens_of(pod: Object) -> tuple[TokenWanted, ...]:
     )
 
 
+def certificate_sources(pod: Object) -> list[tuple[str, Object]]:
+    """Return the sources of trust bundles and certificates, with the names of their volumes."""
+    return [
+        (volume["name"], source)
+        for volume in pod["spec"].get("volumes") or ()
+        for source in _sources(volume)
+        if "clusterTrustBundle" in source or "podCertificate" in source
+    ]
+
+
 def _token_request(source: Object) -> TokenWanted:
     seconds = source.get("expirationSeconds") or 3600
     return TokenWanted(source.get("audience") or "", seconds, source["path"])
@@ -112,7 +122,7 @@ def is_written_by_cluster(volume: Object) -> bool:
 def needs_objects(pod: Object) -> bool:
     """Return whether the files in a pod's volumes may change while it is running."""
     claims = any("persistentVolumeClaim" in volume for volume in pod["spec"].get("volumes") or ())
-    return claims or bool(references_of(pod) or tokens_of(pod))
+    return claims or bool(references_of(pod) or tokens_of(pod) or certificate_sources(pod))
 
 
 def volume_files(

@@ -9,6 +9,7 @@ from functools import cache
 from typing import Final
 from urllib.parse import quote, urljoin, urlsplit
 
+from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.node.runtime.addresses import port_of_probe
 from kactors.runtime import TooSlowError, fail_after
@@ -23,7 +24,7 @@ _REDIRECTS_MAX: Final = 10
 _HEALTH: Final = "/grpc.health.v1.Health/Check"
 _SERVING: Final = b"\x08\x01"
 _STATUSES: Final = {b"\x08\x02": "NOT_SERVING", b"\x08\x03": "SERVICE_UNKNOWN"}
-_DEFAULT_HEADERS: Final = ((b"user-agent", b"kube-probe/1.36"), (b"accept", b"*/*"))
+_DEFAULT_HEADERS: Final = ((b"user-agent", b"kube-probe/1.%d" % MINOR), (b"accept", b"*/*"))
 #: Characters of a probe's path that are sent as they are.
 _IN_TARGETS: Final = "/?&=%:@!$'()*+,;[]"
 

@@ -100,7 +100,9 @@ class Device:
         packed: bytes = msgpack.packb([driver, *properties, shared])
         taints = [*(device.get("taints") or ())]
         for rule in rules:
-            selector = rule["spec"].get("deviceSelector") or {}
+            selector = rule["spec"].get("deviceSelector")
+            if selector is None:  # unlike an empty one, it selects nothing
+                continue
             wanted = {"driver": driver, "pool": pool, "device": device["name"]}
             if all(wanted.get(name, value) == value for name, value in selector.items() if value):
                 taints.append(rule["spec"]["taint"])

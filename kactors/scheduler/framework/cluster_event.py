@@ -64,6 +64,7 @@ class EventResource(enum.StrEnum):
     RESOURCE_CLAIM = "ResourceClaim"
     RESOURCE_SLICE = "ResourceSlice"
     DEVICE_CLASS = "DeviceClass"
+    DEVICE_TAINT_RULE = "DeviceTaintRule"
     POD_GROUP = "PodGroup"
     POD_DISRUPTION_BUDGET = "PodDisruptionBudget"
     WILDCARD = "*"

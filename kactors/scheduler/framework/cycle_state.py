@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 import attrs
 
+from kactors.api.features import MINOR
 from kactors.runtime.random import Random
 from kactors.scheduler.cache import Cache
 from kactors.scheduler.cluster_view import ClusterView
@@ -142,6 +143,7 @@ class Handle:
         chance: the stream for choices that upstream leaves to chance.
         framework: the profile that the plugin belongs to; set before the first cycle.
         groups: pods that are scheduled together.
+        minor: the second number of the cluster's release.
     """
 
     cache: Cache
@@ -150,6 +152,7 @@ class Handle:
     chance: Random
     framework: "Framework | None" = None
     groups: PodGroups = attrs.field(factory=PodGroups)
+    minor: int = MINOR
 
     @property
     def snapshot(self) -> ClusterSnapshot:

@@ -259,7 +259,7 @@ class PostFilterResult:
         nominated_node: the node on which the pod will fit soon; an empty name removes a nomination,
             and None keeps it.
         effects: the necessary steps.
-        message: the reason if nothing was done.
+        message: what was done, or the reason if nothing was.
     """
 
     nominated_node: str | None

@@ -7,6 +7,7 @@ pkg/scheduler/framework/plugins/defaultpreemption/default_preemption.go.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
+from kactors.api.features import enabled
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
 from kactors.scheduler.cache import Cache
@@ -115,7 +116,13 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
         """Choose the best candidate, and return the effects of the preemption."""
         best = best_candidate(candidates)
         self.preemptions.begin(pod.uid, (victim.uid for victim in best.victims.pods))
-        return PostFilterResult(best.node, tuple(self._effects(pod, best)))
+        message = ""
+        if enabled("PreemptionMessage", self._handle.minor):
+            message = (
+                f"preemption: found a potential placement for pod on node {best.node}, "
+                f"preempting {len(best.victims.pods)} victims"
+            )
+        return PostFilterResult(best.node, tuple(self._effects(pod, best)), message)
 
     def post_filter_failed(self, uid: str, /) -> None:
         """Allow a pod to be retried whose victims could not be evicted."""

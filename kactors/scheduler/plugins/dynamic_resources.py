@@ -311,6 +311,9 @@ class DynamicResources(
             PluginEvent(ClusterEvent(EventResource.RESOURCE_CLAIM, changed), self._after_claim),
             PluginEvent(ClusterEvent(EventResource.RESOURCE_SLICE, changed)),
             PluginEvent(ClusterEvent(EventResource.DEVICE_CLASS, changed)),
+            PluginEvent(
+                ClusterEvent(EventResource.DEVICE_TAINT_RULE, Action.UPDATE | Action.DELETE)
+            ),
             PluginEvent(ClusterEvent(EventResource.NODE, nodes)),
             PluginEvent(pods, self._after_pod),
         )

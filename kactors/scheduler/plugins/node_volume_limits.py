@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from kactors.api.meta import annotations_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.volume_binding import class_of
 from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.framework.cluster_event import (
@@ -62,6 +62,17 @@ def limits_of(node: Object | None) -> Mapping[str, int]:
     return {name: count for name, count in limits if count is not None}
 
 
+def _drivers_of(node: Object | None) -> set[str]:
+    return {driver["name"] for driver in field(node or {}, "spec", "drivers", default=())}
+
+
+def requires_driver(view: ClusterView, driver: str) -> bool:
+    """Return whether pods with a driver's volumes need a node on which it is registered."""
+    return bool(
+        field(view.get("CSIDriver", "", driver) or {}, "spec", "preventPodSchedulingIfMissing")
+    )
+
+
 def attached(pod: PodInfo, view: ClusterView, node: Object | None) -> Iterator[tuple[str, str]]:
     """Yield the driver and handle of each attachable volume of a pod.
 
@@ -110,10 +121,10 @@ def _migrated_plugins(node: Object | None) -> frozenset[str]:
 
 
 def _migrated_csi_volumes(source: Object, migrated: frozenset[str]) -> Iterator[tuple[str, str]]:
-    for kind, (plugin, driver, field) in _BUILT_IN.items():
+    for kind, (plugin, driver, handle) in _BUILT_IN.items():
         disk = source.get(kind)
-        if disk is not None and plugin in migrated and disk.get(field):
-            yield driver, disk[field]
+        if disk is not None and plugin in migrated and disk.get(handle):
+            yield driver, disk[handle]
 
 
 def _to_come(
@@ -158,6 +169,10 @@ class NodeVolumeLimits(PreFilterPlugin, FilterPlugin):
         if objection is not None:
             return objection
         new = dict.fromkeys(attached(pod, view, storage))
+        for driver, _ in new:
+            if requires_driver(view, driver) and driver not in _drivers_of(storage):
+                reason = f"{driver} CSI driver is not installed on the node"
+                return Status(Code.UNSCHEDULABLE, (reason,), self.name)
         limits = limits_of(storage)
         if not new or not limits:
             return None
@@ -194,6 +209,7 @@ class NodeVolumeLimits(PreFilterPlugin, FilterPlugin):
         return (
             PluginEvent(ClusterEvent(EventResource.CSI_NODE, Action.ADD)),
             PluginEvent(ClusterEvent(EventResource.CSI_NODE, Action.UPDATE), _after_limits),
+            PluginEvent(ClusterEvent(EventResource.CSI_DRIVER, Action.UPDATE | Action.DELETE)),
             PluginEvent(ClusterEvent(EventResource.POD, Action.DELETE), _after_delete),
             PluginEvent(claim, after_claim),
             PluginEvent(attachment, _after_detach),
@@ -209,12 +225,12 @@ def _after_delete(_pod: PodInfo, old: object, _new: object) -> Hint:
 
 
 def _after_limits(_pod: PodInfo, old: object, new: object) -> Hint:
-    """Queue the pod if a volume limit of the node was raised."""
+    """Queue the pod if a volume limit of the node was raised, or the node has a new driver."""
     if not isinstance(old, dict) or not isinstance(new, dict):
         return Hint.SKIP
     before = limits_of(old)
     grown = any(count > before.get(name, 0) for name, count in limits_of(new).items())
-    return Hint.QUEUE if grown else Hint.SKIP
+    return Hint.QUEUE if grown or _drivers_of(new) - _drivers_of(old) else Hint.SKIP
 
 
 def _after_detach(pod: PodInfo, old: object, _new: object) -> Hint:

@@ -3,11 +3,13 @@
 Source: kubernetes pkg/scheduler/framework/plugins/volumebinding/volume_binding.go.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final
 
 import attrs
 
+from kactors.api.features import enabled
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, is_being_deleted, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
@@ -36,11 +38,14 @@ from kactors.scheduler.framework.plugin import (
     FilterPlugin,
     PreBindPlugin,
     PreFilterPlugin,
+    PreScorePlugin,
     ReservePlugin,
+    ScorePlugin,
     Status,
 )
 from kactors.scheduler.node_info import NodeFacts, NodeInfo
 from kactors.scheduler.plugins.node_volume_limits import MIGRATED
+from kactors.scheduler.plugins.resource_scores import RequestedToCapacityRatio
 from kactors.scheduler.plugins.volume_restrictions import after_claim
 from kactors.scheduler.pod_info import ClaimUse, PodInfo, not_owner
 
@@ -152,26 +157,33 @@ class VolumeBinder:
             for term in topologies
         ):
             return NO_VOLUME
-        return "" if self._has_space(claim, storage_class, node) else NO_SPACE
+        return "" if self._has_space(claim, node) else NO_SPACE
 
-    def _has_space(self, claim: Object, of_class: Object, node: NodeFacts) -> bool:
+    def _has_space(self, claim: Object, node: NodeFacts) -> bool:
         """Return whether a driver that reports its capacity has enough for a claim on a node."""
-        driver = self._view.get("CSIDriver", "", of_class["provisioner"])
+        return not self.reports_capacity(claim) or self.capacity_for(claim, node) is not None
+
+    def reports_capacity(self, claim: Object) -> bool:
+        """Return whether the driver that would provision a claim's volume reports its capacity."""
+        storage_class = self._view.get("StorageClass", "", class_of(claim)) or {}
+        driver = self._view.get("CSIDriver", "", storage_class.get("provisioner") or "")
+        return bool(field(driver or {}, "spec", "storageCapacity") and size_of(claim))
+
+    def capacity_for(self, claim: Object, node: NodeFacts) -> Object | None:
+        """Return the first CSIStorageCapacity with enough space for a claim on a node."""
         size = size_of(claim)
-        if driver is None or not driver["spec"].get("storageCapacity") or not size:
-            return True
         for capacity in self._view.all_of("CSIStorageCapacity"):
             most = capacity.get("maximumVolumeSize") or capacity.get("capacity")
             topology = capacity.get("nodeTopology")
             if (
-                capacity.get("storageClassName") == name_of(of_class)
+                capacity.get("storageClassName") == class_of(claim)
                 and most is not None
                 and value(most) >= size
                 and topology is not None
                 and LabelSelector.from_object(topology).matches(node.labels)
             ):
-                return True
-        return False
+                return capacity
+        return None
 
 
 def affinity_of(volume: Object) -> NodeSelector | None:
@@ -229,6 +241,7 @@ def _smallest(
 
 _SKIP = Status(Code.SKIP)
 _CLAIM: Final = "PersistentVolumeClaim"
+_MOST_SPACE: Final = ({"utilization": 0, "score": 10}, {"utilization": 100, "score": 0})
 
 
 @attrs.define(eq=False)
@@ -249,8 +262,10 @@ class VolumeClaims:
         return self
 
 
-class VolumeBinding(PreFilterPlugin, FilterPlugin, ReservePlugin, PreBindPlugin):
-    """Rejects nodes from which volumes are not accessible, and binds volumes.
+class VolumeBinding(
+    PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlugin, ReservePlugin, PreBindPlugin
+):
+    """Rejects nodes that cannot reach the volumes, prefers those with space, and binds volumes.
 
     Attributes:
         binder: looks for volumes.
@@ -262,6 +277,7 @@ class VolumeBinding(PreFilterPlugin, FilterPlugin, ReservePlugin, PreBindPlugin)
     def __init__(self, args: Object | None, handle: Handle) -> None:
         seconds = (args or {}).get("bindTimeoutSeconds")
         self.timeout_ns = (600 if seconds is None else seconds) * 1_000_000_000
+        self._shape = RequestedToCapacityRatio((args or {}).get("shape") or _MOST_SPACE)
         self.binder = VolumeBinder(handle.view)
         self._handle = handle
 
@@ -321,6 +337,44 @@ class VolumeBinding(PreFilterPlugin, FilterPlugin, ReservePlugin, PreBindPlugin)
             volume_claims.choices[node.name] = choice
             return None
         return Status(Code.UNSCHEDULABLE_AND_UNRESOLVABLE, choice, self.name)
+
+    def has_scores(self, state: CycleState) -> bool:
+        """Return whether a claim may get an existing volume, or one of a known capacity."""
+        volume_claims = state.find(self.name, VolumeClaims)
+        if volume_claims is None or not enabled("StorageCapacityScoring", self._handle.minor):
+            return False
+        claims = volume_claims.claims
+        return any(claims.volumes) or any(map(self.binder.reports_capacity, claims.delayed))
+
+    def pre_score(
+        self, state: CycleState, _pod: PodInfo, _nodes: Sequence[NodeInfo], /
+    ) -> Status | None:
+        """Return Skip if all nodes would have the same score."""
+        return None if self.has_scores(state) else _SKIP
+
+    def score(self, state: CycleState, _pod: PodInfo, node: NodeInfo, /) -> int:
+        """Return the mean score of the shares that the claims take of each class's capacity."""
+        choice = (
+            state.read(self.name, VolumeClaims).choices.get(node.name)
+            if self.has_scores(state)
+            else None
+        )
+        if choice is None:
+            return 0
+        requested: Counter[str] = Counter()
+        capacity: Counter[str] = Counter()
+        for volume, claim in choice.bindings:
+            requested[class_of(claim)] += size_of(claim)
+            capacity[class_of(claim)] += value(volume["spec"]["capacity"]["storage"])
+        for claim in () if choice.bindings else choice.provisions:
+            space = self.binder.reports_capacity(claim) and self.binder.capacity_for(
+                claim, node.known
+            )
+            if space:
+                requested[class_of(claim)] += size_of(claim)
+                capacity[class_of(claim)] = value(space.get("capacity") or "0")  # shared by claims
+        scores = [self._shape(requested[name], capacity[name]) for name in requested]
+        return int(sum(scores) / len(scores) + 0.5) if scores else 0
 
     def reserve(self, state: CycleState, _pod: PodInfo, node: str, /) -> Status | None:
         """Assume that the chosen volumes belong to the pod's claims."""

@@ -82,6 +82,7 @@ _KINDS = {
         EventResource.CSI_NODE,
         EventResource.CSI_STORAGE_CAPACITY,
         EventResource.DEVICE_CLASS,
+        EventResource.DEVICE_TAINT_RULE,
         EventResource.PERSISTENT_VOLUME,
         EventResource.PERSISTENT_VOLUME_CLAIM,
         EventResource.POD_GROUP,

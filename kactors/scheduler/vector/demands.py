@@ -12,6 +12,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from kactors.scheduler.cache import Cache
+from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.errors import CycleError
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
@@ -24,7 +25,7 @@ from kactors.scheduler.framework.plugin import (
 )
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.plugins.dynamic_resources import DeviceClaims, DynamicResources
-from kactors.scheduler.plugins.node_volume_limits import NodeVolumeLimits
+from kactors.scheduler.plugins.node_volume_limits import NodeVolumeLimits, attached, requires_driver
 from kactors.scheduler.plugins.volume_binding import VolumeBinding, VolumeClaims
 from kactors.scheduler.plugins.volume_restrictions import VolumeRestrictions
 from kactors.scheduler.plugins.volume_zone import (
@@ -139,13 +140,15 @@ class Demands:
         """Return the results of those plugins that do not skip the pod.
 
         None if one of them rejects the pod for all nodes, or selects nodes: then the plugins
-        themselves provide the reason.
+        themselves provide the reason. None, too, for the rare rules that have no vector form.
         """
         demands: list[Demand] = []
         for plugin in plugins:
             answer: NodeRestriction | Status | None = plugin.pre_filter(state, pod, self._nodes)
             if answer is None:
                 assert isinstance(plugin, FilterPlugin), "all of them are"
+                if _lacks_vector_form(plugin, framework.handle.view, state, pod):
+                    return None
                 answers = self._plugin_answers(framework, state, pod, plugin, topology, columns)
                 demands.append((plugin, answers))
             elif not (isinstance(answer, Status) and answer.code is Code.SKIP):
@@ -243,6 +246,15 @@ class Demands:
             for node in nodes:
                 if node is not None and node.row >= 0:
                     answers.forget(node.row)
+
+
+def _lacks_vector_form(
+    plugin: FilterPlugin, view: ClusterView, state: CycleState, pod: PodInfo
+) -> bool:
+    """Return whether storage capacity is scored for a pod, or its drivers must be on the node."""
+    if isinstance(plugin, NodeVolumeLimits):
+        return any(requires_driver(view, driver) for driver, _ in attached(pod, view, None))
+    return isinstance(plugin, VolumeBinding) and plugin.has_scores(state)
 
 
 def _disks(in_use: bool, pod: PodInfo, nodes: Sequence[NodeInfo]) -> RowAnswers:

@@ -135,8 +135,8 @@ def test_gated_pods() -> None:
         ("Deployment", "spec.progressDeadlineSeconds", 600),
         ("Deployment", "spec.template.spec.restartPolicy", "Always"),
         ("ReplicaSet", "spec.replicas", 1),
-        ("StatefulSet", "spec.updateStrategy", {"type": "RollingUpdate",
-                                                "rollingUpdate": {"partition": 0}}),
+        ("StatefulSet", "spec.updateStrategy", {"type": "RollingUpdate", "rollingUpdate": {
+            "partition": 0, "maxUnavailable": 1}}),
         ("StatefulSet", "spec.podManagementPolicy", "OrderedReady"),
         ("StatefulSet", "spec.persistentVolumeClaimRetentionPolicy", {
             "whenDeleted": "Retain", "whenScaled": "Retain"}),

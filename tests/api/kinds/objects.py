@@ -8,21 +8,22 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from kactors.api.objects import Object, deep_copy, put
-from kactors.api.registry import REGISTRY
+from kactors.api.registry import REGISTRY, Registry
 from kactors.api.resource import Resource
 from kactors.api.rest import before_create, fill_namespace, fill_system_fields
 from kactors.api.schema import conform
+from kactors.controllers.certificates.authority import SigningAuthority
 
 __all__ = ["TEMPLATE", "VALID", "changed", "created", "received", "sent"]
 
 
-def _request() -> str:
+def _request(encoding=serialization.Encoding.PEM) -> str:
     """Return a signing request as CertificateSigningRequests hold it."""
     builder = x509.CertificateSigningRequestBuilder().subject_name(
         x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "u")])
     )
     request = builder.sign(ec.derive_private_key(7, ec.SECP256R1()), hashes.SHA256())
-    return base64.b64encode(request.public_bytes(serialization.Encoding.PEM)).decode()
+    return base64.b64encode(request.public_bytes(encoding)).decode()
 
 
 REQUEST = _request()
@@ -113,6 +114,13 @@ VALID: dict[str, Object] = {
                       "schema": {"openAPIV3Schema": {"type": "object"}}}]}},
     "RuntimeClass": {"handler": "runc"},
     "DeviceClass": {"spec": {}},
+    "DeviceTaintRule": {"spec": {"taint": {"key": "k", "effect": "NoSchedule"}}},
+    "ClusterTrustBundle": {"spec": {"trustBundle": SigningAuthority.from_seed(1).pem}},
+    "PodCertificateRequest": {"spec": {
+        "signerName": "example.com/s", "podName": "p", "podUID": "1", "serviceAccountName": "a",
+        "serviceAccountUID": "2", "nodeName": "n", "nodeUID": "3",
+        "stubPKCS10Request": _request(serialization.Encoding.DER)}},
+    "StorageVersionMigration": {"spec": {"resource": {"group": "", "resource": "secrets"}}},
     "ResourceClaim": {"spec": _CLAIM},
     "ResourceClaimTemplate": {"spec": {"spec": _CLAIM}},
     "ResourceSlice": {"spec": {"driver": "d.example.com", "nodeName": "n", "pool": {
@@ -160,22 +168,22 @@ def _put(obj: Any, path: list[str], value: Any) -> None:
         obj[key] = value
 
 
-def created(kind: str, *changes: tuple[str, Any]) -> Object:
+def created(kind: str, *changes: tuple[str, Any], registry: Registry = REGISTRY) -> Object:
     """Return what is stored when a client sends such an object.
 
     Raises:
         Invalid: it breaks the rules of its kind.
     """
-    obj = received(sent(kind, *changes))
+    obj = received(sent(kind, *changes), registry)
     fill_system_fields(obj, uid="u-1", now_ns=0)
-    before_create(REGISTRY.by_name(kind), obj)
+    before_create(registry.by_name(kind), obj)
     return obj
 
 
-def received(obj: Object) -> Object:
+def received(obj: Object, registry: Registry = REGISTRY) -> Object:
     """Return a client's object as the server reads it: in its form, with defaults."""
-    resource: Resource = REGISTRY.by_name(obj["kind"])
-    made = conform(resource.schema, obj).obj
+    resource: Resource = registry.by_name(obj["kind"])
+    made = conform(resource.schema, obj, minor=resource.minor).obj
     fill_namespace(resource, made, "ns" if resource.namespaced else "")
     resource.strategy.default(made)
     return made

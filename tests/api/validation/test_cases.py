@@ -17,17 +17,19 @@ import pytest
 from kactors.api.errors import Invalid
 from kactors.api.objects import Object, deep_copy
 from kactors.api.patch.merge_patch import apply_merge_patch
-from kactors.api.registry import REGISTRY
+from kactors.api.releases import internal_registry
 from kactors.api.rest import before_create, before_update, fill_system_fields
 from tests.api.kinds.objects import received, sent
 
 FILES = sorted((Path(__file__).parent / "cases").glob("*.jsonl"))
+#: The cases are those of Kubernetes 1.36; ``tests/api/test_releases.py`` has what changed since.
+REGISTRY: Final = internal_registry(36)
 UID: Final = "00000000-0000-0000-0000-000000000001"
 
 
 def create(obj: Object) -> tuple[Object, list[str]]:
     """Return what is stored of a client's object, and the warnings."""
-    made = received(obj)
+    made = received(obj, REGISTRY)
     fill_system_fields(made, uid=UID, now_ns=0)
     return made, before_create(REGISTRY.by_name(obj["kind"]), made)
 
@@ -47,7 +49,7 @@ def answer(kind: str, patch: Object, operation: str) -> list[str]:
     if operation == "create":
         return create(apply_merge_patch(sent(kind), patch))[1]
     old = deep_copy(stored(kind))
-    new = received(apply_merge_patch(old, patch))
+    new = received(apply_merge_patch(old, patch), REGISTRY)
     own = operation if operation not in {"update", "status"} else ""
     return before_update(
         REGISTRY.by_name(kind), new, old, status=operation == "status", subresource=own

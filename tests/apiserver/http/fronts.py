@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 import attrs
 
 from kactors.actors import Address, System
-from kactors.api.registry import MINOR
+from kactors.api.features import MINOR
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.http.front import HttpFront

@@ -5,10 +5,10 @@ import json
 import pytest
 
 from kactors.api.errors import UnknownKind
+from kactors.api.features import MINOR
 from kactors.api.kinds.removed import REMOVED_VERSIONS
 from kactors.api.objects import field
-from kactors.api.registry import MINOR
-from kactors.api.releases import OLDEST_MINOR, public_registry
+from kactors.api.releases import OLDEST_MINOR, internal_registry, public_registry
 from kactors.api.schema import conform
 from kactors.apiserver.http.protobuf import decode_protobuf
 from kactors.apiserver.http.protobuf_answers import encode_protobuf
@@ -63,7 +63,7 @@ def test_no_release_lacks_a_kind_that_earlier_and_later_ones_have():
 def test_each_removed_version_keeps_an_object_whole_in_json_and_protobuf():
     for version in STORED:
         resource, conversion = version.resource, version.resource.conversion
-        stored = created(resource.kind)
+        stored = created(resource.kind, registry=internal_registry(OLDEST_MINOR))
         old = conform(resource.schema, conversion.from_stored(stored))
         assert not old.unknown, resource.schema
         received = conform(resource.schema, decode_protobuf(encode_protobuf(old.obj))).obj

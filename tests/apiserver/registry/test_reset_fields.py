@@ -14,6 +14,7 @@ PLAIN = {
     "services", "replicationcontrollers", "daemonsets.apps", "replicasets.apps",
     "statefulsets.apps", "horizontalpodautoscalers.autoscaling", "cronjobs.batch", "jobs.batch",
     "ingresses.networking.k8s.io", "poddisruptionbudgets.policy",
+    "podcertificaterequests.certificates.k8s.io",
 }  # fmt: skip
 WITH_METADATA = {
     "validatingadmissionpolicies.admissionregistration.k8s.io",
@@ -21,6 +22,7 @@ WITH_METADATA = {
     "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io", "servicecidrs.networking.k8s.io",
     "resourceclaims.resource.k8s.io", "volumeattachments.storage.k8s.io",
     "customresourcedefinitions.apiextensions.k8s.io", "apiservices.apiregistration.k8s.io",
+    "storageversionmigrations.storagemigration.k8s.io", "devicetaintrules.resource.k8s.io",
 }  # fmt: skip
 OTHERS = {
     ("pods", "status"): "metadata.deletionTimestamp metadata.ownerReferences spec",

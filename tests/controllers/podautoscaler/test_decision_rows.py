@@ -12,6 +12,7 @@ from typing import Any, Final
 import pytest
 
 from kactors.api.errors import ServiceUnavailable
+from kactors.api.features import enabled
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of
 from kactors.api.objects import Object
@@ -105,17 +106,22 @@ class Surroundings:
 class Controller(HorizontalPodAutoscalerController):
     """Looks once, without a cluster."""
 
-    def __init__(self, row: Any, autoscaler: Object) -> None:
+    def __init__(self, row: Any, autoscaler: Object, minor: int = 36) -> None:
+        self._minor = minor
         around: Any = Surroundings(row)
         self.pods = self.kinds = self.client = self.metrics = self.recorder = around
         self.autoscalers = around
         around.autoscaler = autoscaler
-        self._histories, self._selectors = {}, {}
+        self._histories, self._selectors, self._generations = {}, {}, {}
         if "recent" in row:
             changes = [ScaleEvent(size, NOW + minutes * MINUTE) for size, minutes in row["recent"]]
             self._histories[key_of(autoscaler)] = ScalingHistory(changes)
         if "rival" in row:
             self._selectors["default/rival"] = LabelSelector.parse(row["rival"])
+
+    def has_feature(self, feature: str) -> bool:
+        """Follow the release of the rows."""
+        return enabled(feature, self._minor)
 
     def now_ns(self) -> int:
         """Return the same time always."""
@@ -153,3 +159,13 @@ def test_an_autoscaler_says_what_it_does(row: Any, monkeypatch: pytest.MonkeyPat
     status = autoscaler["status"]
     said = [f"{each['type']} {each['status']} {each['reason']}" for each in status["conditions"]]
     assert [status["desiredReplicas"], *said] == row["expected"]
+
+
+@pytest.mark.parametrize(("minor", "wanted"), [(36, 0), (37, 1)])
+def test_an_autoscaler_returns_from_its_own_zero(minor: int, wanted: int) -> None:
+    (down,) = [row for row in ROWS if row["row"] == "TestScaleDownToZeroCMObject"]
+    autoscaler = autoscaler_of(down)
+    for row in (down, {**down, "replicas": [0, 0], "pods": [], "levels": [20000]}):
+        with pytest.raises(StopIteration):
+            Controller(row, autoscaler, minor).reconcile("default/hpa").send(None)
+    assert autoscaler["status"]["desiredReplicas"] == wanted

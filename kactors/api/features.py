@@ -1,0 +1,53 @@
+"""The newest release, and the behaviour that differs between it and the one before.
+
+All such differences are rows of `SINCE`. Corrections of bugs are not: they apply to every release.
+
+Source: kubernetes pkg/features/kube_features.go.
+"""
+
+from contextvars import ContextVar
+from typing import Final
+
+MINOR: Final = 37
+"""The second number of the newest release."""
+
+PATCHES: Final = {36: 2, 37: 3}
+"""The releases whose fields and behaviour are simulated, with their third numbers."""
+
+SINCE: Final = {
+    "ClusterTrustBundle": 37,
+    "DRADeviceTaintRules": 37,
+    "HPAGeneration": 37,
+    "HPAScaleToZero": 37,
+    "MaxUnavailableStatefulSet": 37,
+    "NodeControllerLeaseCircuitBreaker": 37,
+    "PersistentVolumeClaimUnusedSinceTime": 37,
+    "PodCertificateRequest": 37,
+    "StorageCapacityScoring": 37,
+    "StorageVersionMigrator": 37,
+    "VolumeLimitScaling": 37,
+    # Upstream has no feature gates for the following.
+    "CompoundSetWarning": 37,
+    "DefinitionColumns": 37,
+    "MetadataMessages": 37,
+    "OnDeleteCompletesUpdates": 37,
+    "PreemptionMessage": 37,
+    "SandboxConditionReason": 37,
+}
+"""The release from which a feature gate of upstream is on by default."""
+
+VALIDATED_MINOR: Final = ContextVar("validated_minor", default=MINOR)
+"""The release of the object that is being validated; set by `kactors.api.rest`.
+
+As an argument it would have to pass through hundreds of functions for the few that need it.
+"""
+
+
+def enabled(feature: str, minor: int) -> bool:
+    """Return whether a release has a feature of `SINCE`.
+
+    Example:
+        >>> enabled("HPAScaleToZero", 36), enabled("HPAScaleToZero", 37)
+        (False, True)
+    """
+    return minor >= SINCE[feature]
