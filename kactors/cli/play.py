@@ -98,7 +98,7 @@ def play() -> None:
     metavar="[NUMBER]",
     is_flag=False,
     flag_value="0",
-    help="Rehearse an outage: find and mend what is wrong. Without a number, one is drawn.",
+    help="Rehearse an outage: find and repair its cause. Without a number, a random one.",
 )
 @click.option(
     "--exec",

@@ -79,7 +79,7 @@ if TYPE_CHECKING:
 @click.option(
     "--live",
     is_flag=True,
-    help="Run in real time on a cluster of this machine, and name what has no live form.",
+    help="Run in real time on a cluster of this machine, and list the parts left out.",
 )
 @click.option(
     "--runtime",

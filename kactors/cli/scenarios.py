@@ -66,7 +66,7 @@ why_option = click.option(
     "pods",
     metavar="POD",
     multiple=True,
-    help="Also say what became of a pod, and why; a Deployment's name stands for its pods.",
+    help="Also explain the history of a pod; a Deployment's name stands for its pods.",
 )
 
 

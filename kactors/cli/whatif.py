@@ -171,7 +171,7 @@ _DUMPS: Final = click.Path(exists=True, dir_okay=False, allow_dash=True)
 @click.option(
     "--load",
     is_flag=True,
-    help="Show what uses the control plane, what it bears, and what tenfold growth would do.",
+    help="Show the load of the control plane, its headroom, and the effect of tenfold growth.",
 )
 @click.option(
     "--metrics",

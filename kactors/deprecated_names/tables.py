@@ -45,12 +45,15 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
 
 #: Attributes of classes: ``module:Class``.
 ATTRIBUTES: Final[Mapping[str, Mapping[str, str]]] = {
+    "actors.pending_reply:PendingReply": {"_settle": "_mark_answered"},
     "actors.system:System": {"asking": "outgoing"},
     "client.informer:SharedInformerFactory": {"each": "entries"},
     "faults.network:NetworkFault": {"settings": "rules"},
+    "node.kubelet:Kubelet": {"_running": "_running_workers"},
     "raft.core:Raft": {"outbox": "ready_builder"},
     "scenario.runner.view:View": {"clockwork": "clock"},
     "scenario.storms.storm:Storm": {"gusts": "patterns"},
+    "transport.link:LinkRules": {"_tell": "_refresh_and_notify"},
 }
 
 #: Arguments that can be given by name: ``module:function`` or ``module:Class.method``.

@@ -150,7 +150,9 @@ class _PathWriter:
             action.method: self._describe_operation(action, end, subresource, own=not alone)
             for action in actions
         }
-        common = [_describe_parameter(name, old=self._schemas.old, place="path") for name in places]
+        common = [
+            _describe_parameter(name, old=self._schemas.old, location="path") for name in places
+        ]
         common += [
             _describe_parameter(name, old=self._schemas.old) for name in sorted([*alone, "pretty"])
         ]
@@ -216,11 +218,11 @@ def _content_by_media_type(types: Sequence[str], schema: Object) -> Object:
     return {"content": {media_type: {"schema": schema} for media_type in types}}
 
 
-def _describe_parameter(name: str, *, old: bool, place: str = "query") -> Object:
+def _describe_parameter(name: str, *, old: bool, location: str = "query") -> Object:
     kind, description = _PARAMETERS[name]
     schema: Object = {"type": kind, "uniqueItems": True}
-    parameter: Object = {"name": name, "in": place, "description": description}
-    if place == "path":
+    parameter: Object = {"name": name, "in": location, "description": description}
+    if location == "path":
         parameter["required"] = True
     return parameter | (schema if old else {"schema": schema})
 

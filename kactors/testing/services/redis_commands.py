@@ -163,7 +163,7 @@ def _get_many(db: Database, key: bytes, *keys: bytes) -> list[bytes | None]:
     return [value if isinstance(value, bytes) else None for value in values]
 
 
-def _increment_command(sign: int, *, one: bool = False) -> Command:
+def _increment_command(sign: int, *, by_one: bool = False) -> Command:
     def change(db: Database, key: bytes, by: bytes) -> int:
         value = integer(db.get(key, bytes) or b"0") + sign * integer(by)
         db.put(key, b"%d" % value, db.left(key))
@@ -172,7 +172,7 @@ def _increment_command(sign: int, *, one: bool = False) -> Command:
     def change_by_one(db: Database, key: bytes) -> int:
         return change(db, key, b"1")
 
-    return change_by_one if one else change
+    return change_by_one if by_one else change
 
 
 def _append_string(db: Database, key: bytes, value: bytes) -> int:
@@ -292,7 +292,7 @@ def _set_remove(db: Database, key: bytes, member: bytes, *members: bytes) -> int
 COMMANDS: Final[dict[str, Command]] = {
     "append": _append_string,
     "dbsize": lambda db: len(db.present()),
-    "decr": _increment_command(-1, one=True),
+    "decr": _increment_command(-1, by_one=True),
     "decrby": _increment_command(-1),
     "del": _delete_keys,
     "exists": _count_existing,
@@ -312,7 +312,7 @@ COMMANDS: Final[dict[str, Command]] = {
     "hset": _hash_set,
     "hsetnx": _hash_set_new,
     "hvals": lambda db, key: list(_hash_get_all(db, key).values()),
-    "incr": _increment_command(1, one=True),
+    "incr": _increment_command(1, by_one=True),
     "incrby": _increment_command(1),
     "keys": _matching_keys,
     "llen": lambda db, key: len(db.get(key, list) or ()),

@@ -99,12 +99,12 @@ class SwitchRules:
             )
         return "\n".join(lines) + "\n"
 
-    def _run_nft(self, *arguments: str, given: str = "") -> str:
+    def _run_nft(self, *arguments: str, script: str = "") -> str:
         command = ["nsenter", f"--target={self._pid()}", "--net", "--", "nft", *arguments]
         done = subprocess.run(  # noqa: S603 - its own arguments
-            command, input=given, capture_output=True, text=True, check=False
+            command, input=script, capture_output=True, text=True, check=False
         )
-        assert not (given and done.returncode), done.stderr
+        assert not (script and done.returncode), done.stderr
         return done.stdout
 
     def _write(self) -> None:
@@ -112,7 +112,7 @@ class SwitchRules:
         counts = self._read() if self._counted else {}
         for owner in self._counted:
             self._felt[owner] = self._felt.get(owner, 0) + counts.get(_counter_name(owner), 0)
-        self._run_nft("-f", "-", given=self.text())
+        self._run_nft("-f", "-", script=self.text())
         self._counted = tuple(dict.fromkeys(setting.owner for setting in self._settings))
 
     def _read(self) -> dict[str, int]:

@@ -91,8 +91,8 @@ class Counter(Workload):
         """Return final reads that no subset of the unacknowledged additions can explain."""
         total = sum(event.value for event in history.ended("add"))
         possible = {total}
-        for each in history.ended("add", "info"):
-            possible |= {known + each.value for known in possible}
+        for addition in history.ended("add", "info"):
+            possible |= {known + addition.value for known in possible}
         reads = list(history.final("read"))
         wrong = [read for read in reads if read.value not in possible]
         expected = str(total) if len(possible) == 1 else f"{min(possible)} to {max(possible)}"
