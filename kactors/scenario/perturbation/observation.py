@@ -253,7 +253,7 @@ class Observation:
             creates = write.verb == "create" and not write.name
             if (
                 write.resource == change.resource
-                and at_s - write.at_s <= _ANSWERED_S
+                and 0 <= at_s - write.at_s <= _ANSWERED_S  # the clock begins again at 0
                 and (write.subresource or not of_status)
                 and (change.before is None if creates else write.name in {"", change.name})
             ):

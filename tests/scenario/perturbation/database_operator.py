@@ -101,6 +101,8 @@ def reconcile(database: Any) -> None:
         }
         if (ensure("configmaps", name, data=data) or {}).get("data") != data:
             call("PATCH", f"{CORE}/configmaps/{name}", {"data": data})
+    if "by-name" in sys.argv:  # a write without effect, which is not the cause of the next change
+        call("PATCH", f"{DATABASES}/{name}", {})
 
 
 def leads(seen: dict[str, float]) -> bool:
