@@ -256,3 +256,8 @@ def test_an_action_without_a_form_is_not_written() -> None:
         to_json(Operation(client="a", action="pop", call_ns=0, return_ns=1))
     with pytest.raises(TypeError, match=r"1\.5"):
         to_json(op(Get("x"), 0, 1, 1.5))
+
+
+def test_an_operation_shows_its_times_in_seconds_unless_they_only_count_events() -> None:
+    assert str(op(Put("x", "1"), 13_043_800_469, None)).endswith("(13.043800 s to ?)")
+    assert str(op(Put("x", "1"), 3, 17)).endswith("(3..17 ns)")

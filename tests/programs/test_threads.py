@@ -1,6 +1,7 @@
 """Code that blocks runs on simulated hosts: threads, sockets, polling; in virtual time."""
 
 import asyncio
+import errno
 import os
 import queue
 import select
@@ -220,3 +221,27 @@ def test_a_thread_wakes_another_through_a_local_descriptor(world, channel, waiti
 
     ended(program)
     assert waited == [pytest.approx(0.5, abs=0.01)]
+
+
+@pytest.mark.parametrize("paused_after_s", [0.0002, 0.0012])
+def test_a_thread_whose_connection_is_refused_during_a_pause_wakes_afterwards(
+    world: World, paused_after_s: float
+) -> None:
+    errors = []
+
+    def connect() -> None:
+        for _ in range(3):
+            with socket.socket() as sock:
+                errors.append(sock.connect_ex(("closed", 80)))
+
+    world.add_host("closed")
+    host = world.add_host("threads")
+    host.run_program(connect)
+    world.run_for(paused_after_s)
+    host.machine.pause()
+    world.run_for(1.9)
+    assert len(errors) < 3
+    host.machine.resume()
+    world.run_for(1.0)
+
+    assert errors == [errno.ECONNREFUSED] * 3

@@ -23,3 +23,5 @@ def test_one_server_each_with_bounce(cluster):
     )
     cluster.settle()
     assert cluster.count("statefulsets") == 1
+    server = cluster.objects("statefulsets")[0]["spec"]["template"]["spec"]["containers"][0]
+    assert server["image"] == cluster.get("databases", "orders")["spec"]["image"]
