@@ -217,6 +217,39 @@ async def slow_start_batch(
     return successes, None
 
 
+async def create_expected(
+    key: str,
+    expectations: ControllerExpectations,
+    count: int,
+    create: Callable[[int], Awaitable[object]],
+) -> None:
+    """Call ``create(index)`` in a `slow_start_batch`, and expect to see the objects it creates.
+
+    Raises:
+        ApiError, ClientError: the first problem; the others were not tried, or were created.
+    """
+    expectations.expect_creations(key, count)
+    unseen = count  # creations that will never be seen
+
+    async def one(index: int) -> None:
+        nonlocal unseen
+        try:
+            await create(index)
+        except OutcomeUnknown:
+            unseen -= 1  # it may come yet, so it stays expected
+            raise
+        except ApiError as problem:
+            if not namespace_terminates(problem):
+                raise
+            return  # no other creation will do better, and nothing is wrong
+        unseen -= 1
+
+    _, problem = await slow_start_batch(count, one)
+    expectations.lower_expectations(key, unseen, 0)
+    if problem is not None:
+        raise problem
+
+
 class PodControl:
     """Creates and deletes pods for their controllers, and records an Event for each.
 
@@ -323,26 +356,7 @@ class PodControl:
         Raises:
             ApiError, ClientError: the first problem; the others were not tried, or were created.
         """
-        expectations.expect_creations(key, count)
-        unseen = count  # creations that will never be seen
-
-        async def one(_: int) -> None:
-            nonlocal unseen
-            try:
-                await self.create_pod(template, owner)
-            except OutcomeUnknown:
-                unseen -= 1  # it may come yet, so it stays expected
-                raise
-            except ApiError as problem:
-                if not namespace_terminates(problem):
-                    raise
-                return  # no other creation will do better, and nothing is wrong
-            unseen -= 1
-
-        _, problem = await slow_start_batch(count, one)
-        expectations.lower_expectations(key, unseen, 0)
-        if problem is not None:
-            raise problem
+        await create_expected(key, expectations, count, lambda _: self.create_pod(template, owner))
 
     async def delete_pods(
         self,

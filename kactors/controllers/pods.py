@@ -15,6 +15,7 @@ from kactors.api.meta import (
     generation_of,
     get_condition,
     is_being_deleted,
+    is_true,
     labels_of,
     namespace_of,
     owner_of_controller,
@@ -56,8 +57,7 @@ def is_active(pod: Object) -> bool:
 
 def is_ready(pod: Object) -> bool:
     """Return whether the pod's condition ``Ready`` is True."""
-    condition = get_condition(pod, "Ready")
-    return condition is not None and condition.get("status") == "True"
+    return is_true(pod, "Ready")
 
 
 def ready_since(pod: Object) -> int:
@@ -267,7 +267,6 @@ class PodExpectations:
 
     Attributes:
         expectations: returns those of the owners, by key; they may be others in another term.
-        owner_kind: the kind of the owners.
     """
 
     expectations: Callable[[], UIDTrackingControllerExpectations]

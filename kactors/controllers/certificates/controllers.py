@@ -18,7 +18,10 @@ from kactors.api.errors import NotFound
 from kactors.api.meta import creation_time_of, get_condition, is_true, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.times import format_time, parse_time
-from kactors.api.validation.auth import MalformedCertificateRequest, parse_certificate_request
+from kactors.api.validation.certificates import (
+    MalformedCertificateRequest,
+    parse_certificate_request,
+)
 from kactors.client.errors import TerminalError
 from kactors.client.rate_limiter import RateLimiter, default_controller_rate_limiter
 from kactors.client.resources import GroupVersionResource

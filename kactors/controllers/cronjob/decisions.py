@@ -17,8 +17,8 @@ from kactors.api.meta import (
     api_version_of,
     controller_ref,
     creation_time_of,
-    get_condition,
     is_being_deleted,
+    is_true,
     kind_of,
     name_of,
     namespace_of,
@@ -252,7 +252,7 @@ def _seen(cron_job: Object, jobs: Sequence[Object]) -> Iterator[Note]:
     for job in jobs:
         known = uid_of(job) in listed
         if is_finished(job) and known:
-            kind = "Complete" if _has_condition(job, "Complete") else "Failed"
+            kind = "Complete" if is_true(job, "Complete") else "Failed"
             message = f"Saw completed job: {name_of(job)}, condition: {kind}"
             yield Note(NORMAL, "SawCompletedJob", message)
         elif not is_finished(job) and not known:
@@ -279,12 +279,8 @@ def _compute_status(cron_job: Object, jobs: Sequence[Object]) -> Object:
     return status
 
 
-def _has_condition(job: Object, kind: str) -> bool:
-    return (get_condition(job, kind) or {}).get("status") == "True"
-
-
 def _completed_at(job: Object) -> str | None:
-    return field(job, "status", "completionTime") if _has_condition(job, "Complete") else None
+    return field(job, "status", "completionTime") if is_true(job, "Complete") else None
 
 
 def _age(job: Object) -> tuple[bool, str, str]:
@@ -298,7 +294,7 @@ def _jobs_beyond_history_limits(cron_job: Object, jobs: Sequence[Object]) -> tup
     for kind, key, default in (("Complete", "successfulJobsHistoryLimit", 3),
                                ("Failed", "failedJobsHistoryLimit", 1)):  # fmt: skip
         limit: int = field(cron_job, "spec", key, default=default)
-        ended = [job for job in jobs if is_finished(job) and _has_condition(job, kind)]
+        ended = [job for job in jobs if is_finished(job) and is_true(job, kind)]
         ended.sort(key=_age)
         surplus.extend(ended[: max(0, len(ended) - limit)])
     return tuple(surplus)

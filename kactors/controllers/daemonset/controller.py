@@ -19,10 +19,9 @@ from kactors.client.control import (
     EXPECTATIONS_TIMEOUT,
     PodControl,
     UIDTrackingControllerExpectations,
-    namespace_terminates,
-    slow_start_batch,
+    create_expected,
 )
-from kactors.client.errors import ClientError, OutcomeUnknown
+from kactors.client.errors import ClientError
 from kactors.client.events import NORMAL, WARNING
 from kactors.client.indexer import BY_CONTROLLER, BY_NODE, index_by_controller, index_by_node
 from kactors.client.informer import ResourceEventHandlerFuncs
@@ -249,28 +248,12 @@ class DaemonSetController(ObjectController):
         self, key: str, daemon_set: Object, digest: str, nodes: tuple[str, ...]
     ) -> None:
         """Create the DaemonSet's pods on the given nodes."""
-        expectations = self.expectations
-        expectations.expect_creations(key, len(nodes))
-        accounted = 0
 
-        async def one(number: int) -> None:
-            nonlocal accounted
+        async def create(number: int) -> None:
             labels = {HASH_LABEL: digest}
             if generation := annotations_of(daemon_set).get(GENERATION):
                 labels[GENERATION_LABEL] = generation
             template = pod_template_for(daemon_set, nodes[number], labels)
-            try:
-                await self.pod_control.create_pod(template, daemon_set)
-            except OutcomeUnknown:
-                accounted += 1  # it may come yet
-                raise
-            except ApiError as problem:
-                if not namespace_terminates(problem):
-                    raise
-                return
-            accounted += 1
+            await self.pod_control.create_pod(template, daemon_set)
 
-        _, problem = await slow_start_batch(len(nodes), one)
-        expectations.lower_expectations(key, len(nodes) - accounted, 0)
-        if problem is not None:
-            raise problem
+        await create_expected(key, self.expectations, len(nodes), create)

@@ -21,7 +21,6 @@ class SetCount:
     """The counts of one ReplicaSet.
 
     Attributes:
-        name: the name of the ReplicaSet.
         created_ns: the creation time.
         replicas: the desired replicas.
         available: the available replicas in its status.

@@ -21,10 +21,9 @@ from kactors.client.control import (
     EXPECTATIONS_TIMEOUT,
     PodControl,
     UIDTrackingControllerExpectations,
-    namespace_terminates,
-    slow_start_batch,
+    create_expected,
 )
-from kactors.client.errors import ClientError, OutcomeUnknown, StaleCache
+from kactors.client.errors import ClientError, StaleCache
 from kactors.client.events import NORMAL, WARNING
 from kactors.client.rate_limiter import ItemExponentialFailureRateLimiter, RateLimiter
 from kactors.controllers.job.backoff import (
@@ -288,29 +287,12 @@ class JobController(ObjectController):
         return None
 
     async def _create_indexed(self, key: str, job: Object, step: Plan) -> None:
-        indexes = step.indexes
-        self.expectations.expect_creations(key, len(indexes))
-        seen = 0
+        async def create(number: int) -> None:
+            index = step.indexes[number]
+            template = pod_template(job, index, step.replaces.get(index))
+            await self.pod_control.create_pod(template, job, name_prefix(job, index))
 
-        async def one(number: int) -> None:
-            nonlocal seen
-            try:
-                index = indexes[number]
-                template = pod_template(job, index, step.replaces.get(index))
-                await self.pod_control.create_pod(template, job, name_prefix(job, index))
-            except OutcomeUnknown:
-                seen += 1  # it may come yet
-                raise
-            except ApiError as problem:
-                if not namespace_terminates(problem):
-                    raise
-                return
-            seen += 1
-
-        _, problem = await slow_start_batch(len(indexes), one)
-        self.expectations.lower_expectations(key, len(indexes) - seen, 0)
-        if problem is not None:
-            raise problem
+        await create_expected(key, self.expectations, len(step.indexes), create)
 
 
 def _untracked(pod: Object) -> Object:

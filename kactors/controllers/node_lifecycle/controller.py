@@ -41,6 +41,7 @@ from kactors.controllers.node_lifecycle.decisions import (
     zone_state,
 )
 from kactors.controllers.object_controller import ObjectController, parallelize
+from kactors.controllers.pods import is_ready
 from kactors.runtime import Event, current_time, move_on_after, open_nursery, sleep
 from kactors.runtime.probes import declare, sometimes
 
@@ -285,7 +286,7 @@ class NodeLifecycleController(ObjectController):
         pods, all_marked = self.client.resource("pods"), True
         node_pods = self._pods_on(name)
         for pod in self.random("order of pods", name).sample(node_pods, len(node_pods)):
-            if not _is_marked_ready(pod):
+            if not is_ready(pod):
                 continue
             now = format_time(self.now_ns())
             conditions = [
@@ -369,7 +370,3 @@ class NodeLifecycleController(ObjectController):
 
 def _no_keys(_: Object) -> tuple[str, ...]:
     return ()
-
-
-def _is_marked_ready(pod: Object) -> bool:
-    return (get_condition(pod, "Ready") or {}).get("status") == "True"

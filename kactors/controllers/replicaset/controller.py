@@ -221,7 +221,6 @@ def calculate_status(
     """Return the status that the ReplicaSet should have.
 
     Args:
-        replica_set: the ReplicaSet.
         active: the active pods of the ReplicaSet.
         failure: the error of the last creation or deletion, if any.
         now_ns: nanoseconds since 1970.
