@@ -50,6 +50,14 @@ def put(obj: Object, value: Any, *path: str) -> None:
     obj[last] = value
 
 
+def take_field(target: Object, source: Object, name: str) -> None:
+    """Give ``target`` the field of ``source``, without a copy; remove it if that has none."""
+    if name in source:
+        target[name] = source[name]
+    else:
+        target.pop(name, None)
+
+
 def replaced(obj: Object, value: Any, *path: str) -> Object:
     """Return ``obj`` with ``value`` at ``path``; the other parts are shared, not copied."""
     first, *rest = path

@@ -15,7 +15,7 @@ from kactors.api.features import VALIDATED_MINOR
 from kactors.api.field_errors import FieldError
 from kactors.api.meta import name_of
 from kactors.api.names import generate_name
-from kactors.api.objects import Object
+from kactors.api.objects import Object, take_field
 from kactors.api.resource import Resource
 from kactors.api.schema.types import fill_written
 from kactors.api.times import format_time
@@ -111,7 +111,7 @@ def before_update(
     """
     strategy = resource.strategy
     after, before = new.setdefault("metadata", {}), old.get("metadata") or {}
-    _take(after, before, "generation")
+    take_field(after, before, "generation")
     if status:
         strategy.prepare_for_status_update(new, old)
     elif subresource:
@@ -121,7 +121,7 @@ def before_update(
     if now:
         strategy.set_times(new, old, now)
     if not after.get("uid"):
-        _take(after, before, "uid")
+        take_field(after, before, "uid")
     for name in ("creationTimestamp", "deletionTimestamp"):
         if name in before:
             after[name] = before[name]
@@ -138,14 +138,6 @@ def before_update(
     if resource.structure is None:
         fill_written(resource.schema, new, resource.minor)
     return strategy.status_warnings(new) if status else strategy.update_warnings(new, old)
-
-
-def _take(after: Object, before: Object, name: str) -> None:
-    """Copy a field from ``before`` to ``after``, or remove it if ``before`` lacks it."""
-    if name in before:
-        after[name] = before[name]
-    else:
-        after.pop(name, None)
 
 
 def _raise_if_invalid(

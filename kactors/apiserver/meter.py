@@ -54,7 +54,6 @@ class Meter:
     """Charges the CPU time and memory of one replica's requests, watches and caches.
 
     Args:
-        process: the replica's process.
         hardware: the replica's host, whose member of etcd reads the lists from a quorum.
         etcd: the name of that member's actor.
         stands_for: the number of objects that each stored one stands for, by resource.

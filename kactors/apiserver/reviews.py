@@ -80,7 +80,7 @@ class Reviews:
     # -- users ---------------------------------------------------------------------------
 
     async def _review_self(self, user: User, _spec: Object, _namespace: str) -> Object:
-        return {"userInfo": _user_info(user)}
+        return {"userInfo": user.info()}
 
     async def _review_token(self, _user: User, spec: Object, _namespace: str) -> Object:
         if not spec.get("token"):
@@ -93,7 +93,7 @@ class Reviews:
             why = refusal.__cause__
             reasons = ["invalid bearer token", *([str(why)] if isinstance(why, TokenEnded) else ())]
             return {"user": {}, "error": f"[{', '.join(reasons)}]"}
-        return {"authenticated": True, "user": _user_info(reviewed), "audiences": list(audiences)}
+        return {"authenticated": True, "user": reviewed.info(), "audiences": list(audiences)}
 
     # -- what ----------------------------------------------------------------------------
 
@@ -165,16 +165,6 @@ class Reviews:
 def _raise_if_invalid(faults: Sequence[FieldError]) -> None:
     if faults:
         raise Invalid("", "", faults, group=_AUTHORIZATION)
-
-
-def _user_info(user: User) -> Object:
-    """Return a user in the format of reviews."""
-    info: Object = {"username": user.name, "groups": list(user.groups)}
-    if user.uid:
-        info["uid"] = user.uid
-    if user.extra:
-        info["extra"] = user.extra_values
-    return info
 
 
 #: In upstream's order.

@@ -4,7 +4,10 @@ from base64 import b64encode
 
 import pytest
 
-from kactors.api.validation.auth import MalformedCertificateRequest, parse_certificate_request
+from kactors.api.validation.certificates import (
+    MalformedCertificateRequest,
+    parse_certificate_request,
+)
 
 #: Signed by SHA-1. Source: test/integration/etcd/data.go of Kubernetes.
 BY_SHA1 = """\

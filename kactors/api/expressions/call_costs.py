@@ -55,7 +55,6 @@ class Size(NamedTuple):
         return Size(min(self.least, other.least), max(self.most, other.most))
 
 
-ONE: Final = Size(1, 1)
 UNKNOWN: Final = Size(0, MOST)
 
 

@@ -29,7 +29,6 @@ class CompilationError(ExpressionError):
 
     Args:
         source: the text of the expression.
-        issues: the errors.
     """
 
     def __init__(self, source: str, issues: Iterable[Issue]) -> None:

@@ -15,8 +15,8 @@ RunCost: TypeAlias = Callable[[Sequence[Any], Any], int]
 """Returns the cost of a call with these operands and this result."""
 
 
-def _scan_cost(factor: float = 1, operand: int = 0) -> RunCost:
-    return lambda values, result: math.ceil(size_of(values[operand]) * factor * BYTE)  # noqa: ARG005 - common signature
+def _scan_cost(factor: float = 1) -> RunCost:
+    return lambda values, result: math.ceil(size_of(values[0]) * factor * BYTE)  # noqa: ARG005 - common signature
 
 
 def _traversal_cost(value: Any) -> int:

@@ -25,14 +25,15 @@ from kactors.api.kinds.certificates import (
     CLUSTER_TRUST_BUNDLE,
     POD_CERTIFICATE_REQUEST,
 )
-from kactors.api.kinds.coordination import LEASE
 from kactors.api.kinds.core import (
     CONFIG_MAP,
     EVENT,
     EVENT_V1,
+    LEASE,
     LIMIT_RANGE,
     NAMESPACE,
     NODE,
+    POD_DISRUPTION_BUDGET,
     RESOURCE_QUOTA,
     SECRET,
     SERVICE_ACCOUNT,
@@ -49,7 +50,6 @@ from kactors.api.kinds.networking import (
 )
 from kactors.api.kinds.pod import POD
 from kactors.api.kinds.pod_classes import PRIORITY_CLASS, RUNTIME_CLASS
-from kactors.api.kinds.policy import POD_DISRUPTION_BUDGET
 from kactors.api.kinds.resource_claims import (
     DEVICE_CLASS,
     DEVICE_TAINT_RULE,

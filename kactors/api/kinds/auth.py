@@ -5,7 +5,7 @@ from kactors.api.kinds.entry import served
 from kactors.api.names import is_path_segment_name
 from kactors.api.objects import Object
 from kactors.api.strategy import Rules, Strategy
-from kactors.api.validation.auth import (
+from kactors.api.validation.rbac import (
     validate_cluster_role,
     validate_cluster_role_binding,
     validate_cluster_role_binding_update,

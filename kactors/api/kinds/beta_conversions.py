@@ -27,7 +27,7 @@ from kactors.api.kinds.autoscaling import (
 from kactors.api.kinds.certificates import CertificateSigningRequestStrategy
 from kactors.api.kinds.extensions import CustomResourceDefinitionStrategy
 from kactors.api.objects import Object, deep_copy, field
-from kactors.api.validation.auth import validate_signing_request
+from kactors.api.validation.certificates import validate_signing_request
 from kactors.api.validation.webhooks import validate_webhooks_update
 
 Change: TypeAlias = Callable[[Object], None]

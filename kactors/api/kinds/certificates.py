@@ -10,7 +10,7 @@ from kactors.api.kinds.entry import served
 from kactors.api.objects import Object, field
 from kactors.api.resource import text_at
 from kactors.api.strategy import Rules, Strategy
-from kactors.api.validation.auth import (
+from kactors.api.validation.certificates import (
     validate_approval,
     validate_signing_request,
     validate_signing_request_update,

@@ -1,4 +1,4 @@
-"""ConfigMap, Secret, ServiceAccount, Namespace, Node, Event, quotas and limits.
+"""ConfigMap, Secret, ServiceAccount, Namespace, Node, Event, Lease, quotas, limits and budgets.
 
 Source: kubernetes pkg/registry/core/event/strategy.go; kubernetes
 pkg/registry/core/{resourcequota,limitrange}/strategy.go, pkg/apis/core/v1/defaults.go:
@@ -12,7 +12,7 @@ import attrs
 from kactors.api.defaults import fill, part
 from kactors.api.kinds.entry import served
 from kactors.api.meta import name_of, uid_of
-from kactors.api.names import is_dns1123_label
+from kactors.api.names import is_dns1123_label, is_path_segment_name
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.resource import PROXIED, Conversion, Subresource, text_at
 from kactors.api.strategy import GarbageCollection, Rules, Strategy
@@ -25,7 +25,11 @@ from kactors.api.validation.config_maps_and_secrets import (
     validate_secret_update,
 )
 from kactors.api.validation.core import (
+    validate_budget,
+    validate_budget_status,
+    validate_budget_update,
     validate_event,
+    validate_lease,
     validate_namespace,
     validate_namespace_status,
     validate_namespace_update,
@@ -309,3 +313,58 @@ class LimitRangeStrategy(Strategy):
 
 RESOURCE_QUOTA = served("v1 resourcequotas", ResourceQuotaStrategy(), short_names=("quota",))
 LIMIT_RANGE = served("v1 limitranges", LimitRangeStrategy(), short_names=("limits",))
+
+
+_OF_ELECTIONS = ("strategy", "preferredHolder")
+
+
+class LeaseStrategy(Strategy):
+    """The rules of Leases, for leader election and node heartbeats.
+
+    Source: kubernetes pkg/registry/coordination/lease/strategy.go.
+    """
+
+    rules = Rules(validate_lease, finalizers=False)
+    has_status = False
+    allow_create_on_update = True
+    allow_unconditional_update = False
+
+    def prepare_for_create(self, obj: Object) -> None:
+        """Remove the fields of coordinated leader elections, which are off by default."""
+        super().prepare_for_create(obj)
+        for name in _OF_ELECTIONS:
+            (obj.get("spec") or {}).pop(name, None)
+
+    def prepare_for_update(self, new: Object, old: Object) -> None:
+        """Remove the fields of coordinated leader election, unless they were set before."""
+        super().prepare_for_update(new, old)
+        for name in _OF_ELECTIONS:
+            if (old.get("spec") or {}).get(name) is None:
+                (new.get("spec") or {}).pop(name, None)
+
+
+LEASE = served("coordination.k8s.io/v1 leases", LeaseStrategy())
+
+
+class PodDisruptionBudgetStrategy(Strategy):
+    """The rules of PodDisruptionBudgets, which limit voluntary disruptions.
+
+    Source: kubernetes pkg/registry/policy/poddisruptionbudget/strategy.go.
+    """
+
+    rules = Rules(
+        validate_budget,
+        validate_budget_update,
+        validate_budget_status,
+        name=is_path_segment_name,
+        finalizers=False,
+        rechecked=(),
+        status_rechecked=(),
+    )
+    has_generation = True
+    allow_unconditional_update = False
+
+
+POD_DISRUPTION_BUDGET = served(
+    "policy/v1 poddisruptionbudgets", PodDisruptionBudgetStrategy(), short_names=("pdb",)
+)

@@ -11,7 +11,7 @@ from kactors.api.field_errors import FieldError, invalid, not_supported, require
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import get_condition, name_of, uid_of
 from kactors.api.names import is_dns1123_label
-from kactors.api.objects import Object, deep_copy, field
+from kactors.api.objects import Object, deep_copy, field, take_field
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import (
@@ -240,9 +240,9 @@ def _with_plan_of(wanted: Object, spec: Object) -> Object:
     """Return ``spec`` with the resources and scheduling directives of another pod spec."""
     copied: Object = deep_copy(spec)
     for name in _SCHEDULING:
-        _copy(copied, wanted, name)
+        take_field(copied, wanted, name)
     affinity = copied.setdefault("affinity", {})
-    _copy(affinity, wanted.get("affinity") or {}, "nodeAffinity")
+    take_field(affinity, wanted.get("affinity") or {}, "nodeAffinity")
     if not affinity and "affinity" not in wanted:
         del copied["affinity"]
     for name in ("containers", "initContainers"):
@@ -251,14 +251,8 @@ def _with_plan_of(wanted: Object, spec: Object) -> Object:
         )
         for old, new in pairs:
             if old["name"] == new["name"] and len(copied[name]) == len(wanted[name]):
-                _copy(old, new, "resources")
+                take_field(old, new, "resources")
     return copied
-
-
-def _copy(target: Object, source: Object, name: str) -> None:
-    target.pop(name, None)
-    if name in source:
-        target[name] = source[name]
 
 
 def validate_cron_job_create(cron_job: Object) -> list[FieldError]:

@@ -9,7 +9,7 @@ from kactors.api.field_errors import (
     invalid,
     required,
 )
-from kactors.api.meta import get_condition
+from kactors.api.meta import get_condition, is_true
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
@@ -20,13 +20,9 @@ _CONDITIONS: Final = "status.conditions"
 _UNCOUNTED: Final = "uncountedTerminatedPods"
 
 
-def _is(job: Object, kind: str) -> bool:
-    return (get_condition(job, kind) or {}).get("status") == "True"
-
-
 def validate_job_status(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with a change of a Job's status."""
-    if (new.get("status") or {}) == (old.get("status") or {}) and not _is(new, "Failed"):
+    if (new.get("status") or {}) == (old.get("status") or {}) and not is_true(new, "Failed"):
         return []
     return _Change(new, old).validate()
 
@@ -44,15 +40,15 @@ class _Change:
     def _changed(self, *names: str) -> bool:
         """Return whether any of these fields, or conditions (in upper case), has changed."""
         return any(
-            _is(self._new, name) != _is(self._old, name)
+            is_true(self._new, name) != is_true(self._old, name)
             if name[0].isupper()
             else (self._status.get(name) or None) != (self._before.get(name) or None)
             for name in names
         )
 
     def _finished_changed(self) -> bool:
-        return any(_is(self._new, name) for name in ("Complete", "Failed")) != any(
-            _is(self._old, name) for name in ("Complete", "Failed")
+        return any(is_true(self._new, name) for name in ("Complete", "Failed")) != any(
+            is_true(self._old, name) for name in ("Complete", "Failed")
         )
 
     def validate(self) -> list[FieldError]:
@@ -74,13 +70,14 @@ class _Change:
     def _outcome(self) -> list[FieldError]:
         """Check that a Job has only one final condition, and the completion time if complete."""
         new, status = self._new, self._status
-        complete, failed = _is(new, "Complete"), _is(new, "Failed")
+        complete, failed = is_true(new, "Complete"), is_true(new, "Failed")
         began, ended = status.get("startTime"), status.get("completionTime")
         path, timed = "status.completionTime", self._changed("Complete", "completionTime")
         errors = self._faults(
             (complete and failed and self._changed("Complete", "Failed"), _CONDITIONS, OMITTED,
              "cannot set Complete=True and Failed=true conditions"),
-            (complete and _is(new, "FailureTarget") and self._changed("Complete", "FailureTarget"),
+            (complete and is_true(new, "FailureTarget")
+             and self._changed("Complete", "FailureTarget"),
              _CONDITIONS, OMITTED, "cannot set Complete=True and FailureTarget=true conditions"),
             (bool(ended) and not complete and timed, path, ended,
              "cannot set completionTime when there is no Complete=True condition"),
@@ -91,16 +88,16 @@ class _Change:
             (bool(ended and began and ended < began)
              and self._changed("startTime", "completionTime"),
              path, ended, "must be equal to or after `startTime`"),
-            (failed and not _is(new, "FailureTarget") and self._changed("Failed", "failedIndexes"),
-             _CONDITIONS, OMITTED,
+            (failed and not is_true(new, "FailureTarget")
+             and self._changed("Failed", "failedIndexes"), _CONDITIONS, OMITTED,
              "cannot set Failed=True condition without the FailureTarget=true condition"),
-            (complete and not _is(new, "SuccessCriteriaMet")
+            (complete and not is_true(new, "SuccessCriteriaMet")
              and self._changed("Complete", "SuccessCriteriaMet"), _CONDITIONS, OMITTED,
              "cannot set Complete=True condition without the SuccessCriteriaMet=true condition"),
         )  # fmt: skip
 
     def _is_finished(self) -> bool:
-        return _is(self._new, "Complete") or _is(self._new, "Failed")
+        return is_true(self._new, "Complete") or is_true(self._new, "Failed")
 
     def _finished(self) -> list[FieldError]:
         """Check that a finished Job has no active or uncounted pods."""
@@ -170,13 +167,13 @@ class _Change:
     def _success(self) -> list[FieldError]:
         """Check the success criteria and that no failure condition is present."""
         new = self._new
-        met = _is(new, "SuccessCriteriaMet")
+        met = is_true(new, "SuccessCriteriaMet")
         return self._faults(
-            (met and _is(new, "Failed"), _CONDITIONS, OMITTED,
+            (met and is_true(new, "Failed"), _CONDITIONS, OMITTED,
              "cannot set SuccessCriteriaMet=True and Failed=true conditions"),
-            (met and _is(new, "FailureTarget"), _CONDITIONS, OMITTED,
+            (met and is_true(new, "FailureTarget"), _CONDITIONS, OMITTED,
              "cannot set SuccessCriteriaMet=True and FailureTarget=true conditions"),
-            ("successPolicy" in self._spec and not met and _is(new, "Complete"), _CONDITIONS,
+            ("successPolicy" in self._spec and not met and is_true(new, "Complete"), _CONDITIONS,
              OMITTED,
              "cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True"),
         )  # fmt: skip
@@ -187,7 +184,7 @@ class _Change:
         errors = [
             invalid(_CONDITIONS, OMITTED, f"cannot disable the terminal {kind}=True condition")
             for kind in ("Failed", "Complete", "FailureTarget")
-            if _is(old, kind) and not _is(new, kind)
+            if is_true(old, kind) and not is_true(new, kind)
         ]
         elastic = self._spec.get("completionMode") == "Indexed" and self._spec.get(
             "completions"
@@ -200,7 +197,7 @@ class _Change:
                 )
         ended, began = status.get("completionTime"), status.get("startTime")
         resuming = (
-            _is(old, "Suspended")
+            is_true(old, "Suspended")
             and (get_condition(new, "Suspended") or {}).get("status") == "False"
         )
         moved = bool(before.get("startTime")) and began != before["startTime"]
@@ -210,10 +207,10 @@ class _Change:
              "status.completionTime", ended, "field is immutable"),
             (moved and not resuming and not self._spec.get("suspend"), "status.startTime", began,
              "field is immutable for unsuspended job once set"),
-            (_is(old, criteria) and not _is(new, criteria), _CONDITIONS, OMITTED,
+            (is_true(old, criteria) and not is_true(new, criteria), _CONDITIONS, OMITTED,
              "cannot disable the SuccessCriteriaMet=True condition"),
-            (_is(old, "Complete") and not _is(old, criteria) and _is(new, criteria), _CONDITIONS,
-             OMITTED,
+            (is_true(old, "Complete") and not is_true(old, criteria) and is_true(new, criteria),
+             _CONDITIONS, OMITTED,
              "cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions"),
         )  # fmt: skip
 

@@ -9,7 +9,8 @@ from typing import Final
 
 from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
 from kactors.api.names import is_qualified_name
-from kactors.api.objects import Object, deep_copy
+from kactors.api.objects import Object, deep_copy, take_field
+from kactors.api.pods import is_native
 from kactors.api.quantity import parse_quantity, value
 from kactors.api.schema.types import internal_diff
 from kactors.api.validation import rules as k8s
@@ -91,7 +92,7 @@ def validate_claim_update(new: Object, old: Object) -> list[FieldError]:
     if bound:
         if "requests" in (after.get("resources") or {}):
             after["resources"]["requests"]["storage"] = former
-        _take(after, before, "volumeAttributesClassName")
+        take_field(after, before, "volumeAttributesClassName")
     if after != before:
         detail = (
             "spec is immutable after creation except resources.requests and "
@@ -113,13 +114,6 @@ def validate_claim_update(new: Object, old: Object) -> list[FieldError]:
 def _size(spec: Object) -> str:
     size: str = ((spec.get("resources") or {}).get("requests") or {}).get("storage") or "0"
     return size
-
-
-def _take(after: Object, before: Object, name: str) -> None:
-    if name in before:
-        after[name] = before[name]
-    else:
-        after.pop(name, None)
 
 
 def _class_change(new: Object, old: Object, after: Object, before: Object) -> list[FieldError]:
@@ -185,8 +179,7 @@ def _amounts(amounts: Mapping[str, str], path: str) -> list[FieldError]:
 def _resource_key(name: str, path: str) -> list[FieldError]:
     if faults := is_qualified_name(name):
         return faulty(path, name, faults)
-    native = "/" not in name or "kubernetes.io/" in name
-    return [not_supported(path, name, ("storage",))] if native and name != "storage" else []
+    return k8s.enum("storage")(name, path) if is_native(name) else []
 
 
 def fraction_warnings(amounts: Mapping[str, str], name: str, path: str) -> list[str]:

@@ -9,7 +9,7 @@ from typing import Final
 
 from kactors.api.field_errors import FieldError, forbidden, invalid
 from kactors.api.names import is_in_range
-from kactors.api.objects import Object, deep_copy, field
+from kactors.api.objects import Object, deep_copy, field, take_field
 from kactors.api.qos import qos_class
 from kactors.api.schema.types import as_internal, internal_diff
 from kactors.api.validation import rules as k8s
@@ -116,7 +116,7 @@ def _with_mutable_of(after: Object, before: Object) -> tuple[Object, list[FieldE
             pairs = zip(munged[name], before.get(name) or (), strict=True)
             munged[name] = [{**container, "image": old.get("image")} for container, old in pairs]
     for name in ("activeDeadlineSeconds", "tolerations", "schedulingGates"):
-        _restore(munged, before, name)
+        take_field(munged, before, name)
     grace = before.get("terminationGracePeriodSeconds")
     if grace is not None and grace < 0 and munged.get("terminationGracePeriodSeconds") == 1:
         munged["terminationGracePeriodSeconds"] = grace
@@ -133,11 +133,11 @@ def _narrowed(munged: Object, before: Object) -> list[FieldError]:
     if any(wanted.get(key) != value for key, value in known.items()):
         detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
         errors.append(invalid("spec.nodeSelector", wanted or None, detail))
-    _restore(munged, before, "nodeSelector")
+    take_field(munged, before, "nodeSelector")
     errors += _terms(munged, before)
     affinity = dict(munged.get("affinity") or {})
     former = before.get("affinity") or {}
-    _restore(affinity, former, "nodeAffinity")
+    take_field(affinity, former, "nodeAffinity")
     if affinity or "affinity" in before:
         munged["affinity"] = affinity
     else:
@@ -174,13 +174,6 @@ def _only_added(term: Object, known: Object) -> bool:
         (term.get(name) or [])[: len(known.get(name) or ())] == (known.get(name) or [])
         for name in names
     )
-
-
-def _restore(munged: Object, before: Object, name: str) -> None:
-    if name in before:
-        munged[name] = before[name]
-    else:
-        munged.pop(name, None)
 
 
 def _images(
@@ -276,10 +269,7 @@ def take_resources(new: Object, old: Object) -> Object:
     if len(names[0]) != len(names[1]) or len(names[2]) != len(names[3]):
         return wanted
     resized: Object = deep_copy(before)
-    if "resources" in wanted:
-        resized["resources"] = wanted["resources"]
-    else:
-        resized.pop("resources", None)
+    take_field(resized, wanted, "resources")
     for index, part in enumerate(_LISTS):
         if names[2 * index] != names[2 * index + 1]:
             resized[part] = wanted[part]

@@ -7,11 +7,7 @@ pkg/apis/core/validation/validation.go, ``validateProjectionSources``.
 
 from base64 import b64decode
 from collections.abc import Iterator
-from typing import Final
-
-from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
+from typing import TYPE_CHECKING, Final
 
 from kactors.api.field_errors import (
     OMITTED,
@@ -21,15 +17,18 @@ from kactors.api.field_errors import (
     required,
     too_long,
 )
-from kactors.api.names import is_dns1123_subdomain, is_qualified_name
+from kactors.api.names import is_qualified_name
 from kactors.api.objects import Object, field
 from kactors.api.schema.types import as_internal
 from kactors.api.times import parse_time
 from kactors.api.validation import rules as k8s
-from kactors.api.validation.auth import validate_signer_name
+from kactors.api.validation.certificates import validate_signer_name
 from kactors.api.validation.common import faulty, shown_selector, validate_label_selector
 from kactors.api.validation.metadata import CONDITIONS
 from kactors.api.validation.trust_bundles import is_bundle_name, pem_blocks
+
+if TYPE_CHECKING:  # imported on use: that takes longer than importing all validation
+    from cryptography import x509
 
 OUTCOMES: Final = ("Issued", "Denied", "Failed")
 """The conditions of a request, of which it gets one for good."""
@@ -38,7 +37,7 @@ _KEY_TYPES: Final = ("RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521"
 _STUB, _CHAIN = "spec.stubPKCS10Request", "status.certificateChain"
 _HOUR, _DAY = 3600, 86400
 _SECOND_NS: Final = 10**9
-_LONGEST_UID, _LONGEST_STUB, _LONGEST_CHAIN, _ANNOTATION_BYTES = 128, 10240, 102400, 262144
+_LONGEST_STUB, _LONGEST_CHAIN, _ANNOTATION_BYTES = 10240, 102400, 262144
 
 
 def _longest_lifetime(signer: str) -> int:
@@ -97,20 +96,24 @@ def validate_certificate_source(source: Object, path: str) -> list[FieldError]:
     return errors
 
 
+_UID: Final = k8s.table(k8s.satisfies(bool, "must not be empty"), k8s.max_length(128))
+_REQUEST: Final = k8s.table(
+    k8s.text("signerName", validate_signer_name),
+    k8s.optional("unverifiedUserAnnotations", _user_annotations),
+    k8s.text("podName", k8s.DNS_SUBDOMAIN),
+    k8s.text("podUID", _UID),
+    k8s.text("serviceAccountName", k8s.DNS_SUBDOMAIN),
+    k8s.text("serviceAccountUID", _UID),
+    k8s.text("nodeName", k8s.DNS_SUBDOMAIN),
+    k8s.text("nodeUID", _UID),
+)
+
+
 def validate_request(request: Object) -> list[FieldError]:
     """Return what is wrong with a new PodCertificateRequest."""
     spec: Object = request.get("spec") or {}
     signer = spec.get("signerName") or ""
-    errors = validate_signer_name(signer, "spec.signerName")
-    annotations = spec.get("unverifiedUserAnnotations") or {}
-    errors += _user_annotations(annotations, "spec.unverifiedUserAnnotations")
-    for owner in ("pod", "serviceAccount", "node"):
-        name, uid = spec.get(f"{owner}Name") or "", spec.get(f"{owner}UID") or ""
-        errors += faulty(f"spec.{owner}Name", name, is_dns1123_subdomain(name))
-        if not uid:
-            errors.append(invalid(f"spec.{owner}UID", uid, "must not be empty"))
-        if len(uid) > _LONGEST_UID:
-            errors.append(too_long(f"spec.{owner}UID", _LONGEST_UID))
+    errors = _REQUEST(spec, "spec")
     seconds, longest = spec["maxExpirationSeconds"], _longest_lifetime(signer)
     if not _HOUR <= seconds <= longest:
         detail = f"must be in the range [{_HOUR}, {longest}]"
@@ -120,6 +123,9 @@ def validate_request(request: Object) -> list[FieldError]:
 
 
 def _stub_error(stub: bytes) -> FieldError | None:
+    from cryptography import x509
+    from cryptography.exceptions import UnsupportedAlgorithm
+
     if not stub:
         detail = (
             "exactly one of (stubPKCS10Request) or (pkixPublicKey, proofOfPossession) must be set"
@@ -136,6 +142,8 @@ def _stub_error(stub: bytes) -> FieldError | None:
 
 
 def _key_error(key: object) -> FieldError | None:
+    from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
+
     match key:
         case ec.EllipticCurvePublicKey() if key.key_size not in {256, 384, 521}:
             detail = "elliptic public keys must use curve P256, P384, or P521"
@@ -202,6 +210,8 @@ def _outcomes(conditions: list[Object] | tuple[()]) -> Iterator[FieldError]:
 
 
 def _issued(status: Object, spec: Object) -> list[FieldError]:
+    from cryptography import x509
+
     chain = status.get("certificateChain") or ""
     if len(chain.encode()) > _LONGEST_CHAIN:
         return [too_long(_CHAIN, _LONGEST_CHAIN)]
@@ -223,14 +233,18 @@ def _issued(status: Object, spec: Object) -> list[FieldError]:
     return [invalid(_CHAIN, chain, fault)]
 
 
-def _has_key(certificate: x509.Certificate, key: object) -> bool:
+def _has_key(certificate: "x509.Certificate", key: object) -> bool:
+    from cryptography.exceptions import UnsupportedAlgorithm
+
     try:
         return certificate.public_key() == key
     except (ValueError, UnsupportedAlgorithm):
         return False
 
 
-def _dns_names(leaf: x509.Certificate) -> Iterator[FieldError]:
+def _dns_names(leaf: "x509.Certificate") -> Iterator[FieldError]:
+    from cryptography import x509
+
     for extension in leaf.extensions:
         if isinstance(extension.value, x509.SubjectAlternativeName):
             for name in extension.value.get_values_for_type(x509.DNSName):
@@ -245,7 +259,7 @@ def _dns_names(leaf: x509.Certificate) -> Iterator[FieldError]:
                     yield invalid(_CHAIN, name, detail)
 
 
-def _times(status: Object, leaf: x509.Certificate, longest: int) -> list[FieldError]:
+def _times(status: Object, leaf: "x509.Certificate", longest: int) -> list[FieldError]:
     """Return the missing times of an issued certificate, or else the first wrong one."""
     consistent = "must be present and consistent with the issued certificate"
     in_range = "must be present and in the range [notbefore+10min, notafter-10min]"

@@ -18,6 +18,7 @@ from kactors.api.field_errors import (
 )
 from kactors.api.names import is_dns1123_label, is_qualified_name
 from kactors.api.objects import Object, field
+from kactors.api.pods import is_native
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.addresses import parse_network
@@ -95,7 +96,7 @@ def _json_object(value: Any, path: str) -> list[FieldError]:
 
 
 def _is_extended_resource(name: str) -> bool:
-    return "/" in name and "kubernetes.io/" not in name and not is_qualified_name(name)
+    return not is_native(name) and not is_qualified_name(name)
 
 
 _FULLY_QUALIFIED: Final = k8s.table(

@@ -14,7 +14,7 @@ from kactors.api.field_errors import (
 )
 from kactors.api.names import is_qualified_name
 from kactors.api.objects import Object
-from kactors.api.pods import Amounts, total_requests
+from kactors.api.pods import Amounts, is_native, total_requests
 from kactors.api.quantity import Quantity, parse_quantity
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import faulty
@@ -37,13 +37,9 @@ def is_huge(name: str) -> bool:
     return name.startswith("hugepages-")
 
 
-def _is_native(name: str) -> bool:
-    return "/" not in name or "kubernetes.io/" in name
-
-
 def _is_extended(name: str) -> bool:
     """Return whether a resource is an extended resource."""
-    if _is_native(name) or name.startswith("requests."):
+    if is_native(name) or name.startswith("requests."):
         return False
     return not is_qualified_name(f"requests.{name}")
 
@@ -55,7 +51,7 @@ def is_quota_resource(name: str) -> bool:
 
 def may_be_overcommitted(name: str) -> bool:
     """Return whether limits may exceed requests; not for huge pages and extended resources."""
-    return _is_native(name) and not name.startswith("hugepages-")
+    return is_native(name) and not name.startswith("hugepages-")
 
 
 def validate_resource_name(name: str, path: str) -> list[FieldError]:
@@ -75,7 +71,7 @@ def validate_container_resource(name: str, path: str) -> list[FieldError]:
     if "/" not in name:
         if not is_huge(name):
             errors.append(invalid(path, name, "must be a standard resource for containers"))
-    elif not _is_native(name) and not _is_extended(name):
+    elif not is_native(name) and not _is_extended(name):
         errors.append(invalid(path, name, "doesn't follow extended resource name standard"))
     return errors
 

@@ -345,7 +345,7 @@ def max_bytes(limit: int, detail: str = "") -> Rule:
 
 def pattern(expression: str, detail: str) -> Rule:
     """Refuse a string that a regular expression does not match; it is compiled on first use."""
-    return satisfies(lambda value: re.fullmatch(expression, value), detail)
+    return formatted(lambda value: () if re.fullmatch(expression, value) else (detail,))
 
 
 def not_empty(detail: str = "") -> Rule:
@@ -380,7 +380,7 @@ LABEL_KEY: Final = formatted(names.is_qualified_name)
 LABEL_VALUE: Final = formatted(names.is_label_value)
 PATH_SEGMENT: Final = formatted(names.is_path_segment_name)
 PORT_NAME: Final = formatted(names.is_port_name)
-PORT_NUMBER: Final = between(1, 65535)
+PORT_NUMBER: Final = formatted(names.is_port_number)
 NON_NEGATIVE: Final = minimum(0)
 POSITIVE: Final = minimum(1, "must be greater than zero")
 

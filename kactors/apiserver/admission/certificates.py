@@ -13,7 +13,10 @@ from kactors.api.errors import Invalid
 from kactors.api.field_errors import forbidden, invalid
 from kactors.api.objects import field
 from kactors.api.times import parse_time
-from kactors.api.validation.auth import MalformedCertificateRequest, parse_certificate_request
+from kactors.api.validation.certificates import (
+    MalformedCertificateRequest,
+    parse_certificate_request,
+)
 from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plugin
 from kactors.apiserver.authentication.user import SYSTEM_PRIVILEGED, User
 from kactors.apiserver.authorization.attributes import Attributes

@@ -75,7 +75,6 @@ def pod_faults(limits: Object, spec: Object) -> Iterator[str]:
 
     Args:
         limits: limits of the types ``Container`` and ``Pod``.
-        spec: the pod's spec.
     """
     if limits["type"] == "Container":
         for kind in ("containers", "initContainers"):

@@ -14,7 +14,6 @@ from kactors.api.meta import labels_of
 from kactors.api.objects import Object
 from kactors.api.resource import Resource
 from kactors.apiserver.admission.plugin import AdmissionRequest, Plugin
-from kactors.apiserver.authentication.user import User
 from kactors.apiserver.backend import Backend
 from kactors.apiserver.converter import Converter
 
@@ -175,7 +174,7 @@ def review_of(request: AdmissionRequest, uid: str = "") -> Object:
         "requestResource": _group_version_resource(request.requested),
         "name": request.name,
         "operation": request.operation.value,
-        "userInfo": user_info(request.user),
+        "userInfo": request.user.info(),
         "dryRun": request.dry_run,
         "options": request.options,
     }
@@ -187,16 +186,6 @@ def review_of(request: AdmissionRequest, uid: str = "") -> Object:
             "requestSubResource": request.subresource,
         }
     return attributes
-
-
-def user_info(user: User) -> Object:
-    """Return a user in the form ``UserInfo`` of the API."""
-    info: Object = {"username": user.name, "groups": list(user.groups)}
-    if user.uid:
-        info["uid"] = user.uid
-    if user.extra:
-        info["extra"] = user.extra_values
-    return info
 
 
 def _kind(request: AdmissionRequest, resource: Resource) -> Object:

@@ -9,7 +9,10 @@ from typing import Final
 from kactors.api.errors import NotFound
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, owners_of, uid_of
 from kactors.api.objects import Object, field, without
-from kactors.api.validation.auth import MalformedCertificateRequest, parse_certificate_request
+from kactors.api.validation.certificates import (
+    MalformedCertificateRequest,
+    parse_certificate_request,
+)
 from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plugin
 from kactors.apiserver.authentication.user import node_of, node_user
 from kactors.apiserver.authorization.attributes import Attributes

@@ -47,7 +47,6 @@ class BoundPolicy:
     """A policy that a binding applies to a request.
 
     Attributes:
-        policy: the policy object.
         binding: the binding object; empty if the policy is invalid for every binding.
         form: the resource in the version in which the policy receives the request.
         variables: the variables of its expressions, except the object, which policies may change.

@@ -164,7 +164,6 @@ def secret_fault(account: Object, spec: Object, *, ephemeral: bool = False) -> s
 
     Args:
         account: the pod's service account.
-        spec: the pod's spec.
         ephemeral: check only the ephemeral containers.
     """
     if annotations_of(account).get(_ANNOTATION) not in _TRUE:

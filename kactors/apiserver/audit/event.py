@@ -3,7 +3,6 @@
 Source: ``staging/src/k8s.io/apiserver/pkg/apis/audit/v1/types.go`` of Kubernetes, `Event`.
 """
 
-from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, Final
 from urllib.parse import urlencode
@@ -164,15 +163,8 @@ def _user_info(user: User) -> Object:
         info["uid"] = user.uid
     info["groups"] = list(user.groups)
     if user.extra:
-        info["extra"] = _group_extra_values(user.extra)
+        info["extra"] = user.extra_values
     return info
-
-
-def _group_extra_values(pairs: Sequence[tuple[str, str]]) -> dict[str, list[str]]:
-    extra: dict[str, list[str]] = {}
-    for name, value in pairs:
-        extra.setdefault(name, []).append(value)
-    return extra
 
 
 def _response_status(response: ApiResponse) -> Object:

@@ -7,12 +7,13 @@ from typing import Final
 
 import attrs
 
+from kactors.api.objects import Object
+
 SYSTEM_PRIVILEGED: Final = "system:masters"
 AUTHENTICATED: Final = "system:authenticated"
 UNAUTHENTICATED: Final = "system:unauthenticated"
 NODES: Final = "system:nodes"
 SERVICE_ACCOUNTS: Final = "system:serviceaccounts"
-MONITORING: Final = "system:monitoring"
 
 KUBE_SCHEDULER: Final = "system:kube-scheduler"
 KUBE_CONTROLLER_MANAGER: Final = "system:kube-controller-manager"
@@ -49,6 +50,15 @@ class User:
         for name, value in self.extra:
             extra.setdefault(name, []).append(value)
         return extra
+
+    def info(self) -> Object:
+        """Return the user as a ``UserInfo`` of the API."""
+        info: Object = {"username": self.name, "groups": list(self.groups)}
+        if self.uid:
+            info["uid"] = self.uid
+        if self.extra:
+            info["extra"] = self.extra_values
+        return info
 
 
 ANONYMOUS: Final = User("system:anonymous", (UNAUTHENTICATED,))

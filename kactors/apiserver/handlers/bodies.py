@@ -114,8 +114,6 @@ def other_kind_text(api_version: str, kind: str, wanted: str) -> str:
     """Return the error message for an object of an unexpected kind.
 
     Args:
-        api_version: the object's version.
-        kind: the object's kind.
         wanted: the expected version and kind, as in ``apps/v1/Deployment``.
     """
     actual = REGISTRY.find_kind(api_version, kind)

@@ -45,7 +45,6 @@ class AnswerOptions:
     Attributes:
         resource: the requested resource; None if it does not exist.
         form: the accepted format.
-        query: the request's query.
         now_ns: the current time in nanoseconds since 1970, for the ages in tables.
         refused: the accepted format of an error.
     """

@@ -48,7 +48,6 @@ class User:
     """A user.
 
     Attributes:
-        name: the user's name.
         hashed: the hashed password, see `kactors.etcd.auth.access`; empty if the user has none.
         roles: the names of the roles, sorted.
     """
