@@ -75,7 +75,7 @@ def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
     from kactors.testing.engine.workers import JobResult
 
     def run_here(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
-        results = (each for arguments, _size in series for each in function(*arguments))
+        results = (outcome for arguments, _size in series for outcome in function(*arguments))
         for number, result in enumerate(results):
             yield JobResult(number, result)
 

@@ -245,17 +245,19 @@ def _written(arguments: list[Parameter] | None) -> str:
     if arguments is None:
         return ""
     words, before = [], None
-    for each in arguments:
-        if before is Parameter.POSITIONAL_ONLY and each.kind is not before:
+    for argument in arguments:
+        if before is Parameter.POSITIONAL_ONLY and argument.kind is not before:
             words.append("/")
-        if each.kind is Parameter.KEYWORD_ONLY and before not in (
+        if argument.kind is Parameter.KEYWORD_ONLY and before not in (
             Parameter.VAR_POSITIONAL,
             Parameter.KEYWORD_ONLY,
         ):
             words.append("*")
-        stars = {Parameter.VAR_POSITIONAL: "*", Parameter.VAR_KEYWORD: "**"}.get(each.kind, "")
-        words.append(f"{stars}{each.name}{'=' if each.default is not each.empty else ''}")
-        before = each.kind
+        stars = {Parameter.VAR_POSITIONAL: "*", Parameter.VAR_KEYWORD: "**"}.get(argument.kind, "")
+        words.append(
+            f"{stars}{argument.name}{'=' if argument.default is not argument.empty else ''}"
+        )
+        before = argument.kind
     if before is Parameter.POSITIONAL_ONLY:
         words.append("/")
     return f"({' '.join(words)})"
@@ -271,7 +273,7 @@ def _read(words: list[str]) -> list[Parameter]:
     for word in words:
         name = word.strip("*=")
         if word == "/":
-            found = [each.replace(kind=Parameter.POSITIONAL_ONLY) for each in found]
+            found = [parameter.replace(kind=Parameter.POSITIONAL_ONLY) for parameter in found]
         elif word.startswith("**"):
             found.append(Parameter(name, Parameter.VAR_KEYWORD))
         elif word.startswith("*"):
@@ -357,19 +359,25 @@ def _differences(
     before: list[Parameter], today: list[Parameter], renamed: Mapping[str, str]
 ) -> Iterator[str]:
     """Yield why calls with the arguments of before fail, or mean something else."""
-    names = {each.name: each for each in today}
-    kinds = {each.kind for each in today}
-    known = [each.replace(name=renamed.get(each.name, each.name)) for each in before]
-    for was, each in zip(before, known, strict=True):
-        by_name = each.kind not in (*_VARIABLE, Parameter.POSITIONAL_ONLY)
-        if by_name and each.name not in names and Parameter.VAR_KEYWORD not in kinds:
+    names = {parameter.name: parameter for parameter in today}
+    kinds = {parameter.kind for parameter in today}
+    known = [
+        parameter.replace(name=renamed.get(parameter.name, parameter.name)) for parameter in before
+    ]
+    for was, renamed_parameter in zip(before, known, strict=True):
+        by_name = renamed_parameter.kind not in (*_VARIABLE, Parameter.POSITIONAL_ONLY)
+        if by_name and renamed_parameter.name not in names and Parameter.VAR_KEYWORD not in kinds:
             yield f"has lost its argument {was.name}"
-    optional = {each.name for each in known if each.default is not each.empty}
-    given = {each.name for each in known} - optional
-    for each in today:
-        if each.default is each.empty and each.kind not in _VARIABLE and each.name not in given:
-            yield f"has come to require {each.name}"
-    wanted, found = ([each.name for each in side if each.kind in _BY_POSITION]
+    optional = {parameter.name for parameter in known if parameter.default is not parameter.empty}
+    given = {parameter.name for parameter in known} - optional
+    for new_parameter in today:
+        if (
+            new_parameter.default is new_parameter.empty
+            and new_parameter.kind not in _VARIABLE
+            and new_parameter.name not in given
+        ):
+            yield f"has come to require {new_parameter.name}"
+    wanted, found = ([parameter.name for parameter in side if parameter.kind in _BY_POSITION]
                      for side in (known, today))  # fmt: skip
     is_whole = Parameter.VAR_POSITIONAL not in kinds and set(wanted) <= set(found)
     if is_whole and found[: len(wanted)] != wanted:

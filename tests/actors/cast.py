@@ -211,8 +211,8 @@ def tell(world: World, *messages: object, to: str = "b/server") -> None:
     """Send from host ``a``, one after the other, and let them arrive."""
 
     async def sender(system: System) -> None:
-        for each in messages:
-            system.ref(to).send(each)
+        for sent in messages:
+            system.ref(to).send(sent)
 
     world.call("a", sender)
     world.run_for(2 * LATENCY)

@@ -152,7 +152,9 @@ def main(arguments: list[str]) -> None:
     found: dict[str, Any] = {
         "digest": digest.hexdigest(),
         "events": digest.events,
-        "checkpoints": [(each.events, each.digest) for each in digest.checkpoints],
+        "checkpoints": [
+            (checkpoint.events, checkpoint.digest) for checkpoint in digest.checkpoints
+        ],
         "kept": [[*event[:4], event.payload.hex()] for event in digest.kept],
     }
     print(json.dumps(found))  # noqa: T201 - this is a program

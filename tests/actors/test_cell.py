@@ -281,7 +281,9 @@ class TestStopping:
         assert "server" not in world.hosts["b"].system.cells
         assert lives.last.calls == ["start", "stop"]
         assert world.recorder is not None
-        assert [each.what for each in world.recorder.records if each.actor == "server"][-2:] == [
+        assert [record.what for record in world.recorder.records if record.actor == "server"][
+            -2:
+        ] == [
             "stop-cut-short",
             "stop",
         ]
@@ -602,9 +604,9 @@ def test_what_happens_to_lives_is_told_and_traced() -> None:
     assert told == ["start b/server", "died b/server"] * 2
     assert world.recorder is not None
     assert [
-        (each.what, each.fields["life"], each.fields["reason"])
-        for each in world.recorder.records
-        if each.actor == "server" and each.what in {"start", "fail", "stop"}
+        (record.what, record.fields["life"], record.fields["reason"])
+        for record in world.recorder.records
+        if record.actor == "server" and record.what in {"start", "fail", "stop"}
     ] == [
         ("start", 1, ""),
         ("fail", 1, "failed: KilledError: a test"),

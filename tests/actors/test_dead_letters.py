@@ -21,7 +21,7 @@ def test_the_trace_shows_them() -> None:
     tell(world, Note(1), to="b/nobody")
 
     assert world.recorder is not None
-    found = [each for each in world.recorder.records if each.what == "dead-letter"]
-    assert [(each.host, each.actor, dict(each.fields)) for each in found] == [
+    found = [record for record in world.recorder.records if record.what == "dead-letter"]
+    assert [(record.host, record.actor, dict(record.fields)) for record in found] == [
         ("b", "nobody", {"reason": "no such actor", "message": "test.note"})
     ]

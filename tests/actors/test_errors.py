@@ -40,11 +40,11 @@ def test_what_a_request_may_end_with_travels(error: RequestError) -> None:
 
 
 def test_every_error_of_the_layer_is_an_actor_error() -> None:
-    found = [each for each in vars(errors).values() if isinstance(each, type)]
-    mine = [each for each in found if each.__module__ == errors.__name__]
+    found = [var for var in vars(errors).values() if isinstance(var, type)]
+    mine = [error_class for error_class in found if error_class.__module__ == errors.__name__]
 
     assert len(mine) > 15
-    assert all(issubclass(each, ActorError) for each in mine)
+    assert all(issubclass(error_class, ActorError) for error_class in mine)
 
 
 def test_an_undeclared_error_does_not_travel() -> None:

@@ -43,7 +43,7 @@ def test_dropping_the_oldest_keeps_the_last(items: list[int], capacity: int) -> 
     """The last messages stay, in order; the rest is handed back, oldest first."""
     mailbox: Mailbox[int] = Mailbox(MailboxPolicy(capacity, WhenFull.DROP_OLDEST))
 
-    dropped = [each for each in map(mailbox.put, items) if each is not None]
+    dropped = [refusal for refusal in map(mailbox.put, items) if refusal is not None]
 
     assert mailbox.drain() == items[-capacity:]
     assert dropped == items[:-capacity]

@@ -123,7 +123,7 @@ class TestTurnedAway:
         inject(world, request(payload), request(payload, kind=Kind.SEND))
         world.run_for(1)
 
-        answers = [decode(each.payload) for each in replies if each.kind == Kind.FAILURE]
+        answers = [decode(reply.payload) for reply in replies if reply.kind == Kind.FAILURE]
         assert [type(answer) for answer in answers] == [UnreadableError]
         assert "could not read the request" in str(answers[0])
         assert world.hosts["b"].system.dead_letters.counts == {"unreadable": 2}

@@ -62,6 +62,6 @@ def test_answers_and_errors_reach_the_function_and_nothing_is_left() -> None:
             host.deploy(lambda caller=caller: caller, f"caller{number}")
         world.run_for(1.0)
         assert callers[0].answers == [Doubled(2), Doubled(4)]
-        assert [isinstance(each, RequestError) for each in callers[1].answers] == [True]
+        assert [isinstance(answer, RequestError) for answer in callers[1].answers] == [True]
         assert callers[2].answers == [Doubled(6)]
         assert host.system.pending == 0

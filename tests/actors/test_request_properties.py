@@ -120,10 +120,10 @@ def test_seeded_storms(deadly: bool) -> None:
         check(draw_storm(stream(seed, "requests").below, deadly=deadly)) for seed in range(100)
     ]
 
-    assert sum(len(each.answered) for each in ledgers) > 500
-    assert sum(len(each.failed) for each in ledgers) > 300
-    assert sum(len(each.given_up) for each in ledgers) > 300
-    assert sum(each.begun.total() - each.done.total() for each in ledgers) > 50
+    assert sum(len(ledger.answered) for ledger in ledgers) > 500
+    assert sum(len(ledger.failed) for ledger in ledgers) > 300
+    assert sum(len(ledger.given_up) for ledger in ledgers) > 300
+    assert sum(ledger.begun.total() - ledger.done.total() for ledger in ledgers) > 50
 
 
 @st.composite

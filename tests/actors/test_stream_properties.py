@@ -59,8 +59,8 @@ class Storm:
         Losing half of everything never breaks a stream: within thirty seconds of silence
         sixty questions would have to go without an answer.
         """
-        rules = [rule for each in self.stretches for rule in (each.there, each.back)]
-        return not any(each.event for each in self.stretches) and not any(
+        rules = [rule for stretch in self.stretches for rule in (stretch.there, stretch.back)]
+        return not any(stretch.event for stretch in self.stretches) and not any(
             rule.cut or rule.loss > 0.5 for rule in rules
         )
 

@@ -443,4 +443,4 @@ class TestForgery:
         _, error = read(world, Follow())
 
         assert isinstance(error, StreamBrokenError)
-        assert len([each for each in opened if each.kind == Kind.STREAM_OPEN]) >= 6
+        assert len([envelope for envelope in opened if envelope.kind == Kind.STREAM_OPEN]) >= 6

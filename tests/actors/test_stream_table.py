@@ -99,7 +99,7 @@ def test_a_common_heartbeat_may_hold_anything(payload: bytes) -> None:
     envelope = Envelope(Kind.STREAM_HEARTBEAT, Address("b", "x"), 1, Address("a", "y"), 1, 0, 0, -1,
                         payload)  # fmt: skip
     found = numbers_in(envelope)
-    assert all(type(each) is int and each >= 0 for pair in found for each in pair)
+    assert all(type(number) is int and number >= 0 for pair in found for number in pair)
     assert numbers_in(envelope._replace(payload=payload_of(found))) == found
 
 

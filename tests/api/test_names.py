@@ -25,7 +25,7 @@ RULES: list[tuple[Callable[[str], tuple[str, ...]], list[str], list[str]]] = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("rule", "good", "bad"), RULES, ids=[each[0].__name__ for each in RULES])
+@pytest.mark.parametrize(("rule", "good", "bad"), RULES, ids=[rule[0].__name__ for rule in RULES])
 def test_rules(rule: Callable[[str], tuple[str, ...]], good: list[str], bad: list[str]) -> None:
     """Good names have no fault, bad ones have at least one, in words."""
     assert {name: rule(name) for name in good} == dict.fromkeys(good, ())
@@ -34,7 +34,7 @@ def test_rules(rule: Callable[[str], tuple[str, ...]], good: list[str], bad: lis
 
 def test_port_numbers() -> None:
     """From 1 to 65535."""
-    assert [names.is_port_number(each) for each in (1, 65535)] == [(), ()]
+    assert [names.is_port_number(port) for port in (1, 65535)] == [(), ()]
     assert names.is_port_number(0) == names.is_port_number(65536) != ()
 
 

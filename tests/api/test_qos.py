@@ -9,7 +9,7 @@ BOTH = {"cpu": "1", "memory": "1Gi"}
 
 
 def _pod(*resources: Object) -> Object:
-    return {"spec": {"containers": [{"resources": each} for each in resources]}}
+    return {"spec": {"containers": [{"resources": amounts} for amounts in resources]}}
 
 
 @pytest.mark.parametrize(

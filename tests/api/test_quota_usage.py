@@ -223,9 +223,9 @@ def test_a_claim_is_in_the_scopes_of_all_its_attributes_classes(
     found = []
     for text in SELECTORS:
         operator, _, values = text.partition(":")
-        each = {"scopeName": "VolumeAttributesClass", "operator": operator,
+        scope = {"scopeName": "VolumeAttributesClass", "operator": operator,
                 "values": values.split(",")}  # fmt: skip
-        quota = {"spec": {"scopeSelector": {"matchExpressions": [each]}}}
+        quota = {"spec": {"scopeSelector": {"matchExpressions": [scope]}}}
         if in_scope(quota, "", "persistentvolumeclaims", claim):
             found.append(text)
     assert found == selected.split()
@@ -272,7 +272,7 @@ def test_a_claim_counts_with_its_storage(asked: str, allocated: str, counted: st
     plain = {"persistentvolumeclaims": "1", "requests.storage": counted}
     assert used("", "persistentvolumeclaims", claim) == plain
     claim["spec"]["storageClassName"] = "gold"
-    gold = {f"gold.storageclass.storage.k8s.io/{name}": each for name, each in plain.items()}
+    gold = {f"gold.storageclass.storage.k8s.io/{name}": amount for name, amount in plain.items()}
     assert used("", "persistentvolumeclaims", claim) == plain | gold
 
 

@@ -96,7 +96,9 @@ def _line(resource: Resource) -> str:
 def test_every_kind_of_the_release_is_served_with_its_verbs() -> None:
     """The table is upstream's discovery; all namespaces cannot be deleted at once, for instance."""
     expected = SERVED.replace("ADM", ADMISSION).strip().splitlines()
-    own = (each for each in REGISTRY.served() if each.group != METRICS)  # of another server
+    own = (
+        resource for resource in REGISTRY.served() if resource.group != METRICS
+    )  # of another server
     assert sorted(map(_line, own)) == sorted(expected)
 
 
@@ -104,7 +106,9 @@ def test_iteration_yields_what_is_stored_once() -> None:
     """Reviews are answered and forgotten; the older autoscaler is the newer one in other words."""
     stored = {resource.storage_prefix for resource in REGISTRY}
     assert len(stored) == len(REGISTRY)
-    others = {f"{each.api_version} {each.kind}" for each in {*REGISTRY.served()} - {*REGISTRY}}
+    others = {
+        f"{resource.api_version} {resource.kind}" for resource in {*REGISTRY.served()} - {*REGISTRY}
+    }
     assert others >= {"autoscaling/v1 HorizontalPodAutoscaler", "events.k8s.io/v1 Event"}
 
 

@@ -59,14 +59,14 @@ def requested(addresses: str, policy: str, families: str) -> Object:
     if addresses in "hn":
         spec["clusterIP"] = "None"
     elif addresses != ".":
-        spec["clusterIPs"] = [ADDRESSES[each] for each in addresses]
+        spec["clusterIPs"] = [ADDRESSES[address] for address in addresses]
         spec["clusterIP"] = spec["clusterIPs"][0]
     if addresses == "n":
         del spec["selector"]
     if policy != ".":
         spec["ipFamilyPolicy"] = POLICIES[policy]
     if families:
-        spec["ipFamilies"] = [FAMILIES[each] for each in families]
+        spec["ipFamilies"] = [FAMILIES[family] for family in families]
     return {
         "apiVersion": "v1",
         "kind": "Service",
@@ -85,10 +85,10 @@ def outcome(service: Object, old: Object | None, cluster: str) -> str:
     else:
         strategy.prepare_for_update(service, old)
         faults = strategy.validate_object_update(service, old)
-    if faults or complete_families(service, old, [FAMILIES[each] for each in cluster]):
+    if faults or complete_families(service, old, [FAMILIES[letter] for letter in cluster]):
         return "-"
     spec = service["spec"]
-    return spec["ipFamilyPolicy"][0] + "".join(each[-1] for each in spec["ipFamilies"])
+    return spec["ipFamilyPolicy"][0] + "".join(family[-1] for family in spec["ipFamilies"])
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: " ".join(row[:3]))

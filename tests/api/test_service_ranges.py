@@ -43,7 +43,7 @@ def test_the_ends_of_a_network_are_no_addresses_to_give() -> None:
     assert addresses.first == "10.0.0.1"
     assert "10.0.0.1" in addresses
     assert "10.0.0.254" in addresses
-    assert not [each for each in ("10.0.0.0", "10.0.0.255", "10.0.1.1") if each in addresses]
+    assert not [ip for ip in ("10.0.0.0", "10.0.0.255", "10.0.1.1") if ip in addresses]
     assert "fd00::ffff" in AddressRange("fd00::/112")
     assert "fd00::" not in AddressRange("fd00::/112")
 
@@ -84,7 +84,7 @@ def test_what_is_outside_is_not_offered(cidr: str, outside: tuple[str, ...]) -> 
     addresses = AddressRange(cidr)
     offered = set(addresses.candidates(lambda _: 0))
     assert len(offered) == addresses.size
-    assert not [each for each in outside if each in addresses or each in offered]
+    assert not [ip for ip in outside if ip in addresses or ip in offered]
 
 
 @given(st.integers(0, 2**16))

@@ -25,7 +25,7 @@ def test_quantities_keep_their_size() -> None:
 
 
 def test_percentages_and_indexes_are_judged() -> None:
-    assert [each.detail for each in at_most_hundred_percent(f"{NINES}%", "x")] == [
+    assert [error.detail for error in at_most_hundred_percent(f"{NINES}%", "x")] == [
         "must not be greater than 100%"
     ]
     assert is_zero(f"{ZEROS}%")

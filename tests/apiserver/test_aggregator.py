@@ -266,7 +266,7 @@ def test_requests_are_passed_on_with_their_user() -> None:
     async def story(http: Http, _api: Any) -> None:
         assert await http.ask("GET", f"{leaves}/a") == (200, leaf("a"))
         _, found = await http.ask("GET", f"{leaves}?labelSelector=a%3Db")
-        assert [each["metadata"]["name"] for each in found["items"]] == ["a", "b"]
+        assert [obj["metadata"]["name"] for obj in found["items"]] == ["a", "b"]
         assert "labelSelector=a%3Db" in Tea.seen[-1].target
         assert await http.ask("POST", leaves, leaf("c")) == (200, leaf("c"))
         assert Tea.seen[-1].header(b"x-remote-user") == "kubernetes-admin"

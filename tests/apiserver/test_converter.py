@@ -271,14 +271,14 @@ def test_fields_are_owned_by_the_names_of_each_managers_version() -> None:
 
         assert str(refused) == 'Apply failed with 1 conflict: conflict with "one": .spec.size'
         owned = [
-            (each["manager"], each["apiVersion"], each["fieldsV1"]["f:spec"])
-            for each in shared["metadata"]["managedFields"]
+            (field["manager"], field["apiVersion"], field["fieldsV1"]["f:spec"])
+            for field in shared["metadata"]["managedFields"]
         ]
         assert sorted(owned) == [
             ("one", "example.com/v1", {"f:size": {}}),
             ("two", "example.com/v1beta1", {"f:width": {}}),
         ]
-        assert [each["manager"] for each in taken["metadata"]["managedFields"]] == ["two"]
+        assert [field["manager"] for field in taken["metadata"]["managedFields"]] == ["two"]
         assert (taken["spec"], left.get("spec")) == ({"width": 4}, {})
 
     with Cluster() as cluster:

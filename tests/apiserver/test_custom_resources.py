@@ -356,11 +356,11 @@ def test_unknown_fields_are_those_of_the_version_of_the_object(
         made = box(size=1, none=2) | {"apiVersion": f"example.com/{version}"}
         if version == "v1":
             answer = await Boxes(api).ask("create", body=made)
-            assert answer.warnings == tuple(f'unknown field "{each}"' for each in unknown)
+            assert answer.warnings == tuple(f'unknown field "{path}"' for path in unknown)
             return
         problem = await refusal(Boxes(api).ask("create", body=made))
         assert "does not match the expected API version (example.com/v1)" in str(problem)
-        assert problem.warnings == tuple(f'unknown field "{each}"' for each in unknown)
+        assert problem.warnings == tuple(f'unknown field "{path}"' for path in unknown)
 
     run(story)
 

@@ -220,7 +220,7 @@ def test_a_replica_that_has_missed_too_much_begins_anew(monkeypatch: pytest.Monk
             found = await behind.list("configmaps", "default")
 
             assert ended == []
-            assert [each["metadata"]["name"] for each in found] == ["a", "b"]
+            assert [obj["metadata"]["name"] for obj in found] == ["a", "b"]
             assert server.reflector.lists == 2
             (line,) = [line for host, line in cluster.log if host == "a2"]
             assert line.startswith("the watch cache begins anew: etcdserver: mvcc: required")
@@ -279,7 +279,7 @@ def test_a_replica_that_has_lost_etcd_keeps_nobody_in_the_dark() -> None:
             await sleep(115 - (current_time() - began))
 
             found = await api.list("configmaps", "default", resourceVersion=0)
-            assert [each["metadata"]["name"] for each in found] == ["a", "b"]
+            assert [obj["metadata"]["name"] for obj in found] == ["a", "b"]
             assert server.reflector.lists == 1
             said = [line for host, line in cluster.log if host == "a1" and " watch" in line]
             assert said == [

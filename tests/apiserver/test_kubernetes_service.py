@@ -15,8 +15,8 @@ async def behind(api: Api) -> tuple[list[str], list[str]]:
     (subset,) = endpoints["subsets"]
     assert subset["ports"] == piece["ports"] == [{"name": "https", "port": 6443, "protocol": "TCP"}]
     return (
-        [each["ip"] for each in subset["addresses"]],
-        [address for each in piece["endpoints"] for address in each["addresses"]],
+        [address["ip"] for address in subset["addresses"]],
+        [address for endpoint in piece["endpoints"] for address in endpoint["addresses"]],
     )
 
 

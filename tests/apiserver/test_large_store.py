@@ -22,7 +22,7 @@ def test_a_replica_starts_over_large_objects_and_lists_them_all() -> None:
             more = dict(query)
             while True:
                 answer = await api.ask("list", "configmaps", "default", query=more)
-                found[-1] += [each["metadata"]["name"] for each in items(answer)]
+                found[-1] += [obj["metadata"]["name"] for obj in items(answer)]
                 if not answer.continue_token:
                     break
                 more = {"continue": answer.continue_token}

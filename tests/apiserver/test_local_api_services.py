@@ -29,7 +29,7 @@ def test_local_groups_have_api_services() -> None:
         await sleep(2)
         found = await api.list("apiservices")
         mark = "kube-aggregator.kubernetes.io/automanaged"
-        return [name_of(each) for each in found if labels_of(each).get(mark) == "true"]
+        return [name_of(obj) for obj in found if labels_of(obj).get(mark) == "true"]
 
     async def story(api: Api) -> None:
         assert await custom(api) == []

@@ -252,17 +252,17 @@ def check(final: dict[str, Object], tally: Tally, watchers: Sequence[Watching]) 
     acknowledged = Counter(tag for _, _, tag in tally.done)
     possible = acknowledged + Counter(tag for _, _, tag in tally.unknown)
     for watcher in complete:
-        seen = Counter(each.data["by"] for name in OBJECTS for each in watcher.versions[name])
+        seen = Counter(version.data["by"] for name in OBJECTS for version in watcher.versions[name])
         assert acknowledged <= seen <= possible, "a write was seen twice, or never"
 
 
 def _lists(watcher: Watching) -> Iterator[bool]:
-    return (each.listed for versions in watcher.versions.values() for each in versions)
+    return (version.listed for versions in watcher.versions.values() for version in versions)
 
 
 def _check_versions(name: str, last: Object, versions: Sequence[Version]) -> None:
     """Each version was seen once, in order, the last one too; none was skipped but by a list."""
-    revisions = [each.revision for each in versions]
+    revisions = [version.revision for version in versions]
     assert revisions == sorted(set(revisions)), f"versions of {name} came twice, or out of order"
     assert revisions[-1] == int(last["metadata"]["resourceVersion"]), f"{name}: the last is missing"
     for before, after in itertools.pairwise(versions):

@@ -44,7 +44,7 @@ def test_preemption_preempts() -> None:
 def test_one_seed_gives_one_placement() -> None:
     """The machine's speed has no part in it."""
     first, second, other = (
-        {each["metadata"]["name"]: each["spec"]["nodeName"] for each in run(made, seed).pods}
+        {pod["metadata"]["name"]: pod["spec"]["nodeName"] for pod in run(made, seed).pods}
         for made in [workload_of("basic", 30, 60)]
         for seed in (1, 1, 2)
     )
@@ -75,7 +75,7 @@ def test_barriers_wait_for_pods_that_nobody_waited_for() -> None:
 
     record = run(Workload(case="C", name="w", operations=operations))
 
-    bound = {each["metadata"]["namespace"] for each in record.pods if "nodeName" in each["spec"]}
+    bound = {pod["metadata"]["namespace"] for pod in record.pods if "nodeName" in pod["spec"]}
     assert bound == {"ns-1", "c"}
 
 

@@ -53,9 +53,9 @@ def test_recreating_deletes_what_it_has_created() -> None:
 
     created, deleted = names(ticks, 2), names(ticks, 4)
 
-    assert [each[1:] for each in created] == [each[1:] for each in deleted]
-    assert all(each.startswith("-") for each in deleted)
-    assert all(each.startswith("+") for each in names(ticks, 6))
+    assert [change[1:] for change in created] == [change[1:] for change in deleted]
+    assert all(change.startswith("-") for change in deleted)
+    assert all(name.startswith("+") for name in names(ticks, 6))
 
 
 def test_only_what_has_a_namespace_gets_one() -> None:

@@ -29,10 +29,10 @@ def test_the_verdict(before: tuple[float, ...], now: tuple[float, ...], says: st
 def test_the_chance_is_that_of_all_orders() -> None:
     before, now = [1.0, 2.0, 2.0, 5.0], [2.0, 6.0, 7.0]
     pooled = [*before, *now]
-    ranks = [sum(o < each for o in pooled) + (pooled.count(each) + 1) / 2 for each in pooled]
+    ranks = [sum(o < rate for o in pooled) + (pooled.count(rate) + 1) / 2 for rate in pooled]
     sums = [sum(ranks[i] for i in chosen) for chosen in combinations(range(7), 3)]
     distance = abs(sum(ranks[4:]) - 12)
 
-    expected = sum(abs(each - 12) >= distance for each in sums) / len(sums)
+    expected = sum(abs(total - 12) >= distance for total in sums) / len(sums)
 
     assert chance_of(before, now) == pytest.approx(expected)

@@ -132,9 +132,9 @@ def test_the_filter_wants_labels_and_forbids_others() -> None:
 def test_the_own_configuration_can_be_read() -> None:
     found = read_config(OWN_CONFIG)
 
-    assert {each.case for each in found} == {
+    assert {workload.case for workload in found} == {
         "SchedulingBasic", "SchedulingNodeAffinity", "TopologySpreading", "PreemptionBasic"
     }  # fmt: skip
-    assert {each.case for each in found if "performance" in each.labels} == {
-        each.case for each in found if "integration-test" in each.labels
+    assert {workload.case for workload in found if "performance" in workload.labels} == {
+        workload.case for workload in found if "integration-test" in workload.labels
     }

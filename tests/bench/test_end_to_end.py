@@ -69,9 +69,9 @@ def test_every_operation_is_carried_out() -> None:
 
     record = run(Workload(case="C", name="w", operations=operations))
 
-    bound = [each["metadata"]["namespace"] for each in record.pods if each["spec"].get("nodeName")]
+    bound = [pod["metadata"]["namespace"] for pod in record.pods if pod["spec"].get("nodeName")]
     assert sorted(set(bound) - {"x"}) == ["c", "ns-1"]
-    names = [each["metadata"]["name"] for each in record.pods]
+    names = [pod["metadata"]["name"] for pod in record.pods]
     assert sum("churned" in name for name in names) <= 1
     assert violations(record) == []
 

@@ -36,8 +36,8 @@ def test_without_durations_everything_is_zero() -> None:
 def test_a_quantile_is_in_the_bucket_of_the_real_one(durations: list[float], part: float) -> None:
     """Buckets double, so it is wrong by a factor of two at most."""
     histogram = Histogram()
-    for each in durations:
-        histogram.observe(each)
+    for duration in durations:
+        histogram.observe(duration)
 
     rank = part * len(durations)
     real = sorted(durations)[max(-int(-rank // 1), 1) - 1]

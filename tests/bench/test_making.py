@@ -21,17 +21,17 @@ def test_labels_go_round_or_are_unique() -> None:
     turns = CreateNodes(index=0, count=3, label=NodeLabel("zone", ("a", "b")))
     unique = CreateNodes(index=0, count=2, label=NodeLabel("rack"))
 
-    assert [each["metadata"]["labels"]["zone"] for each in making.nodes(turns)] == ["a", "b", "a"]
-    assert [each["metadata"]["labels"]["rack"] for each in making.nodes(unique)] == ["0", "1"]
+    assert [node["metadata"]["labels"]["zone"] for node in making.nodes(turns)] == ["a", "b", "a"]
+    assert [node["metadata"]["labels"]["rack"] for node in making.nodes(unique)] == ["0", "1"]
 
 
 def test_pods_of_different_steps_have_different_names() -> None:
     first = list(making.pods(CreatePods(index=1, count=2, namespace="x")))
     second = list(making.pods(CreatePods(index=2, count=2, namespace="x")))
 
-    names = [each["metadata"]["name"] for each in first + second]
+    names = [obj["metadata"]["name"] for obj in first + second]
     assert len(set(names)) == 4
-    assert {each["metadata"]["namespace"] for each in first} == {"x"}
+    assert {obj["metadata"]["namespace"] for obj in first} == {"x"}
 
 
 def test_a_name_in_the_template_is_kept() -> None:
@@ -48,4 +48,4 @@ def test_namespaces_are_numbered() -> None:
     """prefix-0, prefix-1."""
     found = making.namespaces(CreateNamespaces(index=0, prefix="ns", count=2))
 
-    assert [each["metadata"]["name"] for each in found] == ["ns-0", "ns-1"]
+    assert [obj["metadata"]["name"] for obj in found] == ["ns-0", "ns-1"]

@@ -12,8 +12,8 @@ SECOND = 1_000_000_000
 def counted(times: Iterable[float]) -> Throughput:
     """Return the throughput of pods that are scheduled at these seconds."""
     throughput = Throughput(0)
-    for each in times:
-        throughput.scheduled(int(each * SECOND))
+    for time in times:
+        throughput.scheduled(int(time * SECOND))
     return throughput
 
 

@@ -42,13 +42,13 @@ def as_edn(events: Events) -> str:
 def as_json(events: Events) -> str:
     """Write events as lines of JSON."""
     names = ("process", "type", "f", "value")
-    return "\n".join(json.dumps(dict(zip(names, each, strict=True))) for each in events)
+    return "\n".join(json.dumps(dict(zip(names, event, strict=True))) for event in events)
 
 
 def as_log(events: Events) -> str:
     """Write events as ``jepsen.log`` has them, between other lines."""
     head = "2026-12-01 10:00:00,123\tINFO\t[jepsen worker 0] jepsen.util: "
-    lines = [f"{head}{each[0]}\t:{each[1]}\t:{each[2]}\t{edn(each[3])}" for each in events]
+    lines = [f"{head}{event[0]}\t:{event[1]}\t:{event[2]}\t{edn(event[3])}" for event in events]
     return "\n".join(["2026-12-01 10:00:00,100\tINFO\t[main] jepsen.core: Running test", *lines])
 
 
@@ -131,7 +131,7 @@ def test_a_lease_ends_with_its_time(second: float, answer: str | None, expected:
         {"process": 1, "type": "invoke", "f": "holder", "value": None},
         {"process": 1, "type": "ok", "f": "holder", "value": answer},
     ]
-    lines = [json.dumps({**each, "time": at}) for each, at in zip(events, times, strict=True)]
+    lines = [json.dumps({**event, "time": at}) for event, at in zip(events, times, strict=True)]
     history = read("\n".join(lines))
 
     assert history.model == "lease"

@@ -22,8 +22,8 @@ def judged(*transactions: list[list[Any]], at_once: bool = True, failed: int = -
         ends.append({"process": process, "type": kind, "f": "txn", "value": steps})
     events = [*begins, *ends]
     if not at_once:
-        events = [each for pair in zip(begins, ends, strict=True) for each in pair]
-    lines = [json.dumps(each).encode() for each in events]
+        events = [event for pair in zip(begins, ends, strict=True) for event in pair]
+    lines = [json.dumps(event).encode() for event in events]
     return check_isolation(read_any_history(lines).transactions)
 
 
@@ -55,7 +55,9 @@ def test_each_anomaly_breaks_its_level(
     found = judged(*transactions)
 
     assert found.strongest == strongest
-    assert [each.name.startswith(anomaly) for each in found.anomalies[:1]] == [True] * bool(anomaly)
+    assert [first.name.startswith(anomaly) for first in found.anomalies[:1]] == [True] * bool(
+        anomaly
+    )
 
 
 def test_an_aborted_write_must_not_be_read() -> None:

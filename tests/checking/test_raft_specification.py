@@ -54,8 +54,8 @@ VOTED = step("2", "Ready", FOLLOWER, 2, "1")
 def follow(steps: list[Step]) -> Specification:
     """Take some steps."""
     specification = Specification()
-    for each in steps:
-        specification.step(each)
+    for step in steps:
+        specification.step(step)
     return specification
 
 
@@ -89,7 +89,7 @@ def test_a_deviation_is_named_with_its_step(steps: list[Step], why: str) -> None
 
 def five(steps: list[Step]) -> list[Step]:
     """Return the steps in a cluster of five members."""
-    return [{**each, "conf": [["1", "2", "3", "4", "5"], []]} for each in steps]
+    return [{**step, "conf": [["1", "2", "3", "4", "5"], []]} for step in steps]
 
 
 def asks(candidate: str, *others: str) -> list[Step]:
@@ -99,8 +99,8 @@ def asks(candidate: str, *others: str) -> list[Step]:
         step(candidate, "BecomeCandidate", CANDIDATE, 2, candidate),
         *(
             step(candidate, "SendRequestVoteRequest", CANDIDATE, 2, candidate)
-            | {"msg": {**asked, "to": each}}
-            for each in others
+            | {"msg": {**asked, "to": other}}
+            for other in others
         ),
         step(
             candidate,

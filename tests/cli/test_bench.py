@@ -39,7 +39,7 @@ def test_the_json_is_perfdashs(meter: str) -> None:
     assert result.exit_code == 0, result.output
     found = json.loads(result.stdout)
     assert found["version"] == "v1"
-    items = {each["labels"]["Metric"]: each for each in found["dataItems"]}
+    items = {obj["labels"]["Metric"]: obj for obj in found["dataItems"]}
     throughput = items["SchedulingThroughput"]
     assert set(throughput["data"]) == {"Average", "Perc50", "Perc90", "Perc95", "Perc99"}
     assert throughput["unit"] == "pods/s"
@@ -64,9 +64,9 @@ def test_workloads_of_a_file_are_chosen(tmp_path: Path) -> None:
     def names(*arguments: str) -> list[str]:
         items = json.loads(run("--config", config, "--json", "-", *arguments).stdout)["dataItems"]
         return [
-            each["labels"]["Name"]
-            for each in items
-            if each["labels"]["Metric"] == "SchedulingThroughput"
+            obj["labels"]["Name"]
+            for obj in items
+            if obj["labels"]["Metric"] == "SchedulingThroughput"
         ]
 
     assert names() == ["A/large/namespace-1"]
@@ -110,7 +110,7 @@ def test_what_cannot_be_asked_for_ends_with_2(tmp_path: Path, arguments: tuple[s
     """The message says what to do."""
     config = str(written(tmp_path, CONFIG))
 
-    result = run(*(config if each == "CONFIG" else each for each in arguments))
+    result = run(*(config if argument == "CONFIG" else argument for argument in arguments))
 
     assert result.exit_code == 2
     assert "Error: " in result.stderr

@@ -13,7 +13,7 @@ from kactors.scenario.campaigns.planted_bugs import catching
 def call(*arguments: object) -> Result:
     """Call the command."""
     return CliRunner().invoke(
-        main, ["corpus", *(str(each) for each in arguments)], catch_exceptions=False
+        main, ["corpus", *(str(argument) for argument in arguments)], catch_exceptions=False
     )
 
 

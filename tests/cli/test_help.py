@@ -68,7 +68,11 @@ def test_help_texts_are_phrases_of_their_own(name: str) -> None:
     command = main.get_command(click.Context(main), name)
     assert command is not None
 
-    found = [f"{path} {each}" for path, one in commands(command, name) for each in objections(one)]
+    found = [
+        f"{path} {objection}"
+        for path, one in commands(command, name)
+        for objection in objections(one)
+    ]
 
     assert found == []
 
@@ -87,7 +91,7 @@ def test_riddles_are_objected_to() -> None:
     assert len(found) == 5
     assert found[0] == "--seed: is no phrase of its own: 'Of all that is chance.'"
     assert found[1].startswith("--seed: its default is not shown")
-    assert not any("--fine" in each for each in found)
+    assert not any("--fine" in text for text in found)
 
 
 def test_every_command_has_one_group() -> None:

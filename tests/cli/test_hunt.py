@@ -36,7 +36,9 @@ class Kill(Predicate):
 
 def call(*arguments: object) -> Result:
     """Call the command."""
-    return CliRunner().invoke(main, [str(each) for each in arguments], catch_exceptions=False)
+    return CliRunner().invoke(
+        main, [str(argument) for argument in arguments], catch_exceptions=False
+    )
 
 
 def test_a_hunt_finds_failures_once_each(tmp_path: Path) -> None:

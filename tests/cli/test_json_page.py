@@ -31,7 +31,7 @@ _NAMES = re.compile(r"`([a-z_A-Z]+)`")
 def documented(command: str) -> set[str]:
     """Return the fields in the table below a command's heading."""
     sections = re.split(r"^## ", PAGE.read_text(encoding="utf-8"), flags=re.MULTILINE)
-    (section,) = [each for each in sections if command in each.partition("\n")[0]]
+    (section,) = [section for section in sections if command in section.partition("\n")[0]]
     rows = re.findall(r"^\| (`.*?) \|", section, re.MULTILINE)
     return {name for row in rows for name in _NAMES.findall(row)}
 

@@ -132,7 +132,7 @@ def test_an_interrupt_shows_what_is_known(tmp_path: Path) -> None:
     assert "Interrupted: the result below" in done.stderr
     assert "Traceback" not in done.stderr
     assert "1 of 2 mutants found" in done.stdout
-    assert [each["name"] for each in json.loads(file.read_text())["mutants"]] == ["toy-second"]
+    assert [mutant["name"] for mutant in json.loads(file.read_text())["mutants"]] == ["toy-second"]
 
 
 def test_a_harness_that_fails_costs_nothing_that_was_found(tmp_path: Path) -> None:
@@ -143,7 +143,7 @@ def test_a_harness_that_fails_costs_nothing_that_was_found(tmp_path: Path) -> No
     result = CliRunner().invoke(main, ["mutants", *TOYS, *arguments, "--json", str(file)])
 
     assert isinstance(result.exception, ZeroDivisionError)
-    assert [each["name"] for each in json.loads(file.read_text())["mutants"]] == ["toy-second"]
+    assert [mutant["name"] for mutant in json.loads(file.read_text())["mutants"]] == ["toy-second"]
 
 
 def test_an_unknown_mutant_is_refused() -> None:

@@ -55,7 +55,7 @@ def test_a_file_holds_a_whole_result_or_the_earlier_one(
 
     assert result.read_text() == json_text
     assert report.read_text() == page
-    assert sorted(each.name for each in tmp_path.iterdir()) == ["report.html", "result.json"]
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["report.html", "result.json"]
 
 
 def test_standard_output_is_for_the_result_alone(tmp_path: Path) -> None:

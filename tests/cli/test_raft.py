@@ -228,9 +228,11 @@ def test_a_scope_restricts_schedules() -> None:
 
     limited = [nth_schedule(0, number, scope=scope) for number in range(60)]
 
-    assert {each.knobs.members for each in limited} == {3, 4, 5}
-    assert {each.calm for each in limited} == {Calm.NONE}
-    assert [each.faults for each in limited] == [nth_schedule(0, n).faults for n in range(60)]
+    assert {schedule.knobs.members for schedule in limited} == {3, 4, 5}
+    assert {schedule.calm for schedule in limited} == {Calm.NONE}
+    assert [schedule.faults for schedule in limited] == [
+        nth_schedule(0, n).faults for n in range(60)
+    ]
 
 
 @pytest.mark.parametrize("members", ["0", "3:8", "5:3", "three", "3:", ":3"])
@@ -369,7 +371,7 @@ def test_a_trace_has_the_names_and_fields_of_the_specification(tmp_path: Path) -
     for event in events:
         assert set(event) - {"msg", "prop"} == FIELDS
         assert set(event["state"]) == {"term", "vote", "commit"}
-        assert [type(each) for each in event["conf"]] == [list, list]
+        assert [type(part) for part in event["conf"]] == [list, list]
         kind = event["name"].removeprefix("Send").removeprefix("Receive")
         assert ("msg" in event) == (kind in TYPES)
         if "msg" in event:

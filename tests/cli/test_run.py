@@ -20,7 +20,9 @@ FAILING = LINES.replace('Eventually("up again", Ready("web"), after=5)',
 
 def call(*arguments: object) -> Result:
     """Call the command."""
-    return CliRunner().invoke(main, [str(each) for each in arguments], catch_exceptions=False)
+    return CliRunner().invoke(
+        main, [str(argument) for argument in arguments], catch_exceptions=False
+    )
 
 
 @pytest.fixture

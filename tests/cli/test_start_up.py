@@ -41,8 +41,8 @@ def test_options_offer_what_there_is() -> None:
     assert tuple(CASES) == bench.CASES
     assert tuple(METERS) == bench.METERS
     assert perturb.PATTERNS == PATTERNS
-    assert sorted(etcdctl_keys.SORTED_BY) == sorted(each.name.lower() for each in SortTarget)
-    assert sorted(etcdctl_keys.TARGETS) == sorted(each.name.lower() for each in CompareTarget)
+    assert sorted(etcdctl_keys.SORTED_BY) == sorted(target.name.lower() for target in SortTarget)
+    assert sorted(etcdctl_keys.TARGETS) == sorted(target.name.lower() for target in CompareTarget)
 
 
 @pytest.mark.parametrize("command", sorted(COMMANDS))

@@ -42,7 +42,7 @@ def test_lines_for_programs(capsys: pytest.CaptureFixture[str]) -> None:
 
     found = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
 
-    assert [each["event"] for each in found] == [name for _, name, _ in STORY]
+    assert [record["event"] for record in found] == [name for _, name, _ in STORY]
     assert found[2] == {
         "event": "seen", "etcd_leader": "m1", "apiservers": ["m1"], "nodes": ["n1", "n2"],
     }  # fmt: skip

@@ -289,8 +289,10 @@ class FakeApiServer(Actor):
                     await out.send(WatchBatch((WatchEvent("ERROR", gone, 0),)))
                     return
                 horizon = self.store.revision - self.lag
-                changes = [each for each in self.store.history if at < each.revision <= horizon]
-                events = [event for each in changes if (event := selector.event(each))]
+                changes = [
+                    change for change in self.store.history if at < change.revision <= horizon
+                ]
+                events = [event for change in changes if (event := selector.event(change))]
                 at = max(at, horizon)
                 if events:
                     await out.send(WatchBatch(tuple(events)))

@@ -43,7 +43,7 @@ class Ledger:
 
     def between(self, after: int, until: int) -> list[tuple[int, str, str]]:
         """Return the changes after one revision, up to another."""
-        return [each for each in self.changes if after < each[0] <= until]
+        return [change for change in self.changes if after < change[0] <= until]
 
     def at(self, revision: int) -> dict[str, int]:
         """Return which objects there were, each with the revision of its last change."""

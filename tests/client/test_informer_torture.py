@@ -108,8 +108,8 @@ class Torture:
             case 3:
                 cluster.world.network.rules.set(replica, replica, CLIENT, CUT)
             case 4:
-                for each in cluster.replicas:
-                    cluster.world.network.rules.clear(each)
+                for host in cluster.replicas:
+                    cluster.world.network.rules.clear(host)
 
     async def compact(self, api: Api) -> None:
         """Let etcd forget, again and again, whatever it can."""
@@ -175,7 +175,7 @@ def objected(plant: Plant, text: str) -> bool:
     """Tell whether one of some seeds objects to a bug, and so that the text is found in it."""
     for seed in range(8):
         objections = Torture(seed, plant).objections
-        if any(text in each for each in objections):
+        if any(text in objection for objection in objections):
             return True
     return False
 

@@ -178,9 +178,9 @@ def test_terms_are_reported_as_events_about_the_lease() -> None:
         cluster.world.call("c", main)
         events = list(cluster.objects("events").values())
 
-    assert [each["message"] for each in events] == ["me became leader", "me stopped leading"]
-    assert {each["reason"] for each in events} == {"LeaderElection"}
-    assert {each["involvedObject"]["kind"] for each in events} == {"Lease"}
+    assert [event["message"] for event in events] == ["me became leader", "me stopped leading"]
+    assert {event["reason"] for event in events} == {"LeaderElection"}
+    assert {event["involvedObject"]["kind"] for event in events} == {"Lease"}
 
 
 def test_a_leader_that_is_cut_off_stops_before_another_begins() -> None:

@@ -147,7 +147,7 @@ def seconds_until_seen(seed: int, *, busy: bool) -> float:
             nursery.cancel_scope.cancel()
         await sleep(0.5)
         assert client.session.balancer.current.host != dead
-        assert all(each.lists == 1 for each in (informer, *others))
+        assert all(cache.lists == 1 for cache in (informer, *others))
         watches = sum(server.watches for host, server in cluster.servers.items() if host != dead)
         assert watches == 4, "all watches have moved with the first"
 

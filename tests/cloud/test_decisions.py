@@ -33,7 +33,7 @@ def test_an_initialised_node_knows_where_it_is() -> None:
     assert found["metadata"]["labels"]["topology.kubernetes.io/zone"] == "z1"
     assert is_uninitialised(before)
     assert initialised(node(providerID="x"), INSTANCE)["spec"] == {"providerID": "x"}
-    kinds = [each["type"] for each in addresses_of(INSTANCE)]
+    kinds = [address["type"] for address in addresses_of(INSTANCE)]
     assert kinds == ["InternalIP", "ExternalIP", "Hostname"]
 
 
@@ -54,11 +54,11 @@ def test_ranges_never_overlap(taken: list[int], prefix: int) -> None:
     mine: list[str] = []
     while (found := free_range("10.244.0.0/18", prefix, [*ranges, *mine])) is not None:
         mine.append(found)
-    networks = [IPv4Network(each) for each in mine]
-    for number, each in enumerate(networks):
-        assert each.subnet_of(IPv4Network("10.244.0.0/18"))
-        assert not any(each.overlaps(other) for other in networks[:number])
-        assert not any(each.overlaps(IPv4Network(other)) for other in ranges)
+    networks = [IPv4Network(cidr) for cidr in mine]
+    for number, network in enumerate(networks):
+        assert network.subnet_of(IPv4Network("10.244.0.0/18"))
+        assert not any(network.overlaps(other) for other in networks[:number])
+        assert not any(network.overlaps(IPv4Network(other)) for other in ranges)
 
 
 names = st.sampled_from(["n1", "n2", "n3"])

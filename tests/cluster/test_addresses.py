@@ -48,7 +48,7 @@ def test_masters_are_apart_from_nodes() -> None:
     masters = {master_ip(number) for number in range(1, ETCD_MEMBERS_MAX + 1)}
 
     assert len(masters) == ETCD_MEMBERS_MAX
-    assert all(ip_address(each) in ip_network("172.31.0.0/16") for each in masters)
+    assert all(ip_address(master) in ip_network("172.31.0.0/16") for master in masters)
     assert ip_address(node_ip(NODES_MAX)) in ip_network("172.16.0.0/16")
 
 
@@ -67,7 +67,7 @@ def test_ipv6_addresses_are_apart_as_well(one: int, other: int) -> None:
 
 def test_dns_has_the_tenth_address_of_services() -> None:
     """Of the main family, and of a range that was chosen; if there is a tenth."""
-    assert [dns_ip(each) for each in (Topology(), SIX)] == [DNS_IP, "fd00:10:96::a"]
+    assert [dns_ip(topology) for topology in (Topology(), SIX)] == [DNS_IP, "fd00:10:96::a"]
     assert dns_ip(Topology(knobs={"apiserver.service_cidr": "10.50.0.0/24"})) == "10.50.0.10"
     with pytest.raises(InvalidTopology, match="has no tenth address for DNS"):
         dns_ip(Topology(knobs={"apiserver.service_cidr": "10.50.0.0/29"}))

@@ -65,7 +65,7 @@ def test_a_vanished_instance_is_forgotten_and_its_pods_run_elsewhere(
     assert {pod["spec"]["nodeName"] for pod in ready_pods(cluster)} == {"n2", "n3", "n4"}
     routes = cluster.cloud.routes
     run_until(cluster, lambda: sorted(routes) == ["pods-n2", "pods-n3", "pods-n4"], 20)
-    assert not [each for each in cluster.world.given_up if each[0] != "n1"]
+    assert not [pair for pair in cluster.world.given_up if pair[0] != "n1"]
 
 
 def test_an_instance_that_is_off_keeps_its_node(small: SimulatedCluster) -> None:
@@ -82,7 +82,7 @@ def taints(cluster: SimulatedCluster, name: str) -> set[str]:
     """Return the last words of the keys of a Node's taints."""
     node = cluster.observer.object("nodes", name)
     assert node is not None, f"there is no node {name}"
-    return {each["key"].rpartition("/")[2] for each in field(node, "spec", "taints", default=())}
+    return {taint["key"].rpartition("/")[2] for taint in field(node, "spec", "taints", default=())}
 
 
 def test_a_load_balancer_lets_in_who_is_outside(small: SimulatedCluster) -> None:

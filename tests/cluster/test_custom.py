@@ -133,8 +133,8 @@ def test_several_replicas_elect_a_leader(cluster: SimulatedCluster) -> None:
     cluster.world.run_for(5)
 
     assert hosts == ("second-1", "second-2")
-    found = [each for _, each in cluster.observer.of_kind(Idle)]
-    assert sorted(each._state for each in found) == ["waiting to lead", "working"]
+    found = [actor for _, actor in cluster.observer.of_kind(Idle)]
+    assert sorted(controller._state for controller in found) == ["waiting to lead", "working"]
 
 
 def test_anybody_can_be_the_one_who_asks(cluster: SimulatedCluster) -> None:

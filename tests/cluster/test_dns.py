@@ -10,10 +10,10 @@ def test_dns_is_as_kubeadm_has_it() -> None:
     """An account, its settings, a Service at the tenth address, and as many pods as wanted."""
     manifests = dns_manifests(3)
 
-    assert [each["kind"] for each in manifests] == [
+    assert [manifest["kind"] for manifest in manifests] == [
         "ServiceAccount", "ConfigMap", "Service", "Deployment",
     ]  # fmt: skip
-    assert all(REGISTRY.of_object(each).namespaced for each in manifests)
+    assert all(REGISTRY.of_object(manifest).namespaced for manifest in manifests)
     _, _, service, deployment = manifests
     assert service["spec"]["clusterIP"] == DNS_IP
     template = deployment["spec"]["template"]

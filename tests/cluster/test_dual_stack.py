@@ -37,11 +37,11 @@ def test_both_families_lead_to_the_pods_until_one_is_given_up(cluster: Simulated
     node = observer.object("nodes", "n1")
     assert node is not None
     assert node["spec"]["podCIDRs"] == ["10.0.1.0/24", "fd00:10:0:1::/64"]
-    addresses = [each["address"] for each in node["status"]["addresses"]]
+    addresses = [address["address"] for address in node["status"]["addresses"]]
     assert addresses == ["172.16.0.1", "fd00:172:16::1", "n1"]
     families = {
-        (each["metadata"]["labels"]["kubernetes.io/service-name"], each["addressType"])
-        for each in observer.objects("endpointslices", "default")
+        (obj["metadata"]["labels"]["kubernetes.io/service-name"], obj["addressType"])
+        for obj in observer.objects("endpointslices", "default")
     }
     assert {("both", "IPv4"), ("both", "IPv6"), ("six", "IPv6")} <= families
     assert ("six", "IPv4") not in families
@@ -54,11 +54,11 @@ def test_both_families_lead_to_the_pods_until_one_is_given_up(cluster: Simulated
         Target(name=six), Target(name="172.16.0.2", port=port),
         Target(name="fd00:172:16::2", port=port),
     ]  # fmt: skip
-    calls = [cluster.add_traffic(each) for each in targets]
+    calls = [cluster.add_traffic(target) for target in targets]
     cluster.world.run_for(5)
-    assert [served(each) for each in calls] == [True] * len(targets)
-    for each in calls:
-        each.stop()
+    assert [served(call) for call in calls] == [True] * len(targets)
+    for traffic in calls:
+        traffic.stop()
 
     async def give_up(client: Client) -> Object:
         patch = {"spec": {"ipFamilyPolicy": "SingleStack"}}
@@ -67,7 +67,7 @@ def test_both_families_lead_to_the_pods_until_one_is_given_up(cluster: Simulated
     assert cluster.call(give_up)["spec"]["clusterIPs"] == [four]
     cluster.world.run_for(3)
     assert observer.object("ipaddresses", six) is None
-    after = [cluster.add_traffic(Target(name=each)) for each in (four, six)]
+    after = [cluster.add_traffic(Target(name=name)) for name in (four, six)]
     cluster.world.run_for(5)
     assert served(after[0])
     assert after[1].counts[CallOutcome.SERVED] == 0
@@ -83,10 +83,10 @@ def test_a_cloud_gives_and_routes_ranges_of_both_families() -> None:
         run_until(cluster, lambda: len(ready_pods(cluster)) == 2, 30)
         cluster.world.run_for(3)
         (node, _) = cluster.observer.objects("nodes")
-        assert [":" in each for each in node["spec"]["podCIDRs"]] == [False, True]
+        assert [":" in cidr for cidr in node["spec"]["podCIDRs"]] == [False, True]
         found = cluster.observer.object("services", "six", "default")
         assert found is not None
         traffic = cluster.add_traffic(Target(name=found["spec"]["clusterIP"]))
         cluster.world.run_for(5)
         assert served(traffic)
-        assert {each.node for each in traffic.latest} == {"n1", "n2"}
+        assert {call.node for call in traffic.latest} == {"n1", "n2"}

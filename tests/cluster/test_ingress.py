@@ -50,7 +50,7 @@ def test_an_ingress_leads_from_outside_to_pods() -> None:
         balancer = address("services", "ingress", "kube-system")
         shop = Target(name=balancer, host="shop.example.org", period_seconds=0.5)
         other = Target(name=balancer, host="other.example.org", period_seconds=0.5)
-        served, refused = (cluster.add_traffic(each, [ADMIN_HOST]) for each in (shop, other))
+        served, refused = (cluster.add_traffic(target, [ADMIN_HOST]) for target in (shop, other))
         cluster.world.run_for(20)
         assert served.counts[CallOutcome.SERVED] >= served.calls - 1 > 20
         assert len(served.served_by) == 2

@@ -23,18 +23,18 @@ def addresses_of(cluster: SimulatedCluster, name: str) -> list[str]:
     """Return the addresses of a Service's load balancer."""
     found = cluster.observer.object("services", name, "default") or {}
     ingress = found["status"]["loadBalancer"].get("ingress") or ()
-    assert {each["ipMode"] for each in ingress} <= {"VIP", "Proxy"}
-    return [each["ip"] for each in ingress]
+    assert {point["ipMode"] for point in ingress} <= {"VIP", "Proxy"}
+    return [point["ip"] for point in ingress]
 
 
 def call(
     cluster: SimulatedCluster, *targets: Target, hosts: tuple[str, ...] | None = None
 ) -> list[Traffic]:
     """Return the records of clients that have called for five seconds."""
-    calls = [cluster.add_traffic(each, hosts) for each in targets]
+    calls = [cluster.add_traffic(target, hosts) for target in targets]
     cluster.world.run_for(5)
-    for each in calls:
-        each.stop()
+    for call in calls:
+        call.stop()
     return calls
 
 
@@ -66,8 +66,8 @@ def test_a_cluster_of_ipv6_alone_has_no_other_addresses(alone: SimulatedCluster)
     """Neither Services, slices, pods nor nodes; the main address is the only one."""
     observer = alone.observer
     services = observer.objects("services")
-    assert {tuple(each["spec"]["ipFamilies"]) for each in services} == {("IPv6",)}
-    assert {each["addressType"] for each in observer.objects("endpointslices")} == {"IPv6"}
+    assert {tuple(service["spec"]["ipFamilies"]) for service in services} == {("IPv6",)}
+    assert {obj["addressType"] for obj in observer.objects("endpointslices")} == {"IPv6"}
     kubernetes = observer.object("services", "kubernetes", "default") or {}
     assert kubernetes["spec"]["clusterIPs"] == ["fd00:10:96::1"]
     endpoints = observer.object("endpoints", "kubernetes", "default") or {}
@@ -79,15 +79,15 @@ def test_a_cluster_of_ipv6_alone_has_no_other_addresses(alone: SimulatedCluster)
         assert status["podIP"].startswith("fd00:10:")
         assert status["hostIP"].startswith("fd00:172:16::")
     for node in observer.objects("nodes"):
-        assert [":" in each for each in node["spec"]["podCIDRs"]] == [True]
+        assert [":" in cidr for cidr in node["spec"]["podCIDRs"]] == [True]
 
 
 def test_ipv6_alone_carries_names_services_and_ingresses(alone: SimulatedCluster) -> None:
     """From pods, from nodes, and from outside through load balancer and Ingress controller."""
     (balanced,) = addresses_of(alone, "out")
     (front,) = (
-        each["ip"]
-        for each in (alone.observer.object("services", "ingress", "kube-system") or {})["status"][
+        point["ip"]
+        for point in (alone.observer.object("services", "ingress", "kube-system") or {})["status"][
             "loadBalancer"
         ]["ingress"]
     )
@@ -103,8 +103,10 @@ def test_ipv6_alone_carries_names_services_and_ingresses(alone: SimulatedCluster
     outside = call(
         alone, Target(name=balanced), Target(name=front, host="shop"), hosts=(ADMIN_HOST,)
     )
-    assert [served(each) for each in inside] == [True] * 4
-    assert [each.counts[CallOutcome.SERVED] for each in outside] == [each.calls for each in outside]
+    assert [served(traffic) for traffic in inside] == [True] * 4
+    assert [traffic.counts[CallOutcome.SERVED] for traffic in outside] == [
+        traffic.calls for traffic in outside
+    ]
 
 
 def test_policies_count_for_ipv6(alone: SimulatedCluster) -> None:
@@ -121,7 +123,7 @@ def test_policies_count_for_ipv6(alone: SimulatedCluster) -> None:
         alone.apply(policy)
         alone.world.run_for(2)
         (found,) = call(alone, Target(name="web", timeout_seconds=1.0), hosts=("n1",))
-        outcomes.append({each.node for each in found.latest if each.outcome is CallOutcome.SERVED})
+        outcomes.append({call.node for call in found.latest if call.outcome is CallOutcome.SERVED})
     # A node reaches its own pods whatever the policy.
     assert outcomes == [{"n1"}, {"n1", "n2"}]
 
@@ -185,10 +187,10 @@ def test_a_load_balancer_follows_the_families_of_its_service(mode: str) -> None:
         both = change("RequireDualStack")
         assert both[0] == first
         assert ":" in both[1]
-        calls = call(cluster, *(Target(name=each) for each in (*both, six)), hosts=(ADMIN_HOST,))
-        calls += call(cluster, *(Target(name=each) for each in (*both, six)))
-        assert [each.counts[CallOutcome.SERVED] for each in calls] == [each.calls for each in calls]
-        assert all(each.calls > 2 for each in calls)
+        calls = call(cluster, *(Target(name=name) for name in (*both, six)), hosts=(ADMIN_HOST,))
+        calls += call(cluster, *(Target(name=name) for name in (*both, six)))
+        assert [call.counts[CallOutcome.SERVED] for call in calls] == [call.calls for call in calls]
+        assert all(call.calls > 2 for call in calls)
 
         assert change("SingleStack") == [first]
         kept, gone = call(cluster, Target(name=first), Target(name=both[1]))
@@ -199,7 +201,7 @@ def test_a_load_balancer_follows_the_families_of_its_service(mode: str) -> None:
         cluster.world.run_for(16)  # two health checks
         (left,) = call(cluster, Target(name=six), hosts=(ADMIN_HOST,))
         assert left.counts[CallOutcome.SERVED] == left.calls > 2
-        assert {each.node for each in left.latest} == {"n1"}
+        assert {call.node for call in left.latest} == {"n1"}
 
 
 @pytest.mark.parametrize("families", [(), "IPv5", ["IPv6", "IPv6"]])

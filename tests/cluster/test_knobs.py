@@ -29,7 +29,7 @@ def built(knobs: dict[str, Any]) -> int:
 def test_a_knob_is_a_field_of_a_components_configuration(name: str) -> None:
     """Its default is the component's, and of the kind of its extremes."""
     knob = KNOBS[name]
-    kinds = {type(each) for each in (*knob.extremes, knob.default)}
+    kinds = {type(value) for value in (*knob.extremes, knob.default)}
     assert len(kinds - {type(None)}) == 1, kinds
 
 

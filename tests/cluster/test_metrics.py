@@ -42,8 +42,8 @@ def test_pods_share_the_load_of_their_service(cluster: SimulatedCluster) -> None
 
     async def read(client: Client) -> list[tuple[int, int]]:
         found = await client.resource("pods.metrics.k8s.io").list("default")
-        usages = [each["containers"][0]["usage"] for each in found.items]
-        return [(milli_value(each["cpu"]), value(each["memory"])) for each in usages]
+        usages = [obj["containers"][0]["usage"] for obj in found.items]
+        return [(milli_value(usage["cpu"]), value(usage["memory"])) for usage in usages]
 
     assert cluster.call(read) == [(550, 19_999_744)] * 4
 
@@ -54,7 +54,7 @@ def test_nodes_use_what_their_pods_do(cluster: SimulatedCluster) -> None:
     async def read(client: Client) -> tuple[dict[str, int], str, int]:
         nodes = client.resource("nodes.metrics.k8s.io")
         found = {
-            name_of(each): milli_value(each["usage"]["cpu"]) for each in (await nodes.list()).items
+            name_of(obj): milli_value(obj["usage"]["cpu"]) for obj in (await nodes.list()).items
         }
         one = await nodes.get("n2")
         none = await client.resource("pods.metrics.k8s.io").list("default", label_selector="app=x")

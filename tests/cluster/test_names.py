@@ -89,7 +89,7 @@ def test_no_call_fails_while_pods_roll_over_and_back(cluster: SimulatedCluster) 
     traffic.stop()
     assert traffic.counts[CallOutcome.SERVED] == traffic.calls > 200
     kept = cluster.observer.objects("replicasets", "default")
-    revisions = [each["metadata"]["annotations"][REVISION] for each in kept]
+    revisions = [replica_set["metadata"]["annotations"][REVISION] for replica_set in kept]
     assert sorted(revisions) == ["2", "3"]
 
 

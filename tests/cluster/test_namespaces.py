@@ -44,8 +44,8 @@ def held() -> list[Object]:
         claim,
         kept,
     ]
-    for each in objects:
-        each["metadata"]["namespace"] = "team"
+    for obj in objects:
+        obj["metadata"]["namespace"] = "team"
     return objects
 
 
@@ -87,7 +87,9 @@ def test_a_namespace_goes_with_all_that_it_holds(cluster: SimulatedCluster) -> N
     assert waiting is not None
     assert waiting["status"] == "True"
     assert f"{KEEP} in 1 resource instances" in waiting["message"]
-    assert not [each for each in cluster.observer.running() if each.namespace == "team"]
+    assert not [
+        container for container in cluster.observer.running() if container.namespace == "team"
+    ]
 
     cluster.call(release)
     run_until(cluster, lambda: cluster.observer.object("namespaces", "team") is None, 30)

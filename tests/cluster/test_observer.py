@@ -48,13 +48,19 @@ def test_the_store_is_what_clients_read(cluster: SimulatedCluster) -> None:
 
 def test_running_containers_are_those_of_the_pods(cluster: SimulatedCluster) -> None:
     """Each container is known by its pod's name and uid, and by its node."""
-    running = [each for each in cluster.observer.running() if each.namespace == "default"]
+    running = [
+        container for container in cluster.observer.running() if container.namespace == "default"
+    ]
     pods = cluster.observer.objects("pods", "default")
 
-    assert sorted((each.pod, each.pod_uid, each.node, each.ip) for each in running) == [
+    assert sorted(
+        (container.pod, container.pod_uid, container.node, container.ip) for container in running
+    ) == [
         (name_of(pod), uid_of(pod), pod["spec"]["nodeName"], pod["status"]["podIP"]) for pod in pods
     ]
-    assert {(each.name, each.image, each.attempt) for each in running} == {("web", "web:1", 0)}
+    assert {(container.name, container.image, container.attempt) for container in running} == {
+        ("web", "web:1", 0)
+    }
 
 
 def test_proxies_tables_have_the_service(cluster: SimulatedCluster) -> None:
@@ -96,7 +102,16 @@ def test_nodes_that_are_down_run_nothing() -> None:
         cluster.world.run_for(5)
         cluster.apply(deployment("web", 2))
         cluster.world.run_for(10)
-        assert len([each for each in cluster.observer.running() if each.pod[:3] == "web"]) == 2
+        assert (
+            len(
+                [
+                    container
+                    for container in cluster.observer.running()
+                    if container.pod[:3] == "web"
+                ]
+            )
+            == 2
+        )
 
         cluster.world.crash("n1")
         assert cluster.observer.running() == []
@@ -134,7 +149,7 @@ def test_the_apiservers_are_behind_a_service_of_their_own(cluster: SimulatedClus
     assert endpoints is not None
     assert found["spec"]["clusterIP"] == "10.96.0.1"
     (subset,) = endpoints["subsets"]
-    assert [each["ip"] for each in subset["addresses"]] == [
+    assert [address["ip"] for address in subset["addresses"]] == [
         "172.31.0.1",
         "172.31.0.2",
         "172.31.0.3",

@@ -81,7 +81,7 @@ def status(cluster: SimulatedCluster, resource: str, name: str) -> Object:
 def with_phase(cluster: SimulatedCluster, phase: str) -> list[Object]:
     """Return the pods of the default namespace in a phase."""
     pods = cluster.observer.objects("pods", "default")
-    return [each for each in pods if (each.get("status") or {}).get("phase") == phase]
+    return [pod for pod in pods if (pod.get("status") or {}).get("phase") == phase]
 
 
 def patch(cluster: SimulatedCluster, resource: str, name: str, change: Object) -> None:
@@ -151,7 +151,7 @@ def test_pods_of_a_deleted_node_come_back() -> None:
         delete(cluster, "nodes", before["spec"]["nodeName"])
 
         def is_replaced() -> bool:
-            return [uid_of(each) for each in ready_pods(cluster)] not in ([], [uid_of(before)])
+            return [uid_of(pod) for pod in ready_pods(cluster)] not in ([], [uid_of(before)])
 
         run_until(cluster, is_replaced, 90)
 
@@ -209,7 +209,9 @@ def test_policies_outlive_the_pods_of_a_namespace() -> None:
             return not cluster.observer.objects("networkpolicies", "shop")
 
         run_until(cluster, is_open, 30)
-        assert not [each for each in cluster.observer.running() if each.namespace == "shop"]
+        assert not [
+            container for container in cluster.observer.running() if container.namespace == "shop"
+        ]
 
 
 def test_the_garbage_collector_goes_on_beside_a_kind_that_cannot_be_listed() -> None:
@@ -357,8 +359,8 @@ def test_names_and_policies_outlive_the_masters() -> None:
             cluster.add_traffic(Target(name=f"{name}.default.svc.cluster.local.")) for name in names
         ]
         cluster.world.run_for(60)
-        outcomes = [{outcome for outcome, count in each.counts.items() if count}
-                    for each in traffic]  # fmt: skip
+        outcomes = [{outcome for outcome, count in calls.counts.items() if count}
+                    for calls in traffic]  # fmt: skip
         assert outcomes[:2] == [{CallOutcome.SERVED}, {CallOutcome.NO_SUCH_HOST}]
         assert CallOutcome.TIMED_OUT in outcomes[2], "only its own node may connect"
 

@@ -30,7 +30,7 @@ from tests.cluster.rbac_table import COMPONENTS, CONTROLLERS, FOREIGN, VERBS, Ro
 
 MIRROR = "kubernetes.io/config.mirror"
 _NO_NAME = ("list", "watch", "create", "deletecollection")
-_CLUSTER_SCOPED = {each.plural for each in REGISTRY if not each.namespaced}
+_CLUSTER_SCOPED = {resource.plural for resource in REGISTRY if not resource.namespaced}
 _REFUSED = (401, 403)
 IN_ONE_NAMESPACE = {"bootstrap-signer", "token-cleaner"}
 
@@ -136,7 +136,7 @@ def promised(controller: str) -> Iterator[Line]:
     name = f"system:controller:{controller}"
     roles = [role for role in default_objects("ClusterRole") if role["metadata"]["name"] == name]
     assert len(roles) == (controller not in IN_ONE_NAMESPACE)
-    for rule in chain.from_iterable(each["rules"] for each in roles):
+    for rule in chain.from_iterable(role["rules"] for role in roles):
         if "resourceNames" in rule:
             continue
         for group, resource, verb in product(rule["apiGroups"], rule["resources"], rule["verbs"]):
@@ -166,7 +166,7 @@ def test_each_line_of_the_table_is_true() -> None:
     with Cluster() as cluster:
         assert cluster.run(story) == {}
     assert sum(map(len, table.values())) > 1000
-    assert sum(line.allowed for each in table.values() for line in each) > 600
+    assert sum(line.allowed for lines in table.values() for line in lines) > 600
 
 
 def test_a_hole_in_the_policy_is_seen() -> None:
@@ -307,7 +307,7 @@ def test_a_kubelet_may_read_what_its_pods_use() -> None:
             (True, "get", "secrets", "default", "s1", {}),
             *((False, "get", "configmaps", "default", other, {}) for other in ("c2", "c3")),
             *((False, "get", "secrets", "default", other, {}) for other in ("s2", "s3")),
-            *((False, "list", each, "default", "", {}) for each in ("configmaps", "secrets")),
+            *((False, "list", plural, "default", "", {}) for plural in ("configmaps", "secrets")),
             (True, "list", "configmaps", "default", "", {"fieldSelector": "metadata.name=c1"}),
             (False, "list", "secrets", "default", "", {"fieldSelector": "metadata.name=s2"}),
             (True, "get", "leases", "kube-node-lease", "n1", {}),
@@ -317,7 +317,7 @@ def test_a_kubelet_may_read_what_its_pods_use() -> None:
             (True, "list", "services", "", "", {}),
             (True, "get", "endpoints", "default", "none", {}),
             (False, "list", "endpoints", "default", "", {}),
-            *((False, "list", each, "", "", {}) for each in (
+            *((False, "list", plural, "", "", {}) for plural in (
                 "serviceaccounts", "persistentvolumeclaims", "persistentvolumes", "namespaces",
                 "deployments", "jobs", "endpointslices", "clusterroles", "clusterrolebindings")),
         ]  # fmt: skip
@@ -366,8 +366,8 @@ def test_a_kubelet_may_write_only_about_itself() -> None:
             (False, "create", "leases", "kube-system", "", "", lease("n1", "kube-system")),
             (False, "create", "serviceaccounts", "default", "other", "token", {}),
             (False, "create", "serviceaccounts", "default", "default", "token", {}),
-            *((False, each, "configmaps", "default", "c1", "", {}) for each in ("patch", "delete")),
-            *((False, each, "secrets", "default", "s1", "", {}) for each in ("patch", "delete")),
+            *((False, verb, "configmaps", "default", "c1", "", {}) for verb in ("patch", "delete")),
+            *((False, verb, "secrets", "default", "s1", "", {}) for verb in ("patch", "delete")),
         ]  # fmt: skip
         for expected, verb, kind, namespace, name, subresource, body in writings:
             found = await may(kubelet, verb, kind, namespace, name, subresource, body)

@@ -39,7 +39,7 @@ def restarts(cluster: SimulatedCluster, name: str) -> dict[str, int]:
     status = found["status"]
     assert status["phase"] in {"Pending", "Running"}
     listed = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
-    return {each["name"]: each["restartCount"] for each in listed}
+    return {status["name"]: status["restartCount"] for status in listed}
 
 
 def test_the_end_of_one_container_restarts_it_or_all() -> None:

@@ -66,5 +66,7 @@ def test_pods_of_a_stateful_set_begin_one_after_the_other(cluster: SimulatedClus
 
 def ready_since(pod: Object) -> int:
     """Return when a pod became ready."""
-    (found,) = [each for each in pod["status"]["conditions"] if each["type"] == "Ready"]
+    (found,) = [
+        condition for condition in pod["status"]["conditions"] if condition["type"] == "Ready"
+    ]
     return parse_time(found["lastTransitionTime"])

@@ -21,13 +21,13 @@ def test_calls_are_counted_by_outcome_and_server() -> None:
     """Those that failed are kept for people to look at."""
     traffic = record()
 
-    for each in (call(1.0), call(2.0, uid="v", took=0.7), call(3.0, CallOutcome.REFUSED)):
-        traffic.record(each)
+    for finished in (call(1.0), call(2.0, uid="v", took=0.7), call(3.0, CallOutcome.REFUSED)):
+        traffic.record(finished)
 
     assert traffic.calls == 3
     assert (traffic.counts[CallOutcome.SERVED], traffic.counts[CallOutcome.REFUSED]) == (2, 1)
     assert traffic.served_by == {"u": 1, "v": 1}
-    assert [each.outcome for each in traffic.failures] == [CallOutcome.REFUSED]
+    assert [failure.outcome for failure in traffic.failures] == [CallOutcome.REFUSED]
     assert traffic.slowest == 0.7
 
 
@@ -40,7 +40,11 @@ def test_what_is_kept_is_bounded() -> None:
         traffic.record(call(10.0 * number, CallOutcome.TIMED_OUT))
 
     assert traffic.calls == 200
-    assert [len(each) for each in (traffic.latest, traffic.failures, traffic.windows)] == [4, 4, 4]
+    assert [len(records) for records in (traffic.latest, traffic.failures, traffic.windows)] == [
+        4,
+        4,
+        4,
+    ]
     assert list(traffic.served_by) == ["u96", "u97", "u98", "u99"]
 
 
@@ -51,6 +55,6 @@ def test_calls_are_counted_in_the_window_in_which_they_began() -> None:
     for began_s in (1.0, 9.0, 11.0, 25.0, 5.0, 31.0, 41.0, 2.0):
         traffic.record(call(began_s))
 
-    assert [(each.began_s, each.counts[CallOutcome.SERVED]) for each in traffic.windows] == [
+    assert [(window.began_s, window.counts[CallOutcome.SERVED]) for window in traffic.windows] == [
         (10.0, 2), (20.0, 1), (30.0, 1), (40.0, 1),
     ]  # fmt: skip

@@ -49,7 +49,11 @@ def test_a_volume_moves_with_its_pod() -> None:
 
     async def attachments(client: Client) -> list[str]:
         found = (await client.resource("volumeattachments").list()).items
-        return [each["spec"]["nodeName"] for each in found if each["status"]["attached"]]
+        return [
+            attachment["spec"]["nodeName"]
+            for attachment in found
+            if attachment["status"]["attached"]
+        ]
 
     async def cordon_and_delete(client: Client) -> None:
         node = field(await pod(client) or {}, "spec", "nodeName")

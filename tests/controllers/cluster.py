@@ -153,9 +153,9 @@ class ControlPlane(FakeCluster):
 
     def run(self, *controllers: Callable[[ControllerContext], Controller]) -> None:
         """Start controllers."""
-        for each in controllers:
-            name = getattr(each, "__name__", f"controller-{next(self._numbers)}")
-            self.deploy(partial(each, ControllerContext(config=self.config)), name)
+        for controller in controllers:
+            name = getattr(controller, "__name__", f"controller-{next(self._numbers)}")
+            self.deploy(partial(controller, ControllerContext(config=self.config)), name)
 
     def deploy(self, factory: Callable[[], Actor], name: str) -> None:
         """Start an actor on the host of the controllers."""

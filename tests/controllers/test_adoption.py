@@ -31,7 +31,7 @@ def test_a_workload_that_is_made_again_keeps_its_orphaned_pods_and_revisions() -
 
         def look(resource: str) -> dict[str, str]:
             found = cluster.observer.objects(resource, "default")
-            return {name_of(each): uid_of(each) for each in found}
+            return {name_of(obj): uid_of(obj) for obj in found}
 
         async def orphan(client: Client) -> None:
             for kind in KINDS:

@@ -99,7 +99,7 @@ def test_signatures_are_written_only_if_they_change(
         found = plane.objects("configmaps")["kube-public/cluster-info"]["data"]
         assert found == {"kubeconfig": "payload", **after}
         (server,) = plane.servers.values()
-        writes = [each for each in server.requests if each.verb == "update"]
+        writes = [request for request in server.requests if request.verb == "update"]
         assert len(writes) == (before != after)
 
 
@@ -109,9 +109,9 @@ def test_tokens_that_may_sign_do_until_they_end() -> None:
         plane.run(BootstrapSigner, TokenCleaner)
         now_ns = plane.world.hosts["kcm"].machine.clock.wall_ns()
         end = format_time(now_ns + 60 * 10**9)
-        for each in (token("aaaaaa", **signs), token("bbbbbb"),
+        for secret in (token("aaaaaa", **signs), token("bbbbbb"),
                      token("cccccc", **signs, expiration=end)):  # fmt: skip
-            plane.create("secrets", each)
+            plane.create("secrets", secret)
         data = {"kubeconfig": "text", "jws-kubeconfig-old": "x"}
         plane.create("configmaps", make("v1", "ConfigMap", "cluster-info", namespace="kube-public",
                                         data=data))  # fmt: skip

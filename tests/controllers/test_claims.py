@@ -13,7 +13,7 @@ WEB = {"app": "web"}
 
 def names(claims: Claims) -> tuple[list[str], list[str], list[str]]:
     """Return the names of what is owned, adopted and released."""
-    return tuple([name_of(each) for each in part]  # type: ignore[return-value]
+    return tuple([name_of(pod) for pod in part]  # type: ignore[return-value]
                  for part in (claims.owned, claims.adopt, claims.release))  # fmt: skip
 
 
@@ -45,7 +45,7 @@ def test_who_leaves_takes_nothing() -> None:
 
 def test_a_further_condition() -> None:
     """Labels may not be enough."""
-    found = claim(OWNER, SELECTOR, objects(), also=lambda each: name_of(each) == "orphan")
+    found = claim(OWNER, SELECTOR, objects(), also=lambda pod: name_of(pod) == "orphan")
     assert names(found) == ([], ["orphan"], ["mine", "estranged"])
 
 
@@ -54,7 +54,7 @@ def test_patches() -> None:
     orphan = pod("orphan", uid="x")
     adopted = adoption_patch(orphan, OWNER)["metadata"]
     assert (adopted["uid"], adopted["resourceVersion"]) == ("x", "1")
-    assert [each["uid"] for each in adopted["ownerReferences"]] == ["owner"]
+    assert [reference["uid"] for reference in adopted["ownerReferences"]] == ["owner"]
     assert adopted["ownerReferences"][0]["controller"] is True
     mine = pod("mine", owner=OWNER)
     assert release_patch(mine, OWNER)["metadata"]["ownerReferences"] is None

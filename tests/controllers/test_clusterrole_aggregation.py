@@ -20,14 +20,14 @@ def rule(resource: str) -> Object:
 
 def role(name: str, labels: dict[str, str], *resources: str) -> Object:
     """Return a ClusterRole."""
-    made = make(GROUP, "ClusterRole", name, rules=[rule(each) for each in resources])
+    made = make(GROUP, "ClusterRole", name, rules=[rule(resource) for resource in resources])
     made["metadata"] = {"name": name, "uid": name, "labels": labels}
     return made
 
 
 def whole(*labels: dict[str, str]) -> Object:
     """Return a ClusterRole that takes its rules from those with any of these labels."""
-    selectors = [{"matchLabels": each} for each in labels]
+    selectors = [{"matchLabels": label} for label in labels]
     return {**role("whole", {"a": "1"}), "aggregationRule": {"clusterRoleSelectors": selectors}}
 
 
@@ -64,7 +64,7 @@ def test_selected_rules_replace_what_was_there(
     """The rows of upstream's ``TestSyncClusterRole``."""
     roles = [role(name, labels, *resources) for name, (labels, resources) in tools.items()]
     before = {**whole(*selectors), "rules": [rule("old")]}
-    assert aggregated_rules(before, [*roles, before]) == [rule(each) for each in expected]
+    assert aggregated_rules(before, [*roles, before]) == [rule(word) for word in expected]
 
 
 def test_a_new_part_is_added_and_a_lost_one_taken_away() -> None:

@@ -91,4 +91,4 @@ def test_the_order_of_deletion() -> None:
     ]
     related = [pod(node="b", ready=True) for _ in range(20)]
     found = pods_to_delete(reversed(ordered), [*ordered, *related], len(ordered), T0)
-    assert [name_of(each) for each in found] == [name_of(each) for each in ordered]
+    assert [name_of(obj) for obj in found] == [name_of(obj) for obj in ordered]

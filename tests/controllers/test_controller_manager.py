@@ -166,11 +166,11 @@ def test_a_controller_in_the_manager_tells_events_under_its_own_name() -> None:
         plane.create("deployments", deployment("web", replicas=1))
         plane.settle()
         events = plane.objects("events").values()
-        told = {(each["source"]["component"], each["reason"]) for each in events}
+        told = {(event["source"]["component"], event["reason"]) for event in events}
 
     assert ("deployment-controller", "ScalingReplicaSet") in told
     assert ("replicaset-controller", "SuccessfulCreate") in told
-    assert all(each["reportingComponent"] == each["source"]["component"] for each in events)
+    assert all(event["reportingComponent"] == event["source"]["component"] for event in events)
 
 
 def test_some_controllers_make_more_requests() -> None:
@@ -178,7 +178,7 @@ def test_some_controllers_make_more_requests() -> None:
     limited = ClientConfig(replicas=(Address("a", "apiserver"),), qps=20.0, burst=30)
     config = ManagerConfig(client=limited, as_account=lambda _: limited)
     found = {name: config.config_of(kind) for name, kind in CONTROLLERS.items()}
-    others = {(each.qps, each.burst) for name, each in found.items()
+    others = {(limit.qps, limit.burst) for name, limit in found.items()
               if name not in {"garbage-collector-controller", "namespace-controller"}}  # fmt: skip
     assert others == {(20.0, 30)}
     assert found["garbage-collector-controller"].qps == 40.0

@@ -24,7 +24,7 @@ def test_the_stored_version_stands_for_a_kind() -> None:
     assert defined(established(scope="Cluster")) == KindResource(
         BOXES, namespaced=False, scalable=True
     )
-    versions = [{**each, "served": False} for each in definition()["spec"]["versions"]]
+    versions = [{**version, "served": False} for version in definition()["spec"]["versions"]]
     assert defined(established(versions=versions)) is None
     assert defined(definition()) is None
 
@@ -66,7 +66,7 @@ def test_what_a_custom_object_owns_goes_with_it() -> None:
         return True
 
     def config_maps() -> list[str]:
-        found = [name_of(each) for each in plane.list("configmaps", "shop")]
+        found = [name_of(config_map) for config_map in plane.list("configmaps", "shop")]
         return [name for name in found if name != "kube-root-ca.crt"]
 
     with plane.cluster:

@@ -73,7 +73,7 @@ def claim_of(*users: str, device: str = "gpu-0", tolerations: list[Object] | Non
     result = {"request": "gpu", "driver": "gpu.example.com", "pool": "n1", "device": device}
     status = {
         "allocation": {"devices": {"results": [{**result, "tolerations": tolerations or []}]}},
-        "reservedFor": [{"resource": "pods", "name": "user", "uid": each} for each in users],
+        "reservedFor": [{"resource": "pods", "name": "user", "uid": user} for user in users],
     }
     return make("resource.k8s.io/v1", "ResourceClaim", "gpu", spec={}, status=status)
 
@@ -147,7 +147,7 @@ def test_the_user_of_a_tainted_device_goes_and_others_stay() -> None:
             return {**BROKEN, "timeAdded": format_time(now_ns)}
 
         def said() -> list[str]:
-            return sorted(each["message"] for each in plane.objects("events").values())
+            return sorted(obj["message"] for obj in plane.objects("events").values())
 
         taint(added())
         plane.settle(30.0)

@@ -160,7 +160,7 @@ def test_a_pod_that_stays_after_its_eviction() -> None:
         plane.settle(10.0)
         assert get("poddisruptionbudgets")["default/web"]["status"]["disruptionsAllowed"] == 1
         assert not is_true(get("pods")["default/p"], "DisruptionTarget")
-        reasons = {each["reason"] for each in get("events").values()}
+        reasons = {event["reason"] for event in get("events").values()}
         assert reasons == {"NotDeleted", "MultiplePodDisruptionBudgets"}
 
 

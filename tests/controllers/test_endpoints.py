@@ -35,7 +35,7 @@ def backend(number: int, *, ready: bool = True, **more: Any) -> Object:
 
 def ips(endpoints: Object, key: str = "addresses") -> list[str]:
     """Return addresses."""
-    return [each["ip"] for subset in endpoints["subsets"] for each in subset.get(key, ())]
+    return [address["ip"] for subset in endpoints["subsets"] for address in subset.get(key, ())]
 
 
 def test_ready_and_not() -> None:
@@ -69,7 +69,7 @@ def test_ports_of_the_same_addresses_are_in_one_subset() -> None:
         for index, port in numbers.items()
     ]  # fmt: skip
     found = [
-        ([each["port"] for each in subset["ports"]], ips({"subsets": [subset]}),
+        ([port["port"] for port in subset["ports"]], ips({"subsets": [subset]}),
          ips({"subsets": [subset]}, "notReadyAddresses"))
         for subset in endpoints_of(service(ports=ports), pods)["subsets"]
     ]  # fmt: skip
@@ -79,7 +79,7 @@ def test_ports_of_the_same_addresses_are_in_one_subset() -> None:
         ([9001], ["10.0.0.2"], []),
     ]
     same = endpoints_of(service(ports=ports), pods[::2])["subsets"]
-    assert [[each["name"] for each in subset["ports"]] for subset in same] == [["admin", "http"]]
+    assert [[port["name"] for port in subset["ports"]] for subset in same] == [["admin", "http"]]
 
 
 @pytest.mark.parametrize("phase", ["Failed", "Succeeded"])
@@ -114,7 +114,7 @@ def test_an_endpoint_has_the_family_of_its_service(
     addresses: list[str], cluster_ip: str, families: list[str] | None, expected: str | None
 ) -> None:
     """``TestPodToEndpointAddressForService``; without such an address a pod is no endpoint."""
-    listed = {"podIP": addresses[0], "podIPs": [{"ip": each} for each in addresses]}
+    listed = {"podIP": addresses[0], "podIPs": [{"ip": address} for address in addresses]}
     spec = {"clusterIP": cluster_ip, **({"ipFamilies": families} if families else {})}
     found = address_of(pod(status=listed, node="n1"), service(**spec))
     assert (found or {}).get("ip") == expected
@@ -174,15 +174,19 @@ def test_subsets_keep_their_share(
     if found is None:
         assert kept_ready is None
     else:
-        assert [len(each.get("addresses", ())) for each in found] == kept_ready
-        assert [len(each.get("notReadyAddresses", ())) for each in found] == kept_unready
+        assert [len(subset.get("addresses", ())) for subset in found] == kept_ready
+        assert [len(subset.get("notReadyAddresses", ())) for subset in found] == kept_unready
 
 
 def written(plane: ControlPlane, verb: str) -> int:
     """Return how many Endpoints were written so."""
     (server,) = plane.servers.values()
     return len(
-        [each for each in server.requests if (each.verb, each.resource) == (verb, "endpoints")]
+        [
+            request
+            for request in server.requests
+            if (request.verb, request.resource) == (verb, "endpoints")
+        ]
     )
 
 

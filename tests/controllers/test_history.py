@@ -57,9 +57,13 @@ def test_going_back_renumbers() -> None:
         first, second, again = sync("a"), sync("b"), sync("a")
         assert sync("a") == again
 
-    assert [each["revision"] for each in (first.update, second.update, again.update)] == [1, 2, 3]
+    assert [revision["revision"] for revision in (first.update, second.update, again.update)] == [
+        1,
+        2,
+        3,
+    ]
     assert name_of(first.update) == name_of(again.update)
-    assert [each["revision"] for each in again.all] == [2, 3]
+    assert [revision["revision"] for revision in again.all] == [2, 3]
     assert again.find(name_of(second.update)) is not None
     assert again.find("another") is None
 

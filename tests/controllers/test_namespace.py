@@ -180,8 +180,12 @@ ROWS = [
 def test_conditions_name_what_is_left(content: Content, problems: dict[str, str]) -> None:
     """There are five of them in a fixed order; those without a problem are false."""
     found = conditions_of(namespace("a"), content, T0)
-    assert [each["type"] for each in found] == TYPES
-    assert {each["type"]: each["message"] for each in found if each["status"] == "True"} == problems
+    assert [condition["type"] for condition in found] == TYPES
+    assert {
+        condition["type"]: condition["message"]
+        for condition in found
+        if condition["status"] == "True"
+    } == problems
     assert content.gone == (not problems)
 
 
@@ -191,7 +195,7 @@ def test_a_condition_changes_in_its_place() -> None:
     for seconds, count in ((0, 2), (5, 1), (9, 0)):
         conditions = conditions_of(found, Content({"pods.": count}, {}), at(seconds))
         found = replaced(found, conditions, "status", "conditions")
-        assert [each["type"] for each in conditions] == TYPES
+        assert [condition["type"] for condition in conditions] == TYPES
         remaining = get_condition(found, "NamespaceContentRemaining") or {}
         assert remaining["lastTransitionTime"] == format_time(at(9 if seconds == 9 else 0))
         assert (f"has {count} " in remaining["message"]) == (count > 0)

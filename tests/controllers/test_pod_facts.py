@@ -18,10 +18,10 @@ def test_facts_are_those_of_the_pod() -> None:
         pod(phase="Succeeded"),
         {**pod("going"), "metadata": {**pod("going")["metadata"], "deletionTimestamp": "x"}},
     ]
-    found = [PodFacts.of(each) for each in pods]
+    found = [PodFacts.of(pod) for pod in pods]
 
-    assert [facts.active for facts in found] == [is_active(each) for each in pods]
-    assert [facts.ready_ns is not None for facts in found] == [is_ready(each) for each in pods]
+    assert [facts.active for facts in found] == [is_active(pod) for pod in pods]
+    assert [facts.ready_ns is not None for facts in found] == [is_ready(pod) for pod in pods]
     assert found[0].ready_ns == ready_since(pods[0]) == at(5)
     assert [facts.leaving for facts in found] == [False, False, False, True]
     assert found[0].labels == {"app": "web"}
@@ -33,19 +33,19 @@ def test_only_what_has_changed_is_looked_at_again(data: st.DataObject) -> None:
     known, pods = KnownPods(SELECTOR), [pod(f"p{number}") for number in range(4)]
     facts = known.note(pods, known.unknown(pods))
     for _ in range(3):
-        before = {id(each.pod): each for each in facts}
+        before = {id(fact.pod): fact for fact in facts}
         kept = data.draw(st.sets(st.integers(0, len(pods) - 1))) if pods else set()
-        pods = [each if place in kept else dict(each) for place, each in enumerate(pods)]
+        pods = [pod if place in kept else dict(pod) for place, pod in enumerate(pods)]
         pods = [*pods[data.draw(st.integers(0, 1)) :], pod("more")]
         strangers = known.unknown(pods)
         facts = known.note(pods, strangers)
 
-        assert all(each is expected for each, expected in zip(
+        assert all(actual is expected for actual, expected in zip(
             (one.pod for one in facts), pods, strict=True))  # fmt: skip
-        assert [each for each in facts if id(each.pod) in before] == [
-            before[id(each)] for each in pods if id(each) in before
+        assert [fact for fact in facts if id(fact.pod) in before] == [
+            before[id(pod)] for pod in pods if id(pod) in before
         ]
-        assert len(strangers) == sum(id(each) not in before for each in pods)
+        assert len(strangers) == sum(id(pod) not in before for pod in pods)
 
 
 def test_what_is_not_owned_is_not_noted() -> None:
@@ -53,5 +53,5 @@ def test_what_is_not_owned_is_not_noted() -> None:
     mine, refused, adopted = pod("mine"), pod("refused"), pod("adopted")
     known = KnownPods(SELECTOR)
 
-    assert [each.pod for each in known.note([refused, mine], [adopted, mine])] == [mine, adopted]
+    assert [facts.pod for facts in known.note([refused, mine], [adopted, mine])] == [mine, adopted]
     assert known.unknown([mine, refused, adopted]) == [refused]

@@ -11,7 +11,7 @@ from tests.controllers.objects import node, pod
 
 def waste(pods: list[Object], nodes: list[Object], *gone: str, threshold: int = 0) -> list[str]:
     """Return the names of pods to be removed."""
-    return sorted(name_of(each.pod) for each in find_waste(pods, nodes, gone, threshold))
+    return sorted(name_of(waste.pod) for waste in find_waste(pods, nodes, gone, threshold))
 
 
 def test_the_oldest_that_have_ended_go() -> None:

@@ -32,15 +32,15 @@ def test_a_pod_gets_its_claims_and_gives_them_back() -> None:
         plane.run(ResourceClaimController)
         plane.create("pods", user())
         plane.settle()
-        messages = [each["message"] for each in plane.objects("events").values()]
-        assert any('resource claim template "gpu"' in each for each in messages)
+        messages = [obj["message"] for obj in plane.objects("events").values()]
+        assert any('resource claim template "gpu"' in message for message in messages)
         template = make(GROUP, "ResourceClaimTemplate", "gpu", spec={"spec": {"devices": {}}})
         plane.create("resourceclaimtemplates", template)
         plane.create("resourceclaims", protected("pool"))
         plane.settle(10.0)
         (found,) = plane.objects("pods").values()
-        names = {each["name"]: each["resourceClaimName"]
-                 for each in found["status"]["resourceClaimStatuses"]}  # fmt: skip
+        names = {status["name"]: status["resourceClaimName"]
+                 for status in found["status"]["resourceClaimStatuses"]}  # fmt: skip
         assert names["own"].startswith("train-own-")
         claims = plane.objects("resourceclaims")
         assert set(claims) == {f"default/{name}" for name in names.values()} | {"default/pool"}
@@ -54,7 +54,7 @@ def test_a_pod_gets_its_claims_and_gives_them_back() -> None:
         assert field(plane.objects("resourceclaims")["default/pool"], "status", "reservedFor")
         plane.update(
             "pods", "default/train",
-            lambda each: {**each, "status": {**each["status"], "phase": "Succeeded"}}, status=True,
+            lambda obj: {**obj, "status": {**obj["status"], "phase": "Succeeded"}}, status=True,
         )  # fmt: skip
         plane.settle()
         claims = plane.objects("resourceclaims")
@@ -70,7 +70,7 @@ def test_a_claim_that_nobody_uses_can_be_deleted() -> None:
         plane.create("resourceclaims", protected("pool"))
         plane.update(
             "resourceclaims", "default/pool",
-            lambda each: {**each, "status": {"allocation": {"devices": {}}}}, status=True,
+            lambda obj: {**obj, "status": {"allocation": {"devices": {}}}}, status=True,
         )  # fmt: skip
         plane.settle()
         claim = plane.objects("resourceclaims")["default/pool"]
@@ -137,12 +137,12 @@ def test_claims_are_made_again_and_reserved_for_pods_on_nodes() -> None:
         made = plane.create("pods", user())
         plane.settle()
         users = plane.objects("resourceclaims")["default/pool"]["status"]["reservedFor"]
-        assert [each["uid"] for each in users] == [made["metadata"]["uid"]]
+        assert [user["uid"] for user in users] == [made["metadata"]["uid"]]
         (own,) = set(plane.names("resourceclaims")) - {"pool"}
         plane.delete("resourceclaims", f"default/{own}")
         plane.settle(10.0)
         (again,) = set(plane.names("resourceclaims")) - {"pool"}
         assert again != own
         (found,) = plane.objects("pods").values()
-        names = {each["resourceClaimName"] for each in found["status"]["resourceClaimStatuses"]}
+        names = {status["resourceClaimName"] for status in found["status"]["resourceClaimStatuses"]}
         assert names == {again, "pool"}

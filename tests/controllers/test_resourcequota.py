@@ -148,8 +148,8 @@ def test_a_quota_counts_what_is_in_its_scopes(
     if scope == "BestEffort":
         one = replaced(one, [scope], "spec", "scopes")
     elif scope:
-        each = {"scopeName": "PriorityClass", "operator": operator, "values": values}
-        one = replaced(one, [each], "spec", "scopeSelector", "matchExpressions")
+        requirement = {"scopeName": "PriorityClass", "operator": operator, "values": values}
+        one = replaced(one, [requirement], "spec", "scopeSelector", "matchExpressions")
     found = calculate_usage(one, {("", "pods"): pods}, at(0))
     assert {name: str(amount) for name, amount in found.items()} == {
         "cpu": cpu, "memory": memory, "pods": str(count),

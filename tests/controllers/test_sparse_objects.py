@@ -50,13 +50,13 @@ def objects() -> dict[str, Object]:
 
 def test_conditions_without_times_end_no_controller() -> None:
     """All of them go on: a time that is missing is unknown."""
-    conditions: list[Object] = [{"type": each, "status": "True"} for each in CONDITIONS]
+    conditions: list[Object] = [{"type": condition, "status": "True"} for condition in CONDITIONS]
     with ControlPlane() as plane:
         plane.run(*(kind.factory for kind in CONTROLLERS.values()))  # type: ignore[arg-type]  # not all are classes
-        for resource, each in objects().items():
-            plane.create(resource, {**each, "status": {"conditions": conditions}})
+        for resource, obj in objects().items():
+            plane.create(resource, {**obj, "status": {"conditions": conditions}})
         plane.settle(1.0)
         cells = [*plane.world.hosts["kcm"].system.cells.values()]
         assert len(cells) >= len(CONTROLLERS)
         plane.settle(16.0)
-        assert [(str(each.address), each.last_failure) for each in cells if each.lives > 1] == []
+        assert [(str(cell.address), cell.last_failure) for cell in cells if cell.lives > 1] == []

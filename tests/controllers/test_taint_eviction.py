@@ -13,8 +13,8 @@ PATIENT = [{"key": "silent", "operator": "Exists", "tolerationSeconds": 60}]
 def messages(plane: ControlPlane) -> list[str]:
     """Return what was said about evictions, and how often."""
     found = []
-    for each in plane.objects("events").values():
-        found += [each["message"].partition(" of")[0].partition(" Pod")[0]] * each.get("count", 1)
+    for obj in plane.objects("events").values():
+        found += [obj["message"].partition(" of")[0].partition(" Pod")[0]] * obj.get("count", 1)
     return sorted(found)
 
 

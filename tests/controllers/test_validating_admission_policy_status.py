@@ -17,7 +17,7 @@ from tests.controllers.objects import make
 def rule(groups: str, versions: str, resources: str) -> Object:
     """Return a rule of a policy; lists are separated by blanks, ``-`` is the core group."""
     found = {"apiGroups": groups, "apiVersions": versions, "resources": resources}
-    return {key: [each.strip("-") for each in text.split(" ")] for key, text in found.items()}
+    return {key: [word.strip("-") for word in text.split(" ")] for key, text in found.items()}
 
 
 APPS = rule("apps", "v1", "deployments")
@@ -46,7 +46,7 @@ def policy(*rules: Object, **spec: Any) -> Object:
 )  # fmt: skip
 def test_the_kinds_of_plain_rules_are_checked(rules: list[Object], kinds: list[str]) -> None:
     """Upstream's ``TestExtractTypeNames``: wildcards and subresources name no kind."""
-    assert [each.kind for each in checked_kinds(policy(*rules))] == kinds
+    assert [kind.kind for kind in checked_kinds(policy(*rules))] == kinds
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ def test_types_must_fit(expression: str, warning: str) -> None:
     """As in upstream's ``TestTypeCheck``; faults of variables are not reported."""
     variables = [{"name": "two", "expression": "2"}, {"name": "wrong", "expression": "2 + 'a'"}]
     found = policy(APPS, variables=variables, validations=[{"expression": expression}])
-    said = "".join(each["warning"] for each in expression_warnings(found))
+    said = "".join(warning["warning"] for warning in expression_warnings(found))
     assert warning in said
     assert bool(warning) == bool(said)
 

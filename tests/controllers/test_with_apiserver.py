@@ -131,10 +131,10 @@ class RealPlane:
     def revisions(self, namespace: str) -> dict[str, str]:
         """Return the resource version of whatever controllers write in a namespace."""
         return {
-            f"{resource}/{name_of(each)}": resource_version_of(each)
+            f"{resource}/{name_of(obj)}": resource_version_of(obj)
             for resource in ("deployments", "replicasets", "jobs", "pods", "endpoints",
                              "endpointslices", "poddisruptionbudgets")
-            for each in self.list(resource, namespace)
+            for obj in self.list(resource, namespace)
         }  # fmt: skip
 
     def report(self) -> ManagerReport:
@@ -196,7 +196,9 @@ def test_a_shop_opens_and_closes() -> None:
         assert job["status"]["succeeded"] == 4
         (pdb,) = plane.list("poddisruptionbudgets", "shop")
         assert pdb["status"]["disruptionsAllowed"] == 1
-        assert [name_of(each) for each in plane.list("serviceaccounts", "shop")] == ["default"]
+        assert [name_of(account) for account in plane.list("serviceaccounts", "shop")] == [
+            "default"
+        ]
         before = plane.revisions("shop")
         plane.cluster.world.run_for(5.0)
         assert plane.revisions("shop") == before, "at rest nothing is written"
@@ -213,7 +215,7 @@ def test_a_shop_opens_and_closes() -> None:
         assert {"token", "namespace"} <= filled["data"].keys()
         plane.call(lambda client: client.resource("namespaces").delete("shop"))
         plane.live(15)
-        names = [name_of(each) for each in plane.list("namespaces", "")]
+        names = [name_of(namespace) for namespace in plane.list("namespaces", "")]
         assert "shop" not in names
         for resource in ("pods", "jobs", "replicasets", "secrets", "endpointslices"):
             assert plane.list(resource, "shop") == []

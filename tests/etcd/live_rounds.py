@@ -180,7 +180,7 @@ async def replace(members: Processes, client: EtcdClient, victim: str) -> None:
     members.signal(victim, signal.SIGKILL)
     members.wait(victim)
     shutil.rmtree(members.directory / victim)
-    member = next(each for each in await _insist(client.members) if each.name == victim)
+    member = next(member for member in await _insist(client.members) if member.name == victim)
     await _insist(partial(client.member_remove, member.id))
     place = f"tcp://{victim}@{members.endpoints[victim]}"
     added = await _insist(partial(client.member_add, place))
@@ -250,8 +250,10 @@ def play(rounds: int, history_file: Path | None = None) -> Verdict:
         with history_file.open("w") as out:
             write_history(operations, out)
     outcome = check(operations)
-    by_kind = Counter(each.client.partition("-")[0] for each in operations if each.return_ns)
-    unknown = sum(each.unknown for each in operations)
+    by_kind = Counter(
+        operation.client.partition("-")[0] for operation in operations if operation.return_ns
+    )
+    unknown = sum(operation.unknown for operation in operations)
     click.echo(f"{dict(counts)}; answered: {dict(by_kind)}; unknown: {unknown}")
     click.echo(f"{outcome.verdict}: {len(operations)} operations")
     if outcome.failure is not None:

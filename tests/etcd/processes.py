@@ -58,7 +58,7 @@ class Processes:
     ) -> None:
         names = [f"m{number}" for number in range(1, count + 2)]
         self._ports = [held_port() for _ in range(len(names) * (1 + fronts))]
-        places = [f"127.0.0.1:{each.getsockname()[1]}" for each in self._ports]
+        places = [f"127.0.0.1:{port.getsockname()[1]}" for port in self._ports]
         self.endpoints = dict(zip(names, places, strict=False))
         self.fronts = dict(zip(names, places[len(names) :], strict=False))
         self.names = names[:count]

@@ -204,14 +204,14 @@ def test_status_hashes_and_snapshots_agree() -> None:
             await client.put(b"k%d" % (number % 9), b"%d" % number)
         await sleep(1)
         endpoints = [Address(f"m{number}", "etcd") for number in (1, 2, 3)]
-        statuses = [await client.status(each) for each in endpoints]
+        statuses = [await client.status(endpoint) for endpoint in endpoints]
         assert len({status.leader for status in statuses}) == 1
         assert {status.raft_applied_index for status in statuses} == {statuses[0].raft_index}
         assert all(status.errors == () for status in statuses)
         ask = client.session.ask_one
         for hashes in (
-            [(await ask(each, HashKV())).hash for each in endpoints],
-            [(await ask(each, Hash())).hash for each in endpoints],
+            [(await ask(endpoint, HashKV())).hash for endpoint in endpoints],
+            [(await ask(endpoint, Hash())).hash for endpoint in endpoints],
         ):
             assert len(set(hashes)) == 1
         pieces = [piece async for piece in client.snapshot(endpoints[0])]

@@ -26,7 +26,7 @@ def test_each_transaction_is_carried_out_for_itself() -> None:
             [creation(b"a", b"1"), creation(b"a", b"2"), creation(b"b", b"3")]
         )
 
-        assert [each.succeeded for each in (first, again, other)] == [True, False, True]
+        assert [response.succeeded for response in (first, again, other)] == [True, False, True]
         assert again.responses[0].kvs[0].value == b"1"
         assert other.header.revision == first.header.revision + 1
 
@@ -80,7 +80,7 @@ def test_what_was_acknowledged_is_there_when_leaders_crash() -> None:
                 answers = await client.txns([creation(key, b"x") for key in keys])
             except (ClusterUnavailable, OutcomeUnknown):
                 continue
-            assert all(each.succeeded for each in answers)
+            assert all(answer.succeeded for answer in answers)
             acknowledged.extend(keys)
             await sleep(0.05)
         found = await client.range(Range(b"\0", b"\0", keys_only=True))

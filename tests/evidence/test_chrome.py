@@ -137,7 +137,7 @@ def test_pauses_and_crashes_are_spans_of_their_host() -> None:
 @given(st.lists(any_record, max_size=8))
 def test_any_trace_has_the_shape(found: list[Record]) -> None:
     """The names of the records make no difference."""
-    in_order = sorted(found, key=lambda each: each.true_ns)
+    in_order = sorted(found, key=lambda record: record.true_ns)
 
     events = written(*in_order)
 

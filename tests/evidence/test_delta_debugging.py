@@ -10,7 +10,7 @@ from kactors.evidence.delta_debugging import Search, ddmin
 def test_exactly_what_is_needed_is_left(drawn: tuple[int, set[int]]) -> None:
     """In its order, if all of it is needed together."""
     length, chosen = drawn
-    needed = {each for each in chosen if each < length}
+    needed = {index for index in chosen if index < length}
 
     assert ddmin(range(length), lambda kept: needed <= set(kept)) == tuple(sorted(needed))
 

@@ -125,10 +125,10 @@ def test_there_is_one_of_each() -> None:
 
 def _concrete(kind: type[Fault]) -> Iterator[type[Fault]]:
     """Yield the kinds of faults of the package below one, without their common bases."""
-    for each in kind.__subclasses__():
-        if each.__module__.startswith("kactors.") and not each.__name__.endswith("Fault"):
-            yield each
-        yield from _concrete(each)
+    for subclass in kind.__subclasses__():
+        if subclass.__module__.startswith("kactors.") and not subclass.__name__.endswith("Fault"):
+            yield subclass
+        yield from _concrete(subclass)
 
 
 def test_every_kind_of_fault_has_its_entries() -> None:

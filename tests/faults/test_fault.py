@@ -141,11 +141,12 @@ def test_in_a_ring_everyone_hears_a_majority_and_no_two_the_same(count: int) -> 
 
     heard = [frozenset((member, *ring.heard_by(member))) for member in members]
 
-    assert all(len(each) == count // 2 + 1 for each in heard)
+    assert all(len(audible) == count // 2 + 1 for audible in heard)
     assert len(set(heard)) == count
     deaf = {target: set(sources) for sources, target, _ in ring.rules}
     assert all(
-        deaf[member] == set(members) - each for member, each in zip(members, heard, strict=True)
+        deaf[member] == set(members) - audible
+        for member, audible in zip(members, heard, strict=True)
     )
 
 

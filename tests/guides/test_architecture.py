@@ -12,7 +12,7 @@ _FILE = re.compile(r"`([\w/]+(?:\.py|/))`")
 def unknown(text: str) -> list[str]:
     """Return the files and folders in backquotes that are nowhere below the package or the root."""
     modules = [path.relative_to(ROOT).as_posix() for path in (ROOT / "kactors").rglob("*.py")]
-    places = [f"/{each}" for each in (*modules, *(path.name + "/" for path in ROOT.iterdir()))]
+    places = [f"/{name}" for name in (*modules, *(path.name + "/" for path in ROOT.iterdir()))]
     return [
         name
         for name in dict.fromkeys(_FILE.findall(text))

@@ -35,4 +35,4 @@ def test_scenarios_of_the_page_are_valid() -> None:
         load(FOUND / name) for name in ("amalthea.py", "chaos_toolkit.py", "cluster_secret.py")
     ]
 
-    assert all(each.scenario.goals for each in found)
+    assert all(loaded.scenario.goals for loaded in found)

@@ -50,5 +50,5 @@ def test_a_recipe_holds(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPat
 
     outcome = load(path).scenario.run()
 
-    assert [each.text for each in outcome.violations] == []
+    assert [violation.text for violation in outcome.violations] == []
     assert all(counts.felt for counts in outcome.faults.values())

@@ -25,7 +25,7 @@ def test_an_application_grows_with_its_load_and_outlives_a_zone(
 def test_the_image_of_the_manifests_is_declared() -> None:
     table = ImageTable(Path(GUIDES, "three_clusters", "images.yaml"))
     manifests = read_manifests(str(GUIDES / "three_clusters" / "shop.yaml"), "")
-    (deployment,) = (each.obj for each in manifests if each.obj["kind"] == "Deployment")
+    (deployment,) = (manifest.obj for manifest in manifests if manifest.obj["kind"] == "Deployment")
     for container in deployment["spec"]["template"]["spec"]["containers"]:
         image = table.find(container["image"])
         assert image is not None

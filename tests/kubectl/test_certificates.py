@@ -55,7 +55,7 @@ def test_an_approved_certificate_lets_its_user_in(
     assert "Pending" in kubectl("get", "csr", name)
     assert "approved" in kubectl("certificate", "approve", name)
     lines = (cluster / "logs" / "audit.log").read_text().splitlines()
-    (event,) = (each for each in map(json.loads, lines) if each["objectRef"]["name"] == name)
+    (event,) = (event for event in map(json.loads, lines) if event["objectRef"]["name"] == name)
     assert (event["user"]["username"], event["verb"]) == ("kubernetes-admin", "update")
     assert event["userAgent"].startswith("kubectl/v1.37")
     assert event["sourceIPs"] == ["127.0.0.1"]

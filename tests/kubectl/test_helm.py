@@ -34,7 +34,7 @@ def test_a_release_from_its_installation_to_its_end(helm: Program, kubectl: Prog
     helm("rollback", "shop", "1", *WAIT)
     assert color(kubectl) == "red"
     history = json.loads(helm("history", "shop", "-o", "json"))
-    assert [each["status"] for each in history] == ["superseded", "superseded", "deployed"]
+    assert [record["status"] for record in history] == ["superseded", "superseded", "deployed"]
     assert "shop-0.1.0" in helm("list")
     assert 'color: "red"' in helm("get", "manifest", "shop")
     helm("uninstall", "shop", "--wait")

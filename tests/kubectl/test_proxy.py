@@ -33,9 +33,9 @@ def test_kubelets_answer_through_the_apiserver(kubectl: Program, namespace: str)
     here = f"/api/v1/nodes/{node}/proxy"
     assert kubectl("get", "--raw", f"{here}/healthz") == "ok"
     pods = json.loads(kubectl("get", "--raw", f"{here}/pods"))["items"]
-    assert namespace in {each["metadata"]["namespace"] for each in pods}
+    assert namespace in {pod["metadata"]["namespace"] for pod in pods}
     summary = json.loads(kubectl("get", "--raw", f"{here}/stats/summary"))
-    (mine,) = [each for each in summary["pods"] if each["podRef"]["namespace"] == namespace]
+    (mine,) = [pod for pod in summary["pods"] if pod["podRef"]["namespace"] == namespace]
     assert 0 < mine["memory"]["workingSetBytes"] <= summary["node"]["memory"]["workingSetBytes"]
     labels = f'namespace="{namespace}",pod="p"'
     assert labels in kubectl("get", "--raw", f"{here}/metrics/resource")

@@ -95,7 +95,7 @@ def test_a_pod_waits_for_its_volume_to_be_attached() -> None:
         cluster.run("web")
 
         def complaints() -> int:
-            reasons = [each["reason"] for each in cluster.objects("events").values()]
+            reasons = [obj["reason"] for obj in cluster.objects("events").values()]
             return reasons.count("FailedMount")
 
         cluster.world.run_for(120)

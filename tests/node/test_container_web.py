@@ -28,7 +28,7 @@ def cluster() -> Iterator[SimulatedCluster]:
 def execute(cluster: SimulatedCluster, *command: str) -> tuple[int | None, str]:
     """Run a command in the client's container; return its exit status and what it prints."""
     pods = cluster.observer.objects("pods")
-    pod = next(each for each in pods if each["metadata"]["name"].startswith("client-"))
+    pod = next(pod for pod in pods if pod["metadata"]["name"].startswith("client-"))
     node, terminal = pod["spec"]["nodeName"], Terminal()
     main = pod["spec"]["containers"][0]["name"]
     kubelet = cluster.world.hosts[node].system.cells["kubelet"].actor
@@ -39,7 +39,7 @@ def execute(cluster: SimulatedCluster, *command: str) -> tuple[int | None, str]:
         await kubelet.on_execute(asked, terminal)  # type: ignore[arg-type]  # in a stream's place
 
     cluster.world.call(node, story)
-    return terminal.sent[-1].status, b"".join(each.data for each in terminal.sent).decode()
+    return terminal.sent[-1].status, b"".join(output.data for output in terminal.sent).decode()
 
 
 @pytest.mark.parametrize(

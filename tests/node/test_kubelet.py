@@ -140,11 +140,11 @@ def test_init_containers_come_first() -> None:
         cluster.run_pod(behaviour=QUICK | {"run-seconds.one": "5"}, initContainers=init)
         cluster.world.run_for(4)
         assert cluster.phase() == "Pending"
-        names = [each.name for each in cluster.containers()]
+        names = [container.name for container in cluster.containers()]
         assert names == ["one"]
         cluster.until(cluster.ready, 20)
-        states = [each["state"] for each in cluster.status()["initContainerStatuses"]]
-        assert all(each["terminated"]["exitCode"] == 0 for each in states)
+        states = [status["state"] for status in cluster.status()["initContainerStatuses"]]
+        assert all(state["terminated"]["exitCode"] == 0 for state in states)
 
 
 def test_probes_decide_on_readiness_and_on_life() -> None:
@@ -229,16 +229,20 @@ def test_a_kubelet_that_was_down_adopts_what_runs() -> None:
         cluster.run_pod("crashes", behaviour=QUICK | {"run-seconds": "choice(15)"})
         cluster.run_pod("goes", behaviour=QUICK)
         cluster.until_ready("stays", "crashes", "goes")
-        before = {each.pod_uid: each.id for each in cluster.containers()}
+        before = {container.pod_uid: container.id for container in cluster.containers()}
         cluster.world.hosts["n1"].system.stop("kubelet")
         cluster.store.write(cluster.key("Pod", "goes"), None)
         cluster.world.run_for(20)
-        running = {each.pod_uid for each in cluster.containers() if each.running}
+        running = {container.pod_uid for container in cluster.containers() if container.running}
         assert running == {"uid-of-stays", "uid-of-goes"}, "nobody was there to restart or to stop"
         assert cluster.ready("crashes"), "nobody was there to say it"
         cluster.start_kubelet()
         cluster.world.run_for(10)
-        after = {each.pod_uid: each.id for each in cluster.containers() if each.running}
+        after = {
+            container.pod_uid: container.id
+            for container in cluster.containers()
+            if container.running
+        }
         assert after["uid-of-stays"] == before["uid-of-stays"]
         assert after["uid-of-crashes"] != before["uid-of-crashes"]
         assert "uid-of-goes" not in after
@@ -270,7 +274,11 @@ def test_what_is_said_survives_an_outage_of_the_apiservers() -> None:
             server.before = lambda _: ServiceUnavailable("a test")
         cluster.world.run_for(100)
         assert cluster.ready(), "nobody could be told anything"
-        ran = [each for each in cluster.containers() if each.state is ContainerState.EXITED]
+        ran = [
+            container
+            for container in cluster.containers()
+            if container.state is ContainerState.EXITED
+        ]
         assert ran
         for server in cluster.all:
             server.before = lambda _: None
@@ -353,7 +361,7 @@ def test_sidecars_serve_until_the_others_have_ended() -> None:
         cluster.delete_pod("web")
 
         def running() -> set[str]:
-            return {each.name for each in cluster.containers() if each.running}
+            return {container.name for container in cluster.containers() if container.running}
 
         assert 5 <= cluster.until(lambda: running() == {"side"}, 10) < 5.3
         cluster.until(lambda: cluster.get("Pod", "web") is None, 5)
@@ -367,10 +375,10 @@ def test_a_namesake_is_another_pod() -> None:
         cluster.store.write(cluster.key("Pod", "web"), None)
         cluster.run_pod(uid="second", behaviour=QUICK)
         cluster.until(cluster.ready, 10)
-        both = {each.pod_uid for each in cluster.containers() if each.running}
+        both = {container.pod_uid for container in cluster.containers() if container.running}
         assert both == {"first", "second"}
         cluster.world.run_for(12)
-        assert {each.pod_uid for each in cluster.containers()} == {"second"}
+        assert {container.pod_uid for container in cluster.containers()} == {"second"}
         assert list(cluster.kubelets["n1"].workers) == ["second"]
         assert cluster.ready()
 

@@ -26,7 +26,7 @@ def log_of(cluster: NodeCluster, *, previous: bool = False) -> str:
         await cluster.kubelets["n1"].on_logs(asked, terminal)
 
     cluster.world.call("n1", story)
-    return "".join(each.problem or each.data.decode() for each in terminal.sent)
+    return "".join(output.problem or output.data.decode() for output in terminal.sent)
 
 
 def test_a_pod_that_has_ended_keeps_its_log() -> None:

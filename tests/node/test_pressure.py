@@ -52,8 +52,8 @@ def test_pods_above_their_requests_go_first_then_by_priority_then_by_excess() ->
         pod("small"),
         pod("large"),
     ]
-    ranked = rank(pods, MEMORY, lambda each: {"main": uses[each["metadata"]["name"]] * GIB})
-    assert [each["metadata"]["name"] for each in ranked] == [
+    ranked = rank(pods, MEMORY, lambda pod: {"main": uses[pod["metadata"]["name"]] * GIB})
+    assert [pod["metadata"]["name"] for pod in ranked] == [
         "large",
         "small",
         "important",
@@ -79,7 +79,7 @@ def test_what_a_pod_has_requested_is_what_the_scheduler_counts() -> None:
         pod("as-a-whole", resources={"requests": {"memory": "4Gi"}}),
     ]
     ranked = rank(pods, MEMORY, lambda _: {"main": 3 * GIB})
-    assert [each["metadata"]["name"] for each in ranked] == [
+    assert [pod["metadata"]["name"] for pod in ranked] == [
         "greedy", "with-a-sidecar", "as-a-whole",
     ]  # fmt: skip
 

@@ -19,7 +19,7 @@ def statuses(cluster: NodeCluster) -> dict[str, Object]:
     """Return the statuses of all containers of the pod, by name."""
     found = cluster.status()
     kinds = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
-    return {each["name"]: each for kind in kinds for each in found.get(kind) or ()}
+    return {status["name"]: status for kind in kinds for status in found.get(kind) or ()}
 
 
 def restarts(cluster: NodeCluster, name: str = "main") -> int:
@@ -54,7 +54,7 @@ def test_a_container_that_is_killed_again_and_again_waits_from_its_third_restart
         ]
         least = (0, 0, 10, 20)
         assert all(
-            each <= took < 1.5 * each + 6 for each, took in zip(least, lives, strict=True)
+            minimum <= took < 1.5 * minimum + 6 for minimum, took in zip(least, lives, strict=True)
         ), lives
 
 
@@ -80,7 +80,11 @@ def test_another_image_restarts_a_container_whatever_the_policy(policy: str) -> 
         cluster.until(lambda: restarts(cluster) == 1, 10)
         cluster.until_ready("web")
         assert restarts(cluster, "other") == 0
-        images = {each.name: each.image for each in cluster.containers() if each.running}
+        images = {
+            container.name: container.image
+            for container in cluster.containers()
+            if container.running
+        }
         assert images == {"main": "example.org/web:2", "other": "example.org/web:1"}
 
 
@@ -90,7 +94,7 @@ def test_an_init_container_that_runs_keeps_its_image() -> None:
         init = [container("side", restartPolicy="Always"), container("slow")]
         cluster.run_pod(behaviour=QUICK | {"run-seconds.slow": "9"}, initContainers=init)
         cluster.until(lambda: is_in(cluster, "slow", "running"), 9)
-        changed = [{**each, "image": "example.org/web:2"} for each in init]
+        changed = [{**container, "image": "example.org/web:2"} for container in init]
         cluster.change("Pod", "web", changed, "spec", "initContainers")
         cluster.until_ready("web")
         assert (restarts(cluster, "side"), restarts(cluster, "slow")) == (1, 0)
@@ -108,7 +112,7 @@ def test_a_container_that_has_done_its_work_does_not_do_it_again_after_a_reboot(
         cluster.world.hosts["n1"].machine.restart()
         cluster.until(lambda: restarts(cluster) == 1, 20)
         cluster.world.run_for(10)
-        assert [each.name for each in cluster.containers()] == ["main"]
+        assert [container.name for container in cluster.containers()] == ["main"]
         assert restarts(cluster, "once") == 0
         assert statuses(cluster)["once"]["state"]["terminated"]["exitCode"] == 0
 
@@ -172,7 +176,9 @@ def test_sidecars_end_in_the_reverse_of_their_order() -> None:
         seen: list[set[str]] = [{"first", "second", "main"}]
 
         def note() -> bool:
-            if (now := {each.name for each in cluster.containers() if each.running}) != seen[-1]:
+            if (
+                now := {container.name for container in cluster.containers() if container.running}
+            ) != seen[-1]:
                 seen.append(now)
             return not now
 
@@ -286,6 +292,8 @@ def test_whatever_stops_a_container_runs_its_hook_first(
             cluster.store.write(cluster.key("Pod", "web"), None)
 
         def runs() -> bool:
-            return any(each.id == main.id and each.running for each in cluster.containers())
+            return any(
+                container.id == main.id and container.running for container in cluster.containers()
+            )
 
         assert abs(cluster.until(lambda: not runs(), 9) - seconds) < 0.1

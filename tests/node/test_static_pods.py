@@ -24,14 +24,16 @@ def test_a_static_pod_runs_while_no_apiserver_answers() -> None:
         for server in cluster.all:
             server.before = lambda _: ServiceUnavailable("a test")
         cluster.world.run_for(10)
-        assert [each.running for each in cluster.containers()] == [True]
+        assert [container.running for container in cluster.containers()] == [True]
         assert cluster.get("Pod", "proxy-n1") is None
         for server in cluster.all:
             server.before = lambda _: None
         cluster.until(lambda: cluster.ready("proxy-n1"), 30)
         mirror = cluster.get("Pod", "proxy-n1") or {}
         assert annotations_of(mirror)[MIRROR] == cluster.containers()[0].pod_uid
-        assert [each["kind"] for each in mirror["metadata"]["ownerReferences"]] == ["Node"]
+        assert [reference["kind"] for reference in mirror["metadata"]["ownerReferences"]] == [
+            "Node"
+        ]
 
 
 def test_a_deleted_mirror_pod_comes_back_and_the_container_goes_on() -> None:

@@ -82,11 +82,11 @@ def test_a_storm_passes(seed: int) -> None:
             policy, phase = found["spec"]["restartPolicy"], found["status"]["phase"]
             assert phase == "Running" or policy != "Always", key
             assert phase in {"Succeeded", "Failed"} or policy == "Always", key
-        running = {each.pod_uid for each in cluster.containers() if each.running}
+        running = {container.pod_uid for container in cluster.containers() if container.running}
         allowed = {found["metadata"]["uid"] for found in left.values()}
         assert running <= allowed
         runtime = cluster.life().runtime
-        sandboxes = [each.pod_uid for each in runtime.sandboxes()]
+        sandboxes = [sandbox.pod_uid for sandbox in runtime.sandboxes()]
         assert len(sandboxes) == len(set(sandboxes))
         assert set(sandboxes) <= allowed
         assert set(cluster.life().volumes) <= allowed

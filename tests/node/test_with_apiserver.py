@@ -142,7 +142,7 @@ def test_a_pod_lives_and_dies() -> None:
             path = "/var/run/secrets/kubernetes.io/serviceaccount/"
             assert life.runtime.read_file(main.id, f"{path}namespace") == b"default"
             assert len(life.runtime.read_file(main.id, f"{path}token")) > 100
-            reasons = {each["reason"] for each in await api.list("events", "default")}
+            reasons = {event["reason"] for event in await api.list("events", "default")}
             assert {"Pulling", "Pulled", "Created", "Started"} <= reasons
             await api.delete("pods", "default", "web")
             assert not await gone(api, "pods", "default", "web")
@@ -199,13 +199,13 @@ def test_services_and_load_balancers() -> None:
             assert life is not None
             (rule,) = life.services.rules_of("default/web")
             assert rule.port.cluster_ips == ("10.96.0.10",)
-            assert [each.ip for each in rule.categories.cluster] == ["10.244.0.9"]
+            assert [endpoint.ip for endpoint in rule.categories.cluster] == ["10.244.0.9"]
             assert len(rule.port.external_ips) == 1
 
             zone = {"metadata": {"labels": {"topology.kubernetes.io/zone": "z9"}}}
             await api.patch("nodes", "", "n1", zone)
             await sleep(2.0)
-            assert [each.zone for each in life.services.rules_of("default/web")] == ["z9"]
+            assert [rule.zone for rule in life.services.rules_of("default/web")] == ["z9"]
             await api.delete("services", "default", "web")
 
             async def is_gone() -> bool:

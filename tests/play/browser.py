@@ -46,7 +46,7 @@ class Browser:
         self._buffer = b""
         self.problems: list[str] = []
         found = self._call("Target.getTargets")["targetInfos"]
-        page = next(each["targetId"] for each in found if each["type"] == "page")
+        page = next(target["targetId"] for target in found if target["type"] == "page")
         self._session = ""
         attached = self._call("Target.attachToTarget", targetId=page, flatten=True)
         self._session = attached["sessionId"]

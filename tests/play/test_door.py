@@ -25,7 +25,7 @@ def transcript() -> list[tuple[str, str]]:
 def fits(printed: str, expected: str) -> bool:
     """Return whether a text is as the guide has it; ``...`` and clocks stand for anything."""
     any_time = re.sub(r"\b\d:\d\d:(\d\d)?", "...", " ".join(expected.split()))
-    parts = [re.escape(each) for each in any_time.split("...")]
+    parts = [re.escape(part) for part in any_time.split("...")]
     return re.fullmatch(".*".join(parts), " ".join(printed.split())) is not None
 
 

@@ -53,6 +53,6 @@ def test_signs_of_life_are_no_history() -> None:
     history.add(Change(2, 2 * 10**9, "pods", "default", "a", None, pod))
     history.add(Change(3, 3 * 10**9, "pods", "default", "a", pod, None))
 
-    assert [each["what"] for each in history.latest(9)] == ["deleted", "created"]
-    assert [each["at_s"] for each in history.of("pods", "default", "a")] == [3.0, 2.0]
+    assert [row["what"] for row in history.latest(9)] == ["deleted", "created"]
+    assert [row["at_s"] for row in history.of("pods", "default", "a")] == [3.0, 2.0]
     assert list(history.of("pods", "default", "b")) == []

@@ -43,5 +43,5 @@ def test_every_incident_is_felt_and_mended_by_its_remedy(tmp_path: Path) -> None
     finally:
         process.terminate()
         process.wait(30)
-    wrong = {name: each for name, each in found.items() if each != (True, False, True)}
+    wrong = {name: flags for name, flags in found.items() if flags != (True, False, True)}
     assert not wrong, json.dumps(wrong)

@@ -66,7 +66,7 @@ def test_what_was_done_is_a_scenario_with_the_same_end(player: Player, tmp_path:
     outcome, _ = run(loaded.scenario, loaded.seed or 0, Options(oracles=(recorder,)))
     player.end.finish(converged=True)
     assert outcome.verdict == "held"
-    assert [each.kind for each in outcome.timeline.faults] == ["Partition"]
+    assert [fault.kind for fault in outcome.timeline.faults] == ["Partition"]
     assert player.end.state is not None
     assert ends[0].state is not None
     assert list(differences(ends[0].state, player.end.state)) == []
@@ -80,14 +80,14 @@ def test_events_have_faults_and_new_leaders(player: Player) -> None:
 
     rows = questions.events()
 
-    assert [each["text"] for each in rows if each["reason"] == "Fault"] == [
+    assert [row["text"] for row in rows if row["reason"] == "Fault"] == [
         "Partition m1, m2, m3 begins",
         "Partition m1, m2, m3 ends",
     ]
-    led = [each["text"] for each in rows if each["reason"] == "Leader"]
+    led = [row["text"] for row in rows if row["reason"] == "Leader"]
     assert f"etcd: {leader} leads" in led  # the first one was cut off
-    assert {"Scheduled", "Fault"} <= {each["reason"] for each in rows}
-    assert [each["at"][:19] for each in rows] == sorted(each["at"][:19] for each in rows)
+    assert {"Scheduled", "Fault"} <= {row["reason"] for row in rows}
+    assert [row["at"][:19] for row in rows] == sorted(row["at"][:19] for row in rows)
 
 
 def test_pods_are_explained_by_the_name_of_their_owner(player: Player) -> None:
@@ -96,7 +96,7 @@ def test_pods_are_explained_by_the_name_of_their_owner(player: Player) -> None:
 
     answer = questions.why("web")
 
-    assert [each["fine"] for each in answer["pods"]] == [True] * 3
+    assert [pod["fine"] for pod in answer["pods"]] == [True] * 3
     assert (answer["conclusion"], answer["rows"]) == ("", [])
     with pytest.raises(CannotPlay, match="there was no pod 'wbe'"):
         questions.answer("why", {"name": "wbe"})

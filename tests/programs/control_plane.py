@@ -15,7 +15,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 PART = sys.argv[1]
-OPTIONS = dict(each[2:].partition("=")[::2] for each in sys.argv[2:])
+OPTIONS = dict(argument[2:].partition("=")[::2] for argument in sys.argv[2:])
 with Path(OPTIONS["kubeconfig"]).open(encoding="utf-8") as file:
     SERVER = urlsplit(json.load(file)["clusters"][0]["cluster"]["server"]).netloc
 IDENTITY = f"{os.environ['HOSTNAME']}_{uuid.uuid4()}"
@@ -78,7 +78,10 @@ def prepare() -> None:
             ask("POST", place, {"metadata": {"name": "default"}})
     for node in ask("GET", "/api/v1/nodes")[1]["items"]:
         conditions = node["status"].get("conditions", ())
-        ready = any((each["type"], each["status"]) == ("Ready", "True") for each in conditions)
+        ready = any(
+            (condition["type"], condition["status"]) == ("Ready", "True")
+            for condition in conditions
+        )
         if ready and node["spec"].get("taints"):
             name = node["metadata"]["name"]
             ask(
@@ -116,8 +119,8 @@ def reconcile(replica_set: dict) -> None:
     ready = [
         pod
         for pod in mine[:wanted]
-        for each in pod["status"].get("conditions", ())
-        if (each["type"], each["status"]) == ("Ready", "True")
+        for condition in pod["status"].get("conditions", ())
+        if (condition["type"], condition["status"]) == ("Ready", "True")
     ]
     number = min(len(ready), spec["replicas"])
     status = {
@@ -134,8 +137,8 @@ def reconcile(replica_set: dict) -> None:
 def manage() -> None:
     """Do the work of a controller manager once."""
     prepare()
-    for each in ask("GET", "/apis/apps/v1/replicasets")[1]["items"]:
-        reconcile(each)
+    for obj in ask("GET", "/apis/apps/v1/replicasets")[1]["items"]:
+        reconcile(obj)
 
 
 def schedule() -> None:

@@ -111,7 +111,7 @@ def on_two_hosts(main: Main) -> Callable[[Digest], None]:
             world.run_for(4.0)
             world.network.rules.clear("cut")
             world.run_for(60.0)
-            assert [each.status for each in client.exits] == [0]
+            assert [ending.status for ending in client.exits] == [0]
 
     return run
 
@@ -131,7 +131,7 @@ def in_a_cluster(*programs: str | Main) -> Callable[[Digest], None]:
                 world.run_for(1.0)
                 started[0].host.machine.restart()
             world.run_for(20.0)
-            assert [each.status for each in started[-1].exits] == [0]
+            assert [ending.status for ending in started[-1].exits] == [0]
 
     return run
 

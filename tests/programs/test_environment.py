@@ -170,7 +170,7 @@ def test_a_script_runs_as_from_a_shell(world: World, tmp_path: Path) -> None:
     program = world.hosts["a"].run_program(f"python {script} four")
     world.run_for(2.0)
     assert program.name == "script"
-    assert [each.status for each in program.exits] == [4]
+    assert [ending.status for ending in program.exits] == [4]
 
 
 def test_a_program_trusts_the_authorities_of_its_environment(world: World, tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ def blocking() -> list[str]:
     """Ask with sockets that block."""
     kubernetes.config.load_incluster_config()
     found = kubernetes.client.CoreV1Api().list_namespace().items
-    return [each.metadata.name for each in found]
+    return [obj.metadata.name for obj in found]
 
 
 async def waiting() -> list[str]:
@@ -27,7 +27,7 @@ async def waiting() -> list[str]:
     kubernetes_asyncio.config.load_incluster_config()
     async with kubernetes_asyncio.client.ApiClient() as api:
         found = await kubernetes_asyncio.client.CoreV1Api(api).list_namespace()
-        return [each.metadata.name for each in found.items]
+        return [obj.metadata.name for obj in found.items]
 
 
 def run(main: Callable[[], Any], **options: Any) -> tuple[Any, str]:
@@ -46,7 +46,7 @@ def run(main: Callable[[], Any], **options: Any) -> tuple[Any, str]:
         cluster.world.run_for(20.0)
         found = cluster.run_program(program, name="asking", in_cluster=True, **options)
         cluster.world.run_until(lambda: bool(found.exits), timeout=100.0)
-        assert [each.error for each in found.exits] == [None]
+        assert [ending.error for ending in found.exits] == [None]
     return returned[0], digest.hexdigest()
 
 

@@ -107,7 +107,7 @@ def test_it_runs(cluster: Any, name: str) -> None:
         (owner,) = cluster.get("cm", "one-child")["metadata"]["ownerReferences"]
         assert owner["kind"] == "Thing"
     if name == "posted_events":
-        assert "there is a thing" in [each["message"] for each in cluster.objects("events")]
+        assert "there is a thing" in [obj["message"] for obj in cluster.objects("events")]
     if name == "builtins":
         assert cluster.get("cm", "map")["data"] == {"seen": "yes"}
 

@@ -71,9 +71,9 @@ def test_handlers_of_every_kind_are_called() -> None:
     assert counted["delete"] >= 1  # kopf calls it again if a daemon was still ending
     assert counted["timer"] == 4
     assert counted["daemon"] == counted["blocking daemon"] == 3
-    assert {("event", each) for each in ("ADDED", "MODIFIED", "DELETED")} <= set(SEEN)
+    assert {("event", kind) for kind in ("ADDED", "MODIFIED", "DELETED")} <= set(SEEN)
     assert (SEEN[0], SEEN[-1]) == (("startup", ""), ("cleanup", ""))
-    assert [each.status for each in operator.exits] == [0]
+    assert [ending.status for ending in operator.exits] == [0]
 
 
 @pytest.mark.slow
@@ -100,4 +100,4 @@ def test_an_operator_serves_a_custom_resource() -> None:
         cluster.run_program(user)
         cluster.world.run_for(6.0)
 
-    assert [each["status"] for each in found] == [{"ready": 3}]
+    assert [record["status"] for record in found] == [{"ready": 3}]

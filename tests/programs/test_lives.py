@@ -151,7 +151,7 @@ def test_scripts_of_kopf_are_private_and_libraries_are_shared(
     monkeypatch.setitem(sys.modules, name, script)
 
     assert is_private(name)
-    assert [each for each in ("asyncio", "numpy", "kactors.api", "yaml") if is_private(each)] == []
+    assert [name for name in ("asyncio", "numpy", "kactors.api", "yaml") if is_private(name)] == []
 
 
 def test_commands_have_one_copy_of_their_framework(
@@ -192,5 +192,5 @@ def test_exit_functions_run_when_the_program_ends_by_itself(world: World, tmp_pa
     )
     program = world.hosts["a"].run_program(f"python {script}")
     world.run_for(1.0)
-    assert [each.status for each in program.exits] == [0]
+    assert [ending.status for ending in program.exits] == [0]
     assert (tmp_path / "out").read_text() == "first last"

@@ -46,12 +46,12 @@ def runs(first: int, end: int, *names: str) -> dict[str, list[Any]]:
 
 def difference(found: list[Any], name: str) -> Difference | None:
     """Return the first event in which the runs with a library differ, if they do."""
-    if len({each["digest"] for each in found}) == 1:
+    if len({report["digest"] for report in found}) == 1:
         return None
-    events = max(each["events"] for each in found)
+    events = max(report["events"] for report in found)
     if len(found[0]["kept"]) < found[0]["events"]:
         found = runs(0, events, name)[name]
-    first, *others = (kept(each) for each in found)
+    first, *others = (kept(run) for run in found)
     return next(filter(None, (first_difference(first, other) for other in others)))
 
 

@@ -64,7 +64,7 @@ class Solo(Node):
     def lead(self) -> "Solo":
         """Let the others elect this member."""
         raft = self.raft
-        voters = [each for each in raft.membership.active.electorate if each != raft.member]
+        voters = [member for member in raft.membership.active.electorate if member != raft.member]
         self.raft.campaign()
         self.settle()
         for voter in voters:

@@ -42,13 +42,20 @@ def walk(start: Configuration, steps: list[ConfChange]) -> list[Configuration]:
 @given(_STEPS)
 def test_every_reachable_configuration_keeps_the_invariants(steps: list[ConfChange]) -> None:
     """Somebody votes, learners do not, staged learners vote only in the outgoing half."""
-    for each in walk(Configuration(voters=(1, 2, 3)), steps):
-        voters, outgoing = set(each.voters), set(each.outgoing)
+    for configuration in walk(Configuration(voters=(1, 2, 3)), steps):
+        voters, outgoing = set(configuration.voters), set(configuration.outgoing)
         assert voters
-        assert not set(each.learners) & (voters | outgoing | set(each.learners_next))
-        assert set(each.learners_next) <= outgoing - voters
-        assert each.joint or not (each.learners_next or each.auto_leave)
-        for group in (each.voters, each.learners, each.outgoing, each.learners_next):
+        assert not set(configuration.learners) & (
+            voters | outgoing | set(configuration.learners_next)
+        )
+        assert set(configuration.learners_next) <= outgoing - voters
+        assert configuration.joint or not (configuration.learners_next or configuration.auto_leave)
+        for group in (
+            configuration.voters,
+            configuration.learners,
+            configuration.outgoing,
+            configuration.learners_next,
+        ):
             assert list(group) == sorted(set(group))
 
 

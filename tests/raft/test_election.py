@@ -197,12 +197,12 @@ def test_both_halves_of_a_joint_configuration_elect(knobs: dict[str, Any]) -> No
 def test_of_two_that_ask_at_the_same_time_one_leads_at_once() -> None:
     """The higher ID goes first; else each would vote for itself and none would win the term."""
     pair = {2: member(member=2), 3: member(member=3)}
-    for each in pair.values():
-        each.raft.campaign()
+    for candidate in pair.values():
+        candidate.raft.campaign()
 
     converse(pair)
 
-    assert [each.has_role(Role.LEADER) for each in pair.values()] == [False, True]
+    assert [member.has_role(Role.LEADER) for member in pair.values()] == [False, True]
     assert pair[2].raft.vote == 3
 
 

@@ -25,8 +25,10 @@ def test_the_table_has_nothing_else() -> None:
 
 def test_only_a_second_leader_is_impossible() -> None:
     """Messages that only a leader of our own term sends cannot come to one."""
-    forbidden = {kind.__name__ for (role, kind), each in HANDLERS.items() if each is impossible}
-    roles = {role for (role, _), each in HANDLERS.items() if each is impossible}
+    forbidden = {
+        kind.__name__ for (role, kind), handler in HANDLERS.items() if handler is impossible
+    }
+    roles = {role for (role, _), handler in HANDLERS.items() if handler is impossible}
 
     assert forbidden == {"AppendEntries", "Heartbeat", "InstallSnapshot", "TimeoutNow"}
     assert roles == {Role.LEADER}

@@ -31,7 +31,7 @@ _PLUS_4 = Configuration((1, 2, 3), (4,))
 
 def change(*changes: tuple[Action, int], transition: Transition = Transition.AUTO) -> ConfChange:
     """Return a change."""
-    return ConfChange(tuple(MemberChange(*each) for each in changes), transition)
+    return ConfChange(tuple(MemberChange(*change) for change in changes), transition)
 
 
 def leader(configuration: Configuration = THREE) -> Solo:

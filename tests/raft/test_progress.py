@@ -36,7 +36,7 @@ def test_inflights_count_what_is_sent_and_not_acknowledged(
         if data.draw(st.booleans()):
             index = data.draw(st.integers(0, last_index))
             inflights.free_to(index)
-            model = [each for each in model if each[0] > index]
+            model = [message for message in model if message[0] > index]
         assert len(inflights) == len(model)
         assert inflights.bytes == sum(size for _, size in model)
         assert inflights.full == (len(model) >= 3 or inflights.bytes >= 100)

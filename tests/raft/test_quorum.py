@@ -44,8 +44,8 @@ def test_majority_value_is_reached_by_a_majority_and_no_larger_one_is(values: li
     """The value is the largest that more than half of the voters reach."""
     value = majority_value(values)
 
-    assert sum(each >= value for each in values) * 2 > len(values)
-    assert sum(each > value for each in values) * 2 <= len(values)
+    assert sum(acked >= value for acked in values) * 2 > len(values)
+    assert sum(acked > value for acked in values) * 2 <= len(values)
 
 
 @given(_CONFIGURATIONS, st.lists(st.integers(0, 9), min_size=7, max_size=7))
@@ -53,7 +53,9 @@ def test_agreed_is_the_best_that_some_quorum_reaches(
     configuration: Configuration, values: list[int]
 ) -> None:
     """Of all quorums, the one whose slowest member is fastest decides."""
-    expected = max(min(values[each - 1] for each in quorum) for quorum in quorums(configuration))
+    expected = max(
+        min(values[member - 1] for member in quorum) for quorum in quorums(configuration)
+    )
 
     assert agreed(configuration, lambda voter: values[voter - 1]) == expected
 
@@ -64,8 +66,8 @@ def test_verdict_is_what_no_further_vote_can_change(
 ) -> None:
     """Won: a quorum granted. Lost: no quorum is free of refusals. Else it is pending."""
     all_quorums = quorums(configuration)
-    won = any(all(votes.get(each) is True for each in quorum) for quorum in all_quorums)
-    possible = any(all(votes.get(each, True) for each in quorum) for quorum in all_quorums)
+    won = any(all(votes.get(member) is True for member in quorum) for quorum in all_quorums)
+    possible = any(all(votes.get(member, True) for member in quorum) for quorum in all_quorums)
 
     assert verdict(configuration, votes) is (
         Verdict.WON if won else Verdict.PENDING if possible else Verdict.LOST

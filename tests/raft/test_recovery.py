@@ -47,7 +47,7 @@ def given(configuration: Configuration, index: int = 9) -> Solo:
 
 def asked(one: Solo) -> int:
     """Let the member ask for the index of now; return the number of its question."""
-    [message] = [each for _, each in one.tick() if isinstance(each, ReadIndex)]
+    [message] = [message for _, message in one.tick() if isinstance(message, ReadIndex)]
     return message.request
 
 
@@ -293,7 +293,7 @@ def test_a_recovering_member_is_answered_when_its_disk_is_known() -> None:
     def answers(request: int) -> list[int]:
         one.step(ReadIndex(2, request, recovering=True, disk=9), 4)
         sent = one.answer_heartbeats(2, 3)
-        return [each.request for _, each in sent if isinstance(each, ReadIndexReply)]
+        return [message.request for _, message in sent if isinstance(message, ReadIndexReply)]
 
     assert answers(77) == []
     one.step(HeartbeatReply(2, one.raft.reads.round + 1, disk=9), 4)

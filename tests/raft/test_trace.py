@@ -38,8 +38,8 @@ class Traced:
         self.network: list[tuple[int, int, Message]] = []
         configuration = Configuration((1, 2, 3))
         self.nodes = {
-            each: self.start(each, MemoryLog.bootstrap(configuration), joining=False)
-            for each in configuration.voters
+            voter: self.start(voter, MemoryLog.bootstrap(configuration), joining=False)
+            for voter in configuration.voters
         }
 
     def start(self, member: int, log: MemoryLog, *, joining: bool) -> Node:
@@ -178,7 +178,7 @@ def test_a_change_shows_its_member_and_then_the_voters() -> None:
         {"cc": {"changes": [{"nid": "4", "action": "AddLearner"}]}},
         {"cc": {"changes": [{"nid": "4", "action": "AddNewServer"}]}},
     ]
-    assert [each["cc"]["newconf"] for each in applied] == [["1", "2", "3"], ["1", "2", "3", "4"]]
+    assert [event["cc"]["newconf"] for event in applied] == [["1", "2", "3"], ["1", "2", "3", "4"]]
 
 
 def test_a_snapshot_appears_as_an_append_of_everything_before_it() -> None:

@@ -178,8 +178,8 @@ class Transcript:
     def take(self, arguments: Arguments) -> list[tuple[int, int, Message]]:
         """Take what waits for some members, or for all, off the network."""
         chosen = set(map(int, arguments)) or set(self.nodes)
-        taken = [each for each in self.network if each[1] in chosen]
-        self.network = [each for each in self.network if each[1] not in chosen]
+        taken = [packet for packet in self.network if packet[1] in chosen]
+        self.network = [packet for packet in self.network if packet[1] not in chosen]
         return taken
 
     def deliver(self, waiting: list[tuple[int, int, Message]]) -> None:

@@ -24,7 +24,7 @@ def test_the_first_cases_are_one_of_each_kind():
         step(0.3, "create", "secrets"),
         step(0.9, GONE, "deployments", host=""),
     ]
-    texts = [each.text for each in cases(steps, replicas=True)[:6]]
+    texts = [case.text for case in cases(steps, replicas=True)[:6]]
     assert texts == [
         "operator crashes after create pods, number 1, before it has an answer",
         "operator crashes before it has answer 1 of shop",
@@ -37,14 +37,14 @@ def test_the_first_cases_are_one_of_each_kind():
 
 def test_of_many_equal_writes_the_first_two_and_the_last_are_aimed_at():
     steps = [step(number / 10, "patch", "things", number) for number in range(1, 100)]
-    crashes = [each for each in cases(steps) if isinstance(each.plan.faults[0], Bounce)]
-    assert [each.plan.faults[0].start.occurrence for each in crashes] == [1, 2, 99]
+    crashes = [case for case in cases(steps) if isinstance(case.plan.faults[0], Bounce)]
+    assert [crash.plan.faults[0].start.occurrence for crash in crashes] == [1, 2, 99]
 
 
 def test_the_parts_of_a_test_take_turns():
     one = [step(0.1, "create", "pods"), step(0.2, "create", "secrets")]
     two = [step(0.1, "delete", "pods")]
-    assert [each.part for each in cases(one, two)[:3]] == [0, 1, 0]
+    assert [case.part for case in cases(one, two)[:3]] == [0, 1, 0]
 
 
 def test_each_kind_that_is_updated_meets_conflicts_in_one_run():
@@ -53,7 +53,7 @@ def test_each_kind_that_is_updated_meets_conflicts_in_one_run():
         step(0.2, "update", "pods"),
         step(3.0, "update", "pods", 2),
     ]
-    found = [each for each in cases(steps) if isinstance(each.plan.faults[0], ConflictingWrites)]
+    found = [case for case in cases(steps) if isinstance(case.plan.faults[0], ConflictingWrites)]
     (case,) = found
     assert case.text == "another client changes pods right before each update by operator"
     assert case.lasts_s > 3.0
@@ -61,9 +61,9 @@ def test_each_kind_that_is_updated_meets_conflicts_in_one_run():
 
 def test_a_write_is_on_its_way_while_its_writer_stands_still():
     (case,) = [
-        each
-        for each in cases([step(0.5, "create", "jobs")], replicas=True)
-        if isinstance(each.plan.faults[-1], Pause)
+        case
+        for case in cases([step(0.5, "create", "jobs")], replicas=True)
+        if isinstance(case.plan.faults[-1], Pause)
     ]
     held, paused = case.plan.faults
     assert isinstance(held, Hold)

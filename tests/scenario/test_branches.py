@@ -58,8 +58,8 @@ def test_neighbours_begin_alike_and_part_at_time_0() -> None:
     stranger = run(tiny(), 3 * SHARED)[0]
 
     assert beginning_of(2 * SHARED) == beginning_of(3 * SHARED - 1) != beginning_of(3 * SHARED)
-    early = [each for each in one.timeline.samples if each.at_s <= 0]
-    assert early == [each for each in other.timeline.samples if each.at_s <= 0]
+    early = [sample for sample in one.timeline.samples if sample.at_s <= 0]
+    assert early == [sample for sample in other.timeline.samples if sample.at_s <= 0]
     assert len({one.digest, other.digest, stranger.digest}) == 3
 
 

@@ -41,7 +41,7 @@ def histories(clients: ApiClients, seconds: float, *, cut_s: float = 0.0) -> lis
         load.stop()
         stopped_ns = cluster.world.simulation.kernel.now_ns
         cluster.world.run_for(20.0)
-        assert all(each.call_ns <= stopped_ns for each in noted), "somebody went on"
+        assert all(operation.call_ns <= stopped_ns for operation in noted), "somebody went on"
     return noted
 
 
@@ -49,12 +49,16 @@ def test_clients_read_and_write_and_note_everything_once() -> None:
     """Each one operation at a time, and no value twice."""
     noted = histories(ApiClients(3, keys=2, period_s=0.2), 12.0)
 
-    kinds = Counter(type(each.action) for each in noted)
+    kinds = Counter(type(operation.action) for operation in noted)
     assert all(kinds[kind] > 3 for kind in (Get, Put, Cas))
-    values = [each.action.value for each in noted if isinstance(each.action, Put)]
+    values = [operation.action.value for operation in noted if isinstance(operation.action, Put)]
     assert len(values) == len(set(values))
     for client in ("client-0", "client-1", "client-2"):
-        mine = [each for each in noted if each.client == client and each.return_ns is not None]
+        mine = [
+            operation
+            for operation in noted
+            if operation.client == client and operation.return_ns is not None
+        ]
         assert mine
         assert all(
             before.return_ns is not None and before.return_ns <= after.call_ns
@@ -65,10 +69,12 @@ def test_clients_read_and_write_and_note_everything_once() -> None:
 def test_of_a_write_without_an_answer_nobody_knows() -> None:
     noted = histories(ApiClients(6, keys=2, period_s=0.05, timeout_s=2.0), 8.0, cut_s=5.0)
 
-    unknown = [each for each in noted if each.unknown]
+    unknown = [operation for operation in noted if operation.unknown]
     assert unknown
-    assert not any(isinstance(each.action, Get) for each in unknown)
-    assert any(each.error is not None for each in noted if isinstance(each.action, Get))
+    assert not any(isinstance(operation.action, Get) for operation in unknown)
+    assert any(
+        operation.error is not None for operation in noted if isinstance(operation.action, Get)
+    )
 
 
 def test_there_may_be_no_clients() -> None:

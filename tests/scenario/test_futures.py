@@ -114,16 +114,16 @@ def test_the_same_seed_has_the_same_futures() -> None:
         found = []
         with Branches(copies_max=COPIES_MAX) as branches:
             for seed in seeds:
-                for each in run_with_futures(branches, scenario, seed, whole, 3):
-                    assert isinstance(each, Outcome)
-                    found.append(each)
+                for future in run_with_futures(branches, scenario, seed, whole, 3):
+                    assert isinstance(future, Outcome)
+                    found.append(future)
                     assert len(branches.places) <= COPIES_MAX
                 assert branches.places == []
         return found
 
     first = futures(1)
-    assert len({each.digest for each in first}) == len(first) == 4
-    assert [each.digest for each in futures(0, 1)[-4:]] == [each.digest for each in first]
+    assert len({outcome.digest for outcome in first}) == len(first) == 4
+    assert [future.digest for future in futures(0, 1)[-4:]] == [outcome.digest for outcome in first]
     last = first[-1]
     assert last.scenario.later_seeds
     assert run(last.scenario, 1)[0].digest == last.digest

@@ -58,8 +58,10 @@ def test_what_must_always_hold_is_judged_in_its_span_and_objected_to_once() -> N
     broken = Always("broken", Not(Later(7)))
     judge, reported, _ = judged(early, late, broken, until=12)
 
-    assert [(each.signature, each.at_s) for each in reported] == [("goal: broken", 8.0)]
-    assert [(each.met, each.at_s) for each in judge.outcomes()] == [
+    assert [(violation.signature, violation.at_s) for violation in reported] == [
+        ("goal: broken", 8.0)
+    ]
+    assert [(outcome.met, outcome.at_s) for outcome in judge.outcomes()] == [
         (True, None),
         (True, None),
         (False, 8.0),
@@ -74,10 +76,12 @@ def test_what_must_come_about_is_met_once_or_late() -> None:
     judge, reported, finish = judged(met, late, waits, until=9)
 
     assert judge.waits.startswith("waits: it is only 9")
-    assert [(each.signature, each.at_s) for each in reported] == [("goal: late", 8.0)]
+    assert [(violation.signature, violation.at_s) for violation in reported] == [
+        ("goal: late", 8.0)
+    ]
     finish(9.0)
-    assert [each.signature for each in reported] == ["goal: late", "goal: waits"]
-    assert [(each.met, each.at_s) for each in judge.outcomes()] == [
+    assert [violation.signature for violation in reported] == ["goal: late", "goal: waits"]
+    assert [(outcome.met, outcome.at_s) for outcome in judge.outcomes()] == [
         (True, 4.0),
         (False, None),
         (False, None),
@@ -144,8 +148,10 @@ def test_what_is_undecided_breaks_nothing_and_meets_nothing() -> None:
     never = Always("never", Unclear(1000))
     judge, reported, finish = judged(held, broken, met, never, until=9)
 
-    assert [(each.text, each.at_s) for each in reported] == [("broken: it is not so", 5.0)]
-    assert [(each.standing, each.at_s) for each in judge.outcomes()] == [
+    assert [(violation.text, violation.at_s) for violation in reported] == [
+        ("broken: it is not so", 5.0)
+    ]
+    assert [(outcome.standing, outcome.at_s) for outcome in judge.outcomes()] == [
         ("yes", None), ("no", 5.0), ("yes", 4.0), ("not judged", None)
     ]  # fmt: skip
     assert judge.waits == "never: too early"

@@ -84,7 +84,7 @@ def test_each_resource_has_the_revision_of_its_latest_change(
     """It is that of the last change that was told of the resource; 0 without any."""
     truth, changes, _, _ = story
 
-    latest = [each.revision for each in changes if each.resource == "configmaps"][-1]
+    latest = [change.revision for change in changes if change.resource == "configmaps"][-1]
 
     assert truth.changed("configmaps") == latest
     assert truth.changed("cronjobs") == 0
@@ -125,5 +125,6 @@ def test_a_member_that_holds_something_else_is_found_out() -> None:
 
     assert truth.contradictions
     assert all(
-        "has other data than the members before it" in each.text for each in truth.contradictions
+        "has other data than the members before it" in contradiction.text
+        for contradiction in truth.contradictions
     )

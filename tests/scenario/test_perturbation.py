@@ -119,14 +119,14 @@ def test_what_cannot_be_perturbed_is_named() -> None:
     ],
 )
 def test_bugs_of_the_corpus_are_found(bug: str, component: str, pattern: str) -> None:
-    planted = next(each for each in load_planted("tests.corpus") if each.id == bug)
+    planted = next(planted for planted in load_planted("tests.corpus") if planted.id == bug)
     lifecycle = load(shipped_scenarios()["lifecycle"]).scenario
     scenario = attrs.evolve(lifecycle, topology=Topology.of(masters=1, nodes=3, dns_replicas=0))
 
     def is_found(seed: int) -> bool:
         shown = planted.is_shown_by
         found = perturb(scenario, component, seed=seed, patterns=(pattern,), until=shown).found
-        return any(shown(each.outcome) for each in found)
+        return any(shown(finding.outcome) for finding in found)
 
     with planted.apply():
         assert any(map(is_found, range(3, 103, 10)))  # neighbouring seeds share their start

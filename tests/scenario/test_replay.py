@@ -212,8 +212,8 @@ def test_a_campaign_tells_failures_apart_by_their_signatures() -> None:
     """The first of each is kept, the others are counted."""
     campaign = Campaign()
     new = [
-        campaign.add(each)
-        for each in (
+        campaign.add(run)
+        for run in (
             made(0, p=0, q=2),
             made(1, "goal: x", p=0),
             made(2, "goal: x"),
@@ -224,7 +224,9 @@ def test_a_campaign_tells_failures_apart_by_their_signatures() -> None:
     assert [failure is not None for failure in new] == [False, True, False, True, True]
     found = campaign.as_json(wall_s=2.0)
     assert (found["runs"], found["held"], found["violated"]) == (5, 1, 4)
-    assert [(each["scenario"], each["seed"], each["runs"]) for each in found["failures"]] == [
+    assert [
+        (failure["scenario"], failure["seed"], failure["runs"]) for failure in found["failures"]
+    ] == [
         ("a", 1, 2),
         ("a", 3, 1),
         ("b", 3, 1),

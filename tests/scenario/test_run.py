@@ -59,15 +59,15 @@ def test_a_run_goes_through_its_phases_and_holds() -> None:
     assert list(timeline.phases) == ["come up", "chaos", "converge", "end"]
     assert [round(timeline.phases[name]) for name in ("chaos", "converge")] == [0, 8]
     assert timeline.phases["end"] >= 18, "it was settled for ten seconds"
-    assert [(each.host, each.what, each.begin_s, each.end_s) for each in timeline.host_spans] == [
+    assert [(span.host, span.what, span.begin_s, span.end_s) for span in timeline.host_spans] == [
         ("n1", "down", 2.0, 5.0)
     ]
     (fault,) = timeline.faults
     assert (fault.kind, fault.hosts, fault.begin_s, fault.end_s) == ("Bounce", ("n1",), 2.0, 5.0)
     assert fault.felt
     assert timeline.phases["come up"] == timeline.samples[0].at_s - 1 < -5
-    during = [each for each in timeline.samples if each.at_s > 0]
-    assert [each.at_s for each in during] == list(range(1, len(during) + 1))
+    during = [sample for sample in timeline.samples if sample.at_s > 0]
+    assert [sample.at_s for sample in during] == list(range(1, len(during) + 1))
     assert during[-1].etcd == during[-1].scheduler == during[-1].controllers == "m1"
     assert during[-1].pods == {"Ready": 2, "Running": 2}
     assert during[-1].nodes_ready == 1
@@ -122,8 +122,8 @@ def test_a_run_can_go_on_after_its_first_violation() -> None:
     gone_on, _ = run(tiny(goals=goals), 1, Options(keep_going=True))
 
     assert ended.violations == gone_on.violations
-    assert [each.standing for each in ended.goals] == ["no", "not judged", "not judged"]
-    assert [each.standing for each in gone_on.goals] == ["no", "yes", "not judged"]
+    assert [goal.standing for goal in ended.goals] == ["no", "not judged", "not judged"]
+    assert [goal.standing for goal in gone_on.goals] == ["no", "yes", "not judged"]
     assert ended.timeline.phases["end"] < 6
     assert gone_on.timeline.phases["end"] >= 18
     assert gone_on.verdict == "violated"
@@ -233,7 +233,7 @@ def test_an_administrator_does_what_the_script_says() -> None:
     )
     outcome = outcome_of(script=script, goals=goals, faults=FaultPlan())
     assert outcome.verdict == "held", outcome.violations
-    assert [(each.done, each.tries) for each in outcome.timeline.steps] == [(True, 1)] * 3
+    assert [(step.done, step.tries) for step in outcome.timeline.steps] == [(True, 1)] * 3
 
 
 def test_a_step_that_is_not_carried_out_breaks_a_promise() -> None:
@@ -326,7 +326,9 @@ class NoMoreThan(Predicate):
 
     def missing(self, view: View) -> str:
         """Return the nodes that have more."""
-        nodes = Counter(each.node for each in view.running if each.pod.startswith(self.prefix))
+        nodes = Counter(
+            container.node for container in view.running if container.pod.startswith(self.prefix)
+        )
         return ", ".join(sorted(node for node, count in nodes.items() if count > self.count))
 
 

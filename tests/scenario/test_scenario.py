@@ -78,6 +78,6 @@ def test_only_a_storm_is_drawn() -> None:
     stormy = tiny(topology=Topology.of(3, 3), faults=Storm(("bounce",)))
     drawn = [stormy.drawn(seed) for seed in range(20)]
     assert drawn == [stormy.drawn(seed) for seed in range(20)]
-    assert all(isinstance(fault, Bounce) for each in drawn for fault in each.plan)
-    assert len({repr(each) for each in drawn}) > 10
-    assert any(each.topology.knobs for each in drawn)
+    assert all(isinstance(fault, Bounce) for scenario in drawn for fault in scenario.plan)
+    assert len({repr(scenario) for scenario in drawn}) > 10
+    assert any(scenario.topology.knobs for scenario in drawn)

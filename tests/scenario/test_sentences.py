@@ -143,8 +143,8 @@ def test_a_kill_for_lack_of_memory_is_quoted(view: View) -> None:
 
 def test_every_condition_is_in_the_table() -> None:
     kinds = {
-        each
-        for each in vars(kactors.scenario).values()
-        if isinstance(each, type) and issubclass(each, Predicate) and each is not Predicate
+        var
+        for var in vars(kactors.scenario).values()
+        if isinstance(var, type) and issubclass(var, Predicate) and var is not Predicate
     }
     assert kinds == {NoOutOfMemory, *(type(predicate) for predicate, _ in _SENTENCES)}

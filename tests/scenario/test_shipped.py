@@ -66,7 +66,7 @@ def test_the_line_that_makes_a_run_again_works_for_any_file(tmp_path: Path, file
     path.write_text(LINES.replace('name="tiny"', 'name="my tiny: one"'))
     done = CliRunner().invoke(main, ["run", "--report", "r.html", "--json", "r.json", "--", file])
     assert done.exit_code == 0, done.output
-    (line,) = (each for each in done.output.splitlines() if "kactors replay" in each)
+    (line,) = (line for line in done.output.splitlines() if "kactors replay" in line)
     command = shlex.split(line.partition("kactors ")[2])
 
     again = CliRunner().invoke(main, [*command, "--json", "again.json"])

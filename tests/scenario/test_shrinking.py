@@ -75,7 +75,7 @@ def goal_fails_if(condition: str) -> Outcome:
 def web_is_ready(scenario: Scenario, seed: int) -> Outcome:
     """Return what would come of a run: the goal needs its Deployment, and no fault at its node."""
     del seed
-    names = {each["metadata"]["name"] for each in scenario.workload}
+    names = {obj["metadata"]["name"] for obj in scenario.workload}
     missing = "0 of 2" if BOUNCE in scenario.plan.faults or "web" not in names else ""
     return attrs.evolve(goal_fails_if(missing), scenario=scenario)
 
@@ -86,7 +86,7 @@ def test_everything_that_the_failure_does_not_need_is_left_out() -> None:
 
     assert found is not None
     small = found.scenario
-    assert [each["metadata"]["name"] for each in small.workload] == ["web"]
+    assert [obj["metadata"]["name"] for obj in small.workload] == ["web"]
     assert [goal.name for goal in small.goals] == ["web is ready"]
     assert (small.plan.faults, small.calls, small.api_clients.count) == ((BOUNCE,), (), 0)
     assert (small.topology.masters, small.topology.nodes) == (1, 2)
@@ -99,4 +99,4 @@ def test_what_only_the_code_of_a_goal_names_is_kept() -> None:
     found = shrink(attrs.evolve(WHOLE, goals=goals), 1, attempt=web_is_ready)
 
     assert found is not None
-    assert "web" in {each["metadata"]["name"] for each in found.scenario.workload}
+    assert "web" in {obj["metadata"]["name"] for obj in found.scenario.workload}

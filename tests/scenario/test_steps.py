@@ -56,8 +56,8 @@ class OnlyOn(Predicate):
 
     def missing(self, view: View) -> str:
         """Return those elsewhere."""
-        mine = [each for each in view.running if each.pod.startswith(self.prefix)]
-        found = [each.pod for each in mine if each.node != self.node]
+        mine = [container for container in view.running if container.pod.startswith(self.prefix)]
+        found = [container.pod for container in mine if container.node != self.node]
         return ", ".join(found) if mine else "none runs"
 
 
@@ -175,7 +175,7 @@ def test_a_job_is_followed_to_its_end() -> None:
         goals=(Eventually("other", Completed("count", 5)), Eventually("no", Completed("none"))),
         workload=(job("count", 4, parallelism=2, seconds=2),),
     )
-    texts = [each.text for each in outcome.violations]
+    texts = [violation.text for violation in outcome.violations]
     assert any("4 pods of Job count succeeded instead of 5" in text for text in texts)
     assert any("there is no Job none" in text for text in texts)
 

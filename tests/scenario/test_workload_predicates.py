@@ -19,7 +19,7 @@ class Truth:
     def get(self, resource: str, namespace: str, name: str) -> Object | None:
         """Return one object."""
         found = self.in_namespace(resource, namespace)
-        return next((each for each in found if each["metadata"]["name"] == name), None)
+        return next((obj for obj in found if obj["metadata"]["name"] == name), None)
 
     def in_namespace(self, resource: str, namespace: str) -> list[Object]:
         """Return all objects of a resource."""

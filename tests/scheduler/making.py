@@ -44,7 +44,7 @@ def node(
         "status": {
             "allocatable": {"cpu": cpu, "memory": memory, "pods": str(pods), **(more or {})},
             "images": [
-                {"names": [each], "sizeBytes": size} for each, size in (images or {}).items()
+                {"names": [image], "sizeBytes": size} for image, size in (images or {}).items()
             ],
         },
     }
@@ -97,8 +97,8 @@ def info(name: str = "pod", **arguments: Any) -> PodInfo:
 def on_node(facts: Object, *pods: PodInfo) -> NodeInfo:
     """Return a node with pods on it."""
     found = NodeInfo(facts["metadata"]["name"], NodeFacts.of(facts))
-    for each in pods:
-        found.add(each.assigned_to(found.name))
+    for pod in pods:
+        found.add(pod.assigned_to(found.name))
     return found
 
 
@@ -122,10 +122,10 @@ class Surroundings:
 
     def add_nodes(self, *nodes: Object) -> None:
         """Let the cache know of nodes."""
-        for each in nodes:
-            self.cache.add_node(NodeFacts.of(each))
+        for node in nodes:
+            self.cache.add_node(NodeFacts.of(node))
 
     def place(self, where: str, *pods: PodInfo) -> None:
         """Let the cache know of pods on a node."""
-        for each in pods:
-            self.cache.add_pod(each.assigned_to(where))
+        for pod in pods:
+            self.cache.add_pod(pod.assigned_to(where))

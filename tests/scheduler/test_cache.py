@@ -102,8 +102,8 @@ def test_a_node_that_changes_its_zone_changes_its_place() -> None:
 
     cache.update_node(facts("c", zone="two"))
 
-    assert [each.name for each in cache.snapshot().nodes] == ["a", "c", "b"]
-    assert [each.row for each in cache.snapshot().nodes] == [0, 1, 2]
+    assert [node.name for node in cache.snapshot().nodes] == ["a", "c", "b"]
+    assert [node.row for node in cache.snapshot().nodes] == [0, 1, 2]
 
 
 def test_images_are_counted() -> None:
@@ -155,13 +155,13 @@ def test_sums_are_those_of_the_pods(steps: list[tuple[str, int, str]]) -> None:
         elif what == "no node":
             cache.remove_node(name)
 
-    for each in cache.snapshot().nodes:
-        there: list[PodInfo] = list(each.pods.values())
+    for node_info in cache.snapshot().nodes:
+        there: list[PodInfo] = list(node_info.pods.values())
         assert all(cache.pod(pod.uid) is pod for pod in there)
-        assert each.cpu_milli == sum(pod.needs.requests.cpu_milli for pod in there)
-        assert list(each.ports()) == [port for pod in there for port in pod.needs.host_ports]
+        assert node_info.cpu_milli == sum(pod.needs.requests.cpu_milli for pod in there)
+        assert list(node_info.ports()) == [port for pod in there for port in pod.needs.host_ports]
         near_pods = any(pod.needs.has_affinity for pod in there)
-        assert (each.name in cache.affinity_nodes) is near_pods
+        assert (node_info.name in cache.affinity_nodes) is near_pods
     assert cache.node_count == len(cache.snapshot())
 
 

@@ -52,8 +52,8 @@ def core(*nodes: Object, **arguments: Any) -> SchedulerCore:
     registry["Gang"] = lambda _args, _handle: Gang()
     profile = Profile(multi_point=(*Profile().multi_point, PluginChoice("Gang")))
     found = SchedulerCore(SchedulerConfig(profiles=(profile,)), registry=registry, **arguments)
-    for each in nodes:
-        found.node_changed(None, each, 0)
+    for node_object in nodes:
+        found.node_changed(None, node_object, 0)
     return found
 
 
@@ -129,7 +129,7 @@ def test_a_binding_that_fails() -> None:
 
     effects = scheduler.cycles.binding_failed(binding, "the apiserver is away", 0)
 
-    assert [each.reason for each in effects if isinstance(each, PatchPodStatus)] == [
+    assert [effect.reason for effect in effects if isinstance(effect, PatchPodStatus)] == [
         "SchedulerError"
     ]
     assert scheduler.cache.pod_count == 0
@@ -145,13 +145,13 @@ def test_preemption_and_nomination() -> None:
 
     attempt = attempted(scheduler)
 
-    evicted = [each.pod.name for each in attempt.effects if isinstance(each, EvictPod)]
+    evicted = [effect.pod.name for effect in attempt.effects if isinstance(effect, EvictPod)]
     assert evicted == ["small"]
     assert scheduler.nominator.node_of(attempt.pod.uid) == "n"
     scheduler.pod_changed(small, None, 0)
     scheduler.pod_changed(None, pod("late", cpu="1"), 0)
     tried = [attempted(scheduler, 2 * SECOND) for _ in range(2)]
-    assert [(each.pod.name, each.binding is not None) for each in tried] == [
+    assert [(attempt.pod.name, attempt.binding is not None) for attempt in tried] == [
         ("large", True),
         ("late", False),
     ]
@@ -161,11 +161,13 @@ def crowded() -> tuple[SchedulerCore, list[Object]]:
     """Return a scheduler with a node full of three pods, and an important pod that was tried."""
     scheduler = core(node("n", cpu="3"), node("m", cpu="3"))
     pods = [pod(f"{name}{number}", cpu="1", node_name=name) for name in "nm" for number in range(3)]
-    for each in pods:
-        scheduler.pod_changed(None, each, 0)
+    for existing in pods:
+        scheduler.pod_changed(None, existing, 0)
     scheduler.pod_changed(None, pod("large", cpu="3", priority=10), 0)
-    evicted = [each.pod.uid for each in attempted(scheduler).effects if isinstance(each, EvictPod)]
-    return scheduler, [each for each in pods if each["metadata"]["uid"] in evicted]
+    evicted = [
+        effect.pod.uid for effect in attempted(scheduler).effects if isinstance(effect, EvictPod)
+    ]
+    return scheduler, [pod for pod in pods if pod["metadata"]["uid"] in evicted]
 
 
 def test_a_pod_is_not_tried_while_its_victims_are_asked_to_go() -> None:
@@ -194,7 +196,7 @@ def test_a_preemption_that_failed() -> None:
     assert wake_ns is not None
     assert SECOND < wake_ns <= 4 * SECOND
     effects = attempted(scheduler, wake_ns).effects
-    assert len([each for each in effects if isinstance(each, EvictPod)]) == 3
+    assert len([effect for effect in effects if isinstance(effect, EvictPod)]) == 3
 
 
 def test_a_nominated_pod_takes_its_node() -> None:
@@ -394,8 +396,8 @@ def test_profiles_share_the_queue() -> None:
     registry = default_registry()
     registry["Backwards"] = lambda _args, _handle: Backwards()
     other = tuple(
-        PluginChoice("Backwards") if each.name == "PrioritySort" else each
-        for each in Profile().multi_point
+        PluginChoice("Backwards") if choice.name == "PrioritySort" else choice
+        for choice in Profile().multi_point
     )
     profiles = (Profile(), Profile(scheduler_name="other", multi_point=other))
 

@@ -48,7 +48,7 @@ def test_an_extender_is_asked_over_http() -> None:
         for name in "abc":
             await api.create(pod(name))
         pods = await until_scheduled(api, 3)
-        assert {each["spec"]["nodeName"] for each in pods} == {"n2"}
+        assert {pod["spec"]["nodeName"] for pod in pods} == {"n2"}
         assert current_time() - began > 0.6
 
     with with_schedulers(config=config) as cluster:

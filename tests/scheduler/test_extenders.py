@@ -53,7 +53,7 @@ def said(found: SchedulingAttempt) -> str:
     """Return the node of a pod, or why it has none."""
     if found.binding is not None:
         return found.binding.pod.node_name
-    (patch,) = (each for each in found.effects if isinstance(each, PatchPodStatus))
+    (patch,) = (effect for effect in found.effects if isinstance(effect, PatchPodStatus))
     return patch.message
 
 
@@ -63,9 +63,7 @@ def accepts(*names: str, **more: Any) -> Answer:
     def answer(question: ExtenderRequest) -> Object:
         if question.body["NodeNames"] is not None:
             return {"NodeNames": list(names), **more}
-        items = [
-            each for each in question.body["Nodes"]["items"] if each["metadata"]["name"] in names
-        ]
+        items = [obj for obj in question.body["Nodes"]["items"] if obj["metadata"]["name"] in names]
         return {"Nodes": {"items": items}, **more}
 
     return answer
@@ -178,7 +176,7 @@ SEVERAL: list[tuple[list[tuple[str, Answer, Object]], str]] = [
 @pytest.mark.parametrize(("extenders", "expected"), SEVERAL)
 def test_several(extenders: list[tuple[str, Answer, Object]], expected: str) -> None:
     """Each sees what the others have left, and their scores are added up."""
-    answers = {f"http://{number}": each for number, (_, each, _) in enumerate(extenders)}
+    answers = {f"http://{number}": handler for number, (_, handler, _) in enumerate(extenders)}
     made = [
         extender(verb, **{**BY_NAME, **settings, "urlPrefix": f"http://{number}"})
         for number, (verb, _, settings) in enumerate(extenders)
@@ -218,8 +216,8 @@ def test_the_pods_that_concern_an_extender(
     """A request or a limit of any container is enough, even of nothing."""
     found = Extender(url_prefix="http://x", managed=tuple(managed))
     spec = {
-        "containers": [{"name": "c", "resources": each} for each in containers],
-        "initContainers": [{"name": "i", "resources": each} for each in first],
+        "containers": [{"name": "c", "resources": container} for container in containers],
+        "initContainers": [{"name": "i", "resources": resources} for resources in first],
     }
 
     assert found.concerns(PodInfo.of({**pod("p"), "spec": spec})) is expected
@@ -233,7 +231,7 @@ def test_one_node_needs_no_score() -> None:
 
 def test_one_after_the_other() -> None:
     """The second extender sees what the first has left, and none is asked about no node."""
-    some = [extender(urlPrefix=f"http://{each}", **BY_NAME) for each in "xyz"]
+    some = [extender(urlPrefix=f"http://{letter}", **BY_NAME) for letter in "xyz"]
 
     def answer(question: ExtenderRequest) -> Object:
         left = question.body["NodeNames"]
@@ -241,7 +239,7 @@ def test_one_after_the_other() -> None:
 
     found, asked = attempt(some, answer, nodes="abcd")
 
-    assert [len(each.body["NodeNames"]) for each in asked] == [4, 2, 1]
+    assert [len(request.body["NodeNames"]) for request in asked] == [4, 2, 1]
     assert found.binding is None
 
 
@@ -289,5 +287,5 @@ def test_preemption(settings: Object, leaves: Callable[[Object], Object], gone: 
     found = core.schedule_one(0)
 
     assert found is not None
-    evicted = [each.pod.name for each in found.effects if isinstance(each, EvictPod)]
+    evicted = [effect.pod.name for effect in found.effects if isinstance(effect, EvictPod)]
     assert evicted == gone

@@ -17,8 +17,8 @@ GANGS = Profile(multi_point=(*DEFAULT_PLUGINS, PluginChoice("GangScheduling")))
 def core(*nodes: Object, vector: bool = True) -> SchedulerCore:
     """Return a scheduler that knows of groups."""
     made = SchedulerCore(SchedulerConfig(profiles=(GANGS,)), seed=1, vector=vector)
-    for each in nodes:
-        made.node_changed(None, each, 0)
+    for node_object in nodes:
+        made.node_changed(None, node_object, 0)
     return made
 
 
@@ -83,13 +83,13 @@ def test_enough_of_them_or_none(
     cores: str, pods: int, minimum: int, run: int, vector: bool
 ) -> None:
     """Pods beyond the minimum run if there is room; below it, none does."""
-    nodes = [node(f"n{index}", cpu=each) for index, each in enumerate(cores.split())]
+    nodes = [node(f"n{index}", cpu=cpu) for index, cpu in enumerate(cores.split())]
     scheduler = core(*nodes, vector=vector)
     scheduler.object_changed("PodGroup", None, group("g", minimum))
     for number in range(pods):
         scheduler.pod_changed(None, member(f"p{number}"), 0)
 
-    placed = [each for each in all_attempts(scheduler) if each.binding is not None]
+    placed = [attempt for attempt in all_attempts(scheduler) if attempt.binding is not None]
 
     assert len(placed) == run
     assert scheduler.cache.pod_count == run
@@ -104,7 +104,9 @@ def test_two_groups_do_not_block_each_other() -> None:
         for name in "gh":
             scheduler.pod_changed(None, member(f"{name}{number}", name), 0)
 
-    placed = {each.pod.name for each in all_attempts(scheduler) if each.binding is not None}
+    placed = {
+        attempt.pod.name for attempt in all_attempts(scheduler) if attempt.binding is not None
+    }
 
     assert placed == {"g0", "g1"}
 
@@ -135,12 +137,12 @@ def test_a_group_is_tried_again_when_there_is_room() -> None:
         if isinstance(effect, PatchPodStatus)
     ]
     assert len(said) == 2
-    assert any("needs 2 pods at once, and 1 of them fit" in each for each in said)
+    assert any("needs 2 pods at once, and 1 of them fit" in text for text in said)
 
     scheduler.node_changed(None, node("m", cpu="1"), 10**9)
 
     later = all_attempts(scheduler, 60 * 10**9)
-    assert [each.binding is not None for each in later] == [True, True]
+    assert [attempt.binding is not None for attempt in later] == [True, True]
 
 
 def test_pods_that_run_count() -> None:
@@ -165,7 +167,7 @@ def test_groups_of_the_coscheduling_plugin() -> None:
         made = pod(name, cpu="1", labels={"scheduling.x-k8s.io/pod-group": "g"})
         scheduler.pod_changed(None, made, 0)
 
-    assert [each.binding for each in all_attempts(scheduler)] == [None, None]
+    assert [attempt.binding for attempt in all_attempts(scheduler)] == [None, None]
 
 
 def test_pods_without_a_group() -> None:

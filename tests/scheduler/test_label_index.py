@@ -52,36 +52,36 @@ def test_both_indices_find_whatever_matches_once(
 ) -> None:
     """More may come than what matches, but nothing is missing, and nothing comes twice."""
     node = NodeInfo("n")
-    known = [pod(number, *each) for number, each in enumerate(pods)]
-    for each in known:
-        node.add(each)
+    known = [pod(number, *arguments) for number, arguments in enumerate(pods)]
+    for added in known:
+        node.add(added)
     index = PodsByLabel([node])
-    for each in known[:gone]:
-        index.remove(node.remove(each.uid))
+    for removed in known[:gone]:
+        index.remove(node.remove(removed.uid))
     selectors: SelectorIndex[int] = SelectorIndex()
-    parsed = [(places, LabelSelector.from_object(each)) for places, each in wanted]
+    parsed = [(places, LabelSelector.from_object(selector)) for places, selector in wanted]
     for number, (places, selector) in enumerate(parsed):
         selectors.add(places, selector, number)
 
     for places, selector in parsed:
-        found = [each.uid for each, _ in index.candidates(places, selector)]
+        found = [pod.uid for pod, _ in index.candidates(places, selector)]
         assert len(found) == len(set(found))
         matching = {
-            each.uid
-            for each in known[gone:]
-            if (places is None or each.namespace in places) and selector.matches(each.labels)
+            pod.uid
+            for pod in known[gone:]
+            if (places is None or pod.namespace in places) and selector.matches(pod.labels)
         }
         assert matching <= set(found)
-    for each in known:
+    for asked in known:
         for numbers in (
-            selectors.matching(each.namespace, each.labels),
-            selectors.around(each.namespace, each.labels),
+            selectors.matching(asked.namespace, asked.labels),
+            selectors.around(asked.namespace, asked.labels),
         ):
             assert len(numbers) == len(set(numbers))
             assert set(numbers) >= {
                 number
                 for number, (places, selector) in enumerate(parsed)
-                if (places is None or each.namespace in places) and selector.matches(each.labels)
+                if (places is None or asked.namespace in places) and selector.matches(asked.labels)
             }
 
 
@@ -96,7 +96,7 @@ def test_only_the_pods_and_selectors_of_one_app_are_looked_at() -> None:
         selectors.add(("a",), LabelSelector.from_labels(labels), number)
 
     wanted = LabelSelector.from_labels({"app": "app-7", "tier": "web"})
-    assert [each.name for each, _ in cache.candidates(("a",), wanted)] == ["p7"]
+    assert [pod.name for pod, _ in cache.candidates(("a",), wanted)] == ["p7"]
     assert selectors.matching("a", {"app": "app-7", "tier": "web"}) == [7]
 
     cache.remove_pod("a-p7")

@@ -83,7 +83,7 @@ def test_the_spec_before_is_no_reason_to_take_one_for_another() -> None:
     again = [requirements_of({**plain}, "a"), requirements_of(plain, "b")]
     mine, others = requirements_of(choosy, "a"), requirements_of({**choosy}, "b")
 
-    assert all(each is first for each in again)
+    assert all(parsed is first for parsed in again)
     assert requirements_of({**choosy}, "b") is others
     assert mine is not others
     assert mine.affinity[0].namespaces != others.affinity[0].namespaces

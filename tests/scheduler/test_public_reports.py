@@ -32,8 +32,8 @@ def place(found: SchedulingAttempt) -> str:
 def with_nodes(*nodes: Object) -> SchedulerCore:
     """Return a scheduler that knows some nodes."""
     scheduler = SchedulerCore()
-    for each in nodes:
-        scheduler.node_changed(None, each, 0)
+    for node_object in nodes:
+        scheduler.node_changed(None, node_object, 0)
     return scheduler
 
 
@@ -102,14 +102,16 @@ def test_victims_that_budgets_protect_do_not_hide_the_important_ones() -> None:
     }
     scheduler.object_changed("PodDisruptionBudget", None, budget, 0)
     kept = {"kept": "yes"}
-    for each in (
+    for new_pod in (
         pod("high", cpu="1", priority=90, node_name="a"),
         pod("low", cpu="1", priority=10, node_name="a", labels=kept),
         pod("middle", cpu="2", priority=50, node_name="b", labels=kept),
     ):
-        scheduler.pod_changed(None, each, 0)
+        scheduler.pod_changed(None, new_pod, 0)
     found = attempt(scheduler, pod("urgent", cpu="2", priority=100))
-    assert [each.pod.name for each in found.effects if isinstance(each, EvictPod)] == ["middle"]
+    assert [effect.pod.name for effect in found.effects if isinstance(effect, EvictPod)] == [
+        "middle"
+    ]
 
 
 def test_what_a_budget_protects_counts_only_if_it_would_have_to_go() -> None:
@@ -121,14 +123,14 @@ def test_what_a_budget_protects_counts_only_if_it_would_have_to_go() -> None:
         "status": {"disruptionsAllowed": 0},
     }
     scheduler.object_changed("PodDisruptionBudget", None, budget, 0)
-    for each in (
+    for new_pod in (
         pod("stays", cpu="1", priority=10, node_name="a", labels={"kept": "yes"}),
         pod("goes", cpu="1", priority=20, node_name="a"),
         pod("other", cpu="2", priority=30, node_name="b"),
     ):
-        scheduler.pod_changed(None, each, 0)
+        scheduler.pod_changed(None, new_pod, 0)
     found = attempt(scheduler, pod("urgent", cpu="1", priority=100))
-    assert [each.pod.name for each in found.effects if isinstance(each, EvictPod)] == ["goes"]
+    assert [effect.pod.name for effect in found.effects if isinstance(effect, EvictPod)] == ["goes"]
 
 
 def test_a_matching_pod_on_a_node_without_the_key_does_not_exist() -> None:

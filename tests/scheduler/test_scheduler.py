@@ -88,7 +88,7 @@ async def until_scheduled(api: Api, count: int, seconds: float = 60.0) -> list[O
     deadline = current_time() + seconds
     while True:
         pods = await api.list("pods")
-        found = [each for each in pods if each["spec"].get("nodeName")]
+        found = [pod for pod in pods if pod["spec"].get("nodeName")]
         if len(found) >= count:
             return found
         assert current_time() < deadline, f"{len(found)} of {count} pods have a node: {pods}"
@@ -116,12 +116,12 @@ def test_pods_are_bound() -> None:
         pods = await until_scheduled(api, 9)
         await sleep(1)
 
-        nodes = [each["spec"]["nodeName"] for each in pods]
+        nodes = [pod["spec"]["nodeName"] for pod in pods]
         assert {nodes.count(f"n{number}") for number in range(3)} == {3}
         found = await report(api.system)
         assert (found.bound, found.binding_errors, found.in_flight) == (9, 0, 0)
         events = await api.list("events", "default")
-        assert {each["reason"] for each in events} == {"Scheduled"}
+        assert {event["reason"] for event in events} == {"Scheduled"}
 
     with with_schedulers() as cluster:
         cluster.run(story)
@@ -136,7 +136,7 @@ def test_a_pod_waits_for_a_node() -> None:
         await sleep(5)
 
         waiting = await api.get("pods", "default", "large")
-        conditions = {each["type"]: each for each in waiting["status"]["conditions"]}
+        conditions = {condition["type"]: condition for condition in waiting["status"]["conditions"]}
         assert conditions["PodScheduled"]["reason"] == "Unschedulable"
         assert (
             "0/1 nodes are available: 1 Insufficient cpu."
@@ -170,14 +170,17 @@ def test_preemption() -> None:
 
         victim = await api.get("pods", "default", "small")
         assert victim["metadata"]["deletionTimestamp"]
-        reasons = {each["type"]: each.get("reason") for each in victim["status"]["conditions"]}
+        reasons = {
+            condition["type"]: condition.get("reason")
+            for condition in victim["status"]["conditions"]
+        }
         assert reasons["DisruptionTarget"] == "PreemptionByScheduler"
         nominated = await api.get("pods", "default", "large")
         assert nominated["status"]["nominatedNodeName"] == "n0"
         await api.delete("pods", "default", "small", {"gracePeriodSeconds": 0})
 
         found = await until_scheduled(api, 1, 15)
-        assert [each["metadata"]["name"] for each in found] == ["large"]
+        assert [obj["metadata"]["name"] for obj in found] == ["large"]
 
     with with_schedulers() as cluster:
         cluster.run(story)
@@ -211,10 +214,10 @@ def test_a_scheduler_that_was_stopped_does_not_lead() -> None:
         await create_nodes(api, 1)
         await api.create(pod("first"))
         await until_scheduled(api, 1)
-        assert [each.leading for each in made].count(True) == 1
+        assert [scheduler.leading for scheduler in made].count(True) == 1
         for name in ("s1", "s2"):
             cluster.world.hosts[name].machine.crash()
-        assert not any(each.leading for each in made)
+        assert not any(scheduler.leading for scheduler in made)
 
     with with_schedulers(2, made=made) as cluster:
         cluster.run(story)
@@ -238,12 +241,12 @@ def test_everything_fails_once(seed: int) -> None:
         pods = await until_scheduled(api, 50, 120)
         await sleep(20)
 
-        nodes = [each["spec"]["nodeName"] for each in pods]
+        nodes = [pod["spec"]["nodeName"] for pod in pods]
         assert max(nodes.count(name) for name in nodes) <= 10
         reports = [await report(api.system, host) for host in ("s1", "s2")]
-        assert [each.pods for each in reports] == [50, 50]
-        working = [each for each in reports if each.state == "working"]
-        assert [(each.in_flight, each.active, each.unschedulable) for each in working] == [
+        assert [report.pods for report in reports] == [50, 50]
+        working = [report for report in reports if report.state == "working"]
+        assert [(report.in_flight, report.active, report.unschedulable) for report in working] == [
             (0, 0, 0)
         ]
 

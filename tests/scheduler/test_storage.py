@@ -82,7 +82,7 @@ def test_a_volume_is_made_where_the_pod_goes(cluster: SimulatedCluster) -> None:
 
 def test_a_local_volume_draws_the_pod_to_its_node(cluster: SimulatedCluster) -> None:
     """Of three nodes the pod gets the one that has the volume, and the volume is its claim's."""
-    node = sorted(each["metadata"]["name"] for each in cluster.observer.objects("nodes"))[1]
+    node = sorted(obj["metadata"]["name"] for obj in cluster.observer.objects("nodes"))[1]
     cluster.apply(storage_class("local", "kubernetes.io/no-provisioner"))
     here = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
     spec = {
@@ -110,7 +110,7 @@ def test_a_local_volume_draws_the_pod_to_its_node(cluster: SimulatedCluster) -> 
 
 def test_a_device_is_allocated(cluster: SimulatedCluster) -> None:
     """The claim says which device the pod has; a second pod finds none and waits."""
-    node = sorted(each["metadata"]["name"] for each in cluster.observer.objects("nodes"))[2]
+    node = sorted(obj["metadata"]["name"] for obj in cluster.observer.objects("nodes"))[2]
     group = "resource.k8s.io/v1"
     selectors = [{"cel": {"expression": 'device.driver == "gpu.example.com"'}}]
     gpu = {"apiVersion": group, "kind": "DeviceClass", "metadata": {"name": "gpu"}}
@@ -140,6 +140,6 @@ def test_a_device_is_allocated(cluster: SimulatedCluster) -> None:
     assert waits is not None
     (result,) = found["status"]["allocation"]["devices"]["results"]
     assert (result["pool"], result["device"]) == (node, "gpu-0")
-    assert [each["name"] for each in found["status"]["reservedFor"]] == ["first"]
+    assert [consumer["name"] for consumer in found["status"]["reservedFor"]] == ["first"]
     (condition,) = waits["status"]["conditions"]
     assert "cannot allocate all claims" in condition["message"]

@@ -14,8 +14,8 @@ QUICK, SLOW, STALL = 0.001, 0.02, 0.06
 def place_after(*seconds: float) -> SyncExecutor:
     """Return the executor of a disk whose latest syncs took so long."""
     place = SyncExecutor(0.01)
-    for each in seconds:
-        place.note(each)
+    for duration in seconds:
+        place.note(duration)
     return place
 
 
@@ -44,10 +44,10 @@ def test_a_disk_that_is_slow_on_average_is_not_waited_for() -> None:
 def test_never_and_always_ask_no_disk(seconds: list[float]) -> None:
     """0 keeps all syncs off the loop, infinity all on it."""
     never, always = SyncExecutor(0.0), SyncExecutor(math.inf)
-    for each in seconds:
+    for duration in seconds:
         assert (never.on_loop(), always.on_loop()) == (False, True)
-        never.note(each)
-        always.note(each)
+        never.note(duration)
+        always.note(duration)
 
 
 @given(st.lists(st.sampled_from([QUICK, SLOW, STALL]), min_size=1, max_size=2000))
@@ -55,10 +55,10 @@ def test_stalls_hold_the_loop_up_rarely(seconds: list[float]) -> None:
     """A disk of any speed stalls the loop once in 65 syncs at most."""
     place = SyncExecutor(0.01)
     stalled_at: list[int] = []
-    for number, each in enumerate(seconds):
-        if place.on_loop() and each == STALL:
+    for number, duration in enumerate(seconds):
+        if place.on_loop() and duration == STALL:
             stalled_at.append(number)
-        place.note(each)
+        place.note(duration)
 
     assert all(later - earlier > 64 for earlier, later in pairwise(stalled_at))
 

@@ -23,7 +23,7 @@ def play(root: Path, story: Story) -> UnreliableDisk:
     async def main() -> None:
         with LiveDisk(root) as inner:
             disk = UnreliableDisk(
-                inner, lambda: sum(each.stat().st_size for each in root.glob("f*")), stream(1, "x")
+                inner, lambda: sum(file.stat().st_size for file in root.glob("f*")), stream(1, "x")
             )
             found.append(disk)
             await story(disk)

@@ -143,16 +143,16 @@ def _store() -> Iterator[tuple[str, str]]:
     other.apply(None, Put(b"a", b"2"))
     assert truth.broken is not None
     yield Promise.ONE_LOG, truth.broken.text
-    for each in lease_violations(ended(2_000_000_000), [KeptAlive(1, 3, 5_000_000_000)]):
-        yield each.promise, each.text
+    for violation in lease_violations(ended(2_000_000_000), [KeptAlive(1, 3, 5_000_000_000)]):
+        yield violation.promise, violation.text
     for asked, _ in LIES:
         answers = Answers(lambda: 0)
         answers.all.extend(asked)
-        for each in answers.violations(log_of_answers()):
-            yield each.promise, each.text
+        for violation in answers.violations(log_of_answers()):
+            yield violation.promise, violation.text
     for watch, _ in BROKEN_WATCHES:
-        for each in watch_violations(log_of_watches(), [watch]):
-            yield each.promise, each.text
+        for violation in watch_violations(log_of_watches(), [watch]):
+            yield violation.promise, violation.text
 
 
 def _maelstrom() -> Iterator[tuple[str, str]]:

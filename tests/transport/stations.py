@@ -244,7 +244,7 @@ class Stranger:
     async def send(self, *envelopes: Envelope) -> None:
         """Send envelopes."""
         encoder = FrameEncoder()
-        await self.say(b"".join(encoder.encode(each) for each in envelopes))
+        await self.say(b"".join(encoder.encode(envelope) for envelope in envelopes))
 
     async def ping(self) -> None:
         """Send a ping and wait for the pong: all that was sent before has been judged."""

@@ -54,8 +54,8 @@ def test_a_certificate_says_what_it_is_for(authority: Authority) -> None:
     assert isinstance(key, ec.EllipticCurvePublicKey)
     assert isinstance(key.curve, ec.SECP256R1)
     assert names.get_values_for_type(x509.DNSName) == ["etcd-1"]
-    assert [str(each) for each in names.get_values_for_type(x509.IPAddress)] == ["10.0.0.1"]
-    assert {each._name for each in uses} == {"serverAuth", "clientAuth"}
+    assert [str(address) for address in names.get_values_for_type(x509.IPAddress)] == ["10.0.0.1"]
+    assert {use._name for use in uses} == {"serverAuth", "clientAuth"}
     assert not constraints.ca
 
 
@@ -135,7 +135,7 @@ def test_a_hosts_files_are_replaced_at_once(tmp_path: Path) -> None:
         write_file(path, data, mode=0o600)
         assert path.read_bytes() == data
 
-    assert [each.name for each in tmp_path.iterdir()] == ["a.key"]
+    assert [path.name for path in tmp_path.iterdir()] == ["a.key"]
 
 
 def test_a_key_is_not_shown() -> None:

@@ -120,7 +120,7 @@ def test_certificates_of_another_tool(tmp_path: Path) -> None:
     root = trustme.CA()
     issued = root.create_child_ca().issue_cert("a", key_type=trustme.KeyType.RSA)
     root.cert_pem.write_to_path(tmp_path / "root.pem")
-    (tmp_path / "chain.pem").write_bytes(b"".join(each.bytes() for each in issued.cert_chain_pems))
+    (tmp_path / "chain.pem").write_bytes(b"".join(pem.bytes() for pem in issued.cert_chain_pems))
     issued.private_key_pem.write_to_path(tmp_path / "key.pem")
 
     config = tls_from_files(
@@ -136,7 +136,7 @@ def test_certificates_of_another_tool(tmp_path: Path) -> None:
 
 def test_the_first_certificate_counts(tmp_path: Path) -> None:
     issued = trustme.CA().create_child_ca().issue_cert("a")
-    (tmp_path / "chain.pem").write_bytes(b"".join(each.bytes() for each in issued.cert_chain_pems))
+    (tmp_path / "chain.pem").write_bytes(b"".join(pem.bytes() for pem in issued.cert_chain_pems))
 
     own = load_certificate(tmp_path / "chain.pem")
 

@@ -53,7 +53,7 @@ async def test_sending_waits_for_room(
     """`send` returns when the kernel has everything, under TLS as without."""
     config = tls_of("a")
     sessions = [config.session(server_side=server) if secure else None for server in (False, True)]
-    channel, other = (Channel(*each) for each in zip(pair, sessions, strict=True))
+    channel, other = (Channel(*arguments) for arguments in zip(pair, sessions, strict=True))
     received = bytearray()
 
     async def receive() -> None:

@@ -139,7 +139,7 @@ async def test_what_it_said_last_may_be_on_its_way(kind: str, tmp_path: Path) ->
         await next_life.wait_received(1)
 
         assert told == Told([("b", 5)], [{2}])
-        assert [each.id for each in next_life.received] == [2]
+        assert [envelope.id for envelope in next_life.received] == [2]
 
 
 @pytest.mark.live

@@ -39,15 +39,15 @@ def encode(frames: list[Frame]) -> bytes:
     """Return the stream of ``frames``."""
     encoder = FrameEncoder()
     return b"".join(
-        CONTROLS[each] if isinstance(each, Control) else encoder.encode(each) for each in frames
+        CONTROLS[frame] if isinstance(frame, Control) else encoder.encode(frame) for frame in frames
     )
 
 
 def drain(decoder: FrameDecoder) -> list[Frame]:
     """Return all the frames that ``decoder`` has complete."""
     frames: list[Frame] = []
-    while (each := decoder.next_frame()) is not None:
-        frames.append(each)
+    while (frame := decoder.next_frame()) is not None:
+        frames.append(frame)
     return frames
 
 
@@ -140,7 +140,7 @@ def test_mutated_bytes_raise_nothing_else(frames: list[Frame], data: st.DataObje
     except ConnectionEnded:
         return
 
-    assert all(isinstance(each, Envelope | Control) for each in decoded)
+    assert all(isinstance(frame, Envelope | Control) for frame in decoded)
     assert decoder.held_bytes <= len(stream)
 
 

@@ -134,7 +134,7 @@ async def test_a_claimed_source(kind: str, tmp_path: Path) -> None:
         await mallory.wait_closed()
 
         await here.server.wait_counted("closed: source mismatch")
-        assert [each.source.host for each in here.server.received] == ["honest", "mallory"]
+        assert [envelope.source.host for envelope in here.server.received] == ["honest", "mallory"]
 
 
 @in_trio
@@ -158,7 +158,7 @@ async def test_garbage_after_good_frames(kind: str, tmp_path: Path) -> None:
         await mallory.wait_closed()
 
         await here.server.wait_counted("closed: malformed frame")
-        assert [each.number for each in here.server.received[1:]] == list(range(10))
+        assert [envelope.number for envelope in here.server.received[1:]] == list(range(10))
 
 
 @in_trio

@@ -209,7 +209,7 @@ def test_the_sampler_of_a_derived_latency_counts() -> None:
         verdicts(LinkRules(1, same_everywhere(kind(0.0, 0.01))), 100) for kind in (Uniform, Doubled)
     )
 
-    assert doubled == [(2 * each,) for (each,) in plain]
+    assert doubled == [(2 * number,) for (number,) in plain]
 
 
 def test_links_have_streams_of_their_own() -> None:

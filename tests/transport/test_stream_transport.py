@@ -30,10 +30,10 @@ async def test_envelopes_arrive_once_and_in_order(kind: str, tmp_path: Path) -> 
         there = [envelope("a", "b", number, bytes(number)) for number in range(1000)]
         back = [envelope("b", "a", number) for number in range(500)]
 
-        for each in there:
-            a.transport.send(each)
-        for each in back:
-            b.transport.send(each)
+        for outgoing in there:
+            a.transport.send(outgoing)
+        for returning in back:
+            b.transport.send(returning)
         await b.wait_received(1000)
         await a.wait_received(500)
 
@@ -51,8 +51,8 @@ async def test_envelopes_arrive_whole(kind: str, tmp_path: Path) -> None:
         sizes = [10, 3_000_000, 0, 5_000_000, 70_000, 1]
         sent = [envelope("a", "b", n, bytes([n]) * size) for n, size in enumerate(sizes)]
 
-        for each in sent:
-            a.transport.send(each)
+        for outgoing in sent:
+            a.transport.send(outgoing)
         await b.wait_received(len(sent))
 
         assert b.received == sent
@@ -159,7 +159,7 @@ async def test_a_full_queue_drops_and_counts(kind: str, tmp_path: Path) -> None:
         again = await here.open("b", listen=b.endpoint)
         await again.wait_received(3)
 
-        assert [each.number for each in again.received] == [0, 1, 2]
+        assert [envelope.number for envelope in again.received] == [0, 1, 2]
 
 
 @in_trio
@@ -247,7 +247,7 @@ async def test_a_peer_can_move(kind: str, tmp_path: Path) -> None:
         a.transport.send(envelope("a", "b", 2))
         await moved.wait_received(1)
 
-        assert [each.number for each in b.received] == [1]
+        assert [envelope.number for envelope in b.received] == [1]
         assert a.count("closed: endpoint changed") == 1
 
 
@@ -347,7 +347,7 @@ async def test_the_newest_of_a_guests_connections_counts(kind: str, tmp_path: Pa
         server.transport.send(envelope("server", "client", 2))
         await older.wait_received(1)
 
-        assert [each.number for each in older.received] == [2]
+        assert [envelope.number for envelope in older.received] == [2]
 
 
 @in_trio
@@ -377,8 +377,8 @@ async def test_draining_lets_everything_leave(kind: str, tmp_path: Path) -> None
         a, b = await here.pair()
         sent = [envelope("a", "b", number, bytes(10_000)) for number in range(1000)]
 
-        for each in sent:
-            a.transport.send(each)
+        for outgoing in sent:
+            a.transport.send(outgoing)
         await a.transport.aclose(drain_seconds=20)
 
         assert (a.count("sent"), a.count("pending")) == (1000, 0)
@@ -402,7 +402,7 @@ async def test_both_sides_may_drain_at_once(kind: str, tmp_path: Path) -> None:
             async with trio.open_nursery() as nursery:
                 for station in (a, b):
                     nursery.start_soon(
-                        lambda each: each.transport.aclose(drain_seconds=60), station
+                        lambda host: host.transport.aclose(drain_seconds=60), station
                     )
 
         assert (a.count("open"), b.count("open")) == (0, 0)

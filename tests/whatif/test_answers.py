@@ -86,7 +86,7 @@ def test_the_answer_is_what_a_cluster_then_does() -> None:
         pods = cluster.observer.objects("pods")
 
     places = sorted(
-        each["spec"]["nodeName"] for each in pods if each["metadata"]["name"].startswith("new")
+        pod["spec"]["nodeName"] for pod in pods if pod["metadata"]["name"].startswith("new")
     )
     assert [places.count(name) for name in sorted(set(places))] == [
         foretold.count(name) for name in sorted(set(foretold))
@@ -199,8 +199,8 @@ def test_what_is_computed_for_large_clusters_is_what_a_simulation_shows(zones: s
 def test_pods_of_one_controller_may_have_labels_of_their_own(tmp_path: Path) -> None:
     """Binding gives a pod the zone of its node as a label; operators number their pods."""
     pods = [pod(f"web-{number}", f"n{number % 2 + 1}", "web") for number in range(4)]
-    for number, each in enumerate(pods):
-        each["metadata"]["labels"] |= {
+    for number, manifest in enumerate(pods):
+        manifest["metadata"]["labels"] |= {
             "topology.kubernetes.io/zone": "ab"[number % 2], "example.org/number": str(number),
         }  # fmt: skip
     path = write_yaml(tmp_path / "a.yaml", node("n1", "a"), node("n2", "b"), *pods)

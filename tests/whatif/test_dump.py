@@ -102,7 +102,7 @@ def test_files_in_any_usual_form_hold_the_same_cluster(tmp_path: Path) -> None:
     json_text = write_json(tmp_path / "a.json", *items).read_bytes()
     nodes = write_json(tmp_path / "n.json", items[0]).read_bytes()
     pods = write_yaml(tmp_path / "p.yaml", *items[1:]).read_bytes()
-    single = b"---\n".join(json.dumps(each).encode() + b"\n" for each in items)
+    single = b"---\n".join(json.dumps(obj).encode() + b"\n" for obj in items)
 
     for data in (
         gzip.compress(yaml_text), bz2.compress(json_text), lzma.compress(yaml_text),
@@ -147,8 +147,8 @@ def test_objects_of_old_versions_are_read_as_those_of_today() -> None:
         "metadata": {"name": "gpu"}, "spec": {"devices": {"requests": requests}},
     }  # fmt: skip
     dump = Dump()
-    for each in (old, empty, deployment, claim):
-        dump.add(each)
+    for obj in (old, empty, deployment, claim):
+        dump.add(obj)
 
     first, second = dump.of("PodDisruptionBudget")
     assert (first["apiVersion"], first["spec"]) == ("policy/v1", old["spec"])
@@ -169,5 +169,5 @@ def test_an_object_that_is_there_twice_counts_once(tmp_path: Path) -> None:
 
     dump = read_dump(one, other)
 
-    assert [each["status"]["allocatable"]["cpu"] for each in dump.nodes] == ["8", "4"]
+    assert [node["status"]["allocatable"]["cpu"] for node in dump.nodes] == ["8", "4"]
     assert list(dump.summary()) == ["1 object is in the input more than once: the last one counts"]

@@ -280,7 +280,7 @@ def test_what_a_descheduler_would_bring(tmp_path: Path) -> None:
 
     found = json.loads(ask(dump, "--evict", "all", "--json", "-").stdout)
 
-    moved = [each["pod"] for each in found["pods"] if each["node"] != each["was_on"]]
+    moved = [pod["pod"] for pod in found["pods"] if pod["node"] != pod["was_on"]]
     assert moved
     assert found["after"]["cpu_deviation"] < found["before"]["cpu_deviation"] == 0.375
     assert ask(dump, "--evict", "shop/web-0").stdout.startswith("1 of 1 evicted pods")

@@ -82,7 +82,7 @@ def _fields(registry: Registry, cls: type, nesting: int) -> dict[str, st.SearchS
 def _layout(registry: Registry, cls: type) -> Layout:
     classes = registry.registered().values()
     if issubclass(cls, tuple):
-        return record_layout(cls, lambda each: each in classes)
+        return record_layout(cls, lambda kind: kind in classes)
     return registry.layout(cls)
 
 
@@ -110,7 +110,7 @@ def _values(registry: Registry, shape: Shape, nesting: int) -> st.SearchStrategy
             )
         case Union(members):
             if nesting <= 0:
-                members = (min(members, key=lambda each: _shape_height(registry, each, ())),)
+                members = (min(members, key=lambda shape: _shape_height(registry, shape, ())),)
             values = st.one_of(*(_values(registry, member, nesting) for member in members))
         case Sequence() | FixedTuple() | Mapping():
             values = _containers(registry, shape, nesting)
@@ -169,7 +169,7 @@ def as_data(value: Any) -> Any:
         fields = attrs.fields(type(value))
         return (type(value), *(as_data(getattr(value, field.name)) for field in fields))
     if isinstance(value, dict):
-        return [(as_data(key), as_data(each)) for key, each in value.items()]
+        return [(as_data(key), as_data(child)) for key, child in value.items()]
     if isinstance(value, list | tuple):
         return (type(value), *map(as_data, value))
     return (type(value), value)

@@ -239,7 +239,7 @@ def test_the_encoder_refuses_what_does_not_fit(cls: type, field: str, value: obj
 )
 def test_the_decoder_refuses_what_does_not_fit(cls: type, field: str, raw: object) -> None:
     """Fields under a known tag must have the declared types."""
-    names = [each.name for each in ZOO.layout(cls).fields]
+    names = [field.name for field in ZOO.layout(cls).fields]
     fields = msgpack.unpackb(ZOO.encode(GOOD[cls]))
     fields[1 + names.index(field)] = raw
     with pytest.raises(Malformed):

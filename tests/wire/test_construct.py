@@ -59,7 +59,7 @@ def test_an_ordinary_message_has_a_twin_that_becomes_it(cls: Any) -> None:
     twin = twin_of(cls)
     assert twin is not None
     blank: Any = twin()
-    names = [each.name for each in attrs.fields(cls)]
+    names = [field.name for field in attrs.fields(cls)]
     for name in names:
         setattr(blank, name, name)
     blank.__class__ = cls

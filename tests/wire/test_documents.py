@@ -14,7 +14,7 @@ from kactors.wire.documents import DEPTH_MAX, MalformedDocument, read_documents
 
 def read(text: str | bytes) -> list[Any]:
     """Return the values of all documents."""
-    return [each.value for each in read_documents(text)]
+    return [document.value for document in read_documents(text)]
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_keys_are_text() -> None:
 def test_documents_and_their_lines() -> None:
     """An empty document has no value."""
     found = list(read_documents("---\na:\n  - b: 1\n---\n---\n# c\nc: 1\n"))
-    assert [(each.value, each.line) for each in found if each.value] == [
+    assert [(document.value, document.line) for document in found if document.value] == [
         ({"a": [{"b": 1}]}, 2),
         ({"c": 1}, 7),
     ]
@@ -61,10 +61,10 @@ def test_json_and_yaml_may_follow_each_other() -> None:
 
     found = list(read_documents(text))
 
-    assert [each.value for each in found] == [
+    assert [document.value for document in found] == [
         {"a": 1}, {"b": 1}, {"c": 1}, {"d": 1}, {"e": 1, "f": "x\n"},
     ]  # fmt: skip
-    assert [each.line for each in found] == [1, 2, 4, 6, 8]
+    assert [document.line for document in found] == [1, 2, 4, 6, 8]
 
 
 #: What kubectl 1.36 makes of texts: the documents, or null for an error. The texts are our own; the
@@ -88,7 +88,7 @@ def _floats(value: Any) -> Any:
     if isinstance(value, dict):
         return {key: _floats(value[key]) for key in sorted(value)}
     if isinstance(value, list):
-        return [_floats(each) for each in value]
+        return [_floats(child) for child in value]
     return float(value) if type(value) in {int, float} else value
 
 
@@ -165,9 +165,9 @@ def test_any_text_is_read_or_refused(text: str | bytes) -> None:
         found = read(text)
     except MalformedDocument:
         return
-    assert all(_depth(each) <= DEPTH_MAX + 1 for each in found)
+    assert all(_depth(value) <= DEPTH_MAX + 1 for value in found)
 
 
 def _depth(value: Any) -> int:
     inner = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
-    return 1 + max((_depth(each) for each in inner), default=0)
+    return 1 + max((_depth(child) for child in inner), default=0)

@@ -17,8 +17,8 @@ def test_patches_lead_to_upstreams_result() -> None:
     wrong = []
     for row, original, modified, current, patch, expected in rows(CASES):
         own = create_three_way_patch(original, modified, current, PLAIN)
-        for each in (patch, create_merge_patch(current, expected), own):
-            found = apply_merge_patch(current, each)
+        for candidate in (patch, create_merge_patch(current, expected), own):
+            found = apply_merge_patch(current, candidate)
             if not same(found, expected):
-                wrong.append((row, each, found))
+                wrong.append((row, candidate, found))
     assert not wrong

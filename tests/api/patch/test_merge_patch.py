@@ -56,7 +56,7 @@ def test_values_that_are_equal_only_to_python(other: Any) -> None:
 def _sorted(value: Any) -> Any:
     if isinstance(value, dict):
         return {key: _sorted(value[key]) for key in sorted(value)}
-    return [_sorted(each) for each in value] if isinstance(value, list) else value
+    return [_sorted(child) for child in value] if isinstance(value, list) else value
 
 
 @given(OBJECTS, OBJECTS_WITH_NULL)

@@ -217,7 +217,7 @@ NAMES = st.sampled_from("abcd")
 
 
 def _named(item: st.SearchStrategy[Object]) -> st.SearchStrategy[list[Object]]:
-    return st.lists(item, max_size=4, unique_by=lambda each: each["name"])
+    return st.lists(item, max_size=4, unique_by=lambda member: member["name"])
 
 
 ENV = _named(st.fixed_dictionaries({"name": NAMES}, optional={"value": st.sampled_from("12")}))

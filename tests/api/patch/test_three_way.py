@@ -91,7 +91,7 @@ MANIFESTS = st.fixed_dictionaries(
                 "containers": st.lists(
                     st.fixed_dictionaries({"name": NAMES, "image": st.sampled_from("12")}),
                     max_size=3,
-                    unique_by=lambda each: each["name"],
+                    unique_by=lambda member: member["name"],
                 )
             }
         ),
@@ -112,8 +112,8 @@ def holds(said_now: Any, found: Any) -> bool:
     if isinstance(said_now, dict):
         return all(key in found and holds(value, found[key]) for key, value in said_now.items())
     if isinstance(said_now, list):
-        by_name = {each["name"]: each for each in found}
-        return all(holds(each, by_name[each["name"]]) for each in said_now)
+        by_name = {member["name"]: member for member in found}
+        return all(holds(member, by_name[member["name"]]) for member in said_now)
     return bool(said_now == found)
 
 

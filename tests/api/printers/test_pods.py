@@ -28,7 +28,7 @@ def ended(reason: str = "", code: int = 0, **more: Any) -> Object:
 
 def pod(*statuses: Object, phase: str = "Running", **more: Any) -> Object:
     """Return a pod with containers of these statuses."""
-    names = [each["name"] for each in statuses] or ["main"]
+    names = [status["name"] for status in statuses] or ["main"]
     return {
         "metadata": {"name": "web", "creationTimestamp": format_time(NOW - 90 * 10**9)},
         "spec": {"containers": [{"name": name} for name in names]},

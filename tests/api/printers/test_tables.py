@@ -22,7 +22,7 @@ def shown(name: str, obj: Object, *, wide: bool = False) -> dict[str, str]:
     return dict(zip([column.title for column in columns], cells, strict=True))
 
 
-@pytest.mark.parametrize("resource", list(REGISTRY), ids=lambda each: each.qualified_name)
+@pytest.mark.parametrize("resource", list(REGISTRY), ids=lambda resource: resource.qualified_name)
 def test_an_object_that_says_nothing_can_be_shown(resource: Any) -> None:
     """Objects may lack whatever is not required, and a status altogether."""
     columns = columns_of(resource, wide=True)

@@ -20,7 +20,7 @@ WRITTEN: list[tuple[str, Object, Object]] = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("name", "obj", "added"), WRITTEN, ids=lambda each: str(each)[:30])
+@pytest.mark.parametrize(("name", "obj", "added"), WRITTEN, ids=lambda value: str(value)[:30])
 def test_what_is_empty_is_written_as_upstream_writes_it(
     name: str, obj: Object, added: Object
 ) -> None:

@@ -147,12 +147,17 @@ def test_pods_tolerate_lost_nodes_for_five_minutes() -> None:
         choosy = await api.create(pod("choosy", tolerations=[own]))
         always = await api.create(pod("always", tolerations=[{"operator": "Exists"}]))
 
-        seconds = {each["key"]: each["tolerationSeconds"] for each in plain["spec"]["tolerations"]}
+        seconds = {
+            toleration["key"]: toleration["tolerationSeconds"]
+            for toleration in plain["spec"]["tolerations"]
+        }
         assert seconds == {
             "node.kubernetes.io/not-ready": 300,
             "node.kubernetes.io/unreachable": 300,
         }
-        assert [each["tolerationSeconds"] for each in choosy["spec"]["tolerations"]] == [5, 300]
+        assert [
+            toleration["tolerationSeconds"] for toleration in choosy["spec"]["tolerations"]
+        ] == [5, 300]
         assert always["spec"]["tolerations"] == [{"operator": "Exists"}]
 
     with Cluster() as cluster:
@@ -167,7 +172,7 @@ def test_new_nodes_are_not_ready() -> None:
         plain, tainted = await api.create(node("n1")), await api.create(own)
 
         assert plain["spec"]["taints"] == [taint]
-        assert [each["key"] for each in tainted["spec"]["taints"]] == [taint["key"], "gpu"]
+        assert [taint["key"] for taint in tainted["spec"]["taints"]] == [taint["key"], "gpu"]
 
     with Cluster() as cluster:
         cluster.run(story)
@@ -366,7 +371,7 @@ def test_a_kubelet_holds_its_own_lease_only() -> None:
             ]
 
             assert renewed == made
-            assert [each.code for each in refusals] == [403, 403, 403]
+            assert [refusal.code for refusal in refusals] == [403, 403, 403]
 
         cluster.run(story)
 

@@ -123,8 +123,8 @@ def test_values_and_costs_are_those_of_upstream() -> None:
         if isinstance(wanted[0], str) and "budget" in wanted[0]:
             found = found[-1:]  # the error is that of the policy
         same = all(
-            text in each if isinstance(text, str) and isinstance(each, str) else text is each
-            for each, text in zip(found, wanted, strict=True)
+            text in actual if isinstance(text, str) and isinstance(actual, str) else text is actual
+            for actual, text in zip(found, wanted, strict=True)
         )
         if not same or given.get("left", budget.left) != budget.left:
             different.append((expressions, wanted, found, budget.left))

@@ -46,7 +46,7 @@ def outcome(mutations: list[list[str]], obj: Object, given: Object) -> tuple[Obj
     if "params" in given:
         spec["paramKind"] = {"apiVersion": "v1", "kind": "ConfigMap"}
     faults = validate_mutating_policy({"metadata": {"name": "a"}, "spec": spec})
-    said = [str(each) for each in faults if "mutations" in str(each)]
+    said = [str(fault) for fault in faults if "mutations" in str(fault)]
     old = whole(given["old"]) if "old" in given else None
     request = AdmissionRequest(
         Operation.CREATE, User("a"), DEPLOYMENTS, "default", "a", "", whole(obj), old

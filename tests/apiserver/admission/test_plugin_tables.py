@@ -82,7 +82,7 @@ def test_plugins_admit_and_refuse_as_upstreams_do() -> None:
         before = json.loads(json.dumps(new))
         found: Any = new
         if concerned and request.operation in kind.operations:
-            backend: Any = Known([objects[each] for each in known])
+            backend: Any = Known([objects[key] for key in known])
             found = _answer(kind(backend), phase, request)
         count += 1
         if _tidy(found) != (before if expected is None else expected):

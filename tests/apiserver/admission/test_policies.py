@@ -301,7 +301,7 @@ def test_policies_ask_for_rights() -> None:
         "metadata": {"name": "p"},
         "spec": {
             "matchConstraints": CREATED,
-            "validations": [{"expression": each} for each in rights],
+            "validations": [{"expression": right} for right in rights],
         },
     }
 

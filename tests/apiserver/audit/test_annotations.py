@@ -44,7 +44,7 @@ def policy(name: str, *validations: str, **notes: str) -> Object:
 
 def of(resource: str, events: list[Any]) -> list[dict[str, str]]:
     """Return the annotations of the events about a resource."""
-    return [annotations(each) for each in events if each["objectRef"]["resource"] == resource]
+    return [annotations(event) for event in events if event["objectRef"]["resource"] == resource]
 
 
 def test_a_policy_annotates_what_it_sees() -> None:
@@ -60,9 +60,9 @@ def test_a_policy_annotates_what_it_sees() -> None:
     told["spec"]["failurePolicy"] = "Ignore"
 
     async def story(http: Http, api: Api) -> None:
-        for each, actions in ((few, ["Warn", "Audit"]), (told, ["Deny"])):
-            await api.create(each)
-            await api.create(binding(each, validationActions=actions))
+        for rules, actions in ((few, ["Warn", "Audit"]), (told, ["Deny"])):
+            await api.create(rules)
+            await api.create(binding(rules, validationActions=actions))
         assert (await http.ask("POST", MAPS, config_map("a", x="1")))[0] == 201
         assert (await http.ask("POST", MAPS, config_map("b", x="1", y="<")))[0] == 201
 
@@ -134,7 +134,8 @@ def test_webhooks_annotate() -> None:
         f"failed-open.validating.{first}": name,
     }
     assert not any(
-        "patch" in each for each in of("configmaps", recorded(CREATIONS % "Metadata", story))[0]
+        "patch" in annotation
+        for annotation in of("configmaps", recorded(CREATIONS % "Metadata", story))[0]
     )
 
 
@@ -152,7 +153,7 @@ def test_pods_are_annotated_by_the_security_standards() -> None:
 
     events = recorded(CREATIONS % "Metadata", story)
     plain, strict = [
-        annotations(each) for each in events if each["objectRef"]["resource"] == "pods"
+        annotations(event) for event in events if event["objectRef"]["resource"] == "pods"
     ]
     assert plain == {f"{prefix}enforce-policy": "privileged:latest"}
     assert strict == {
@@ -174,6 +175,6 @@ def test_tokens_and_deprecated_versions_are_named() -> None:
 
     rules = "- {level: Metadata, omitStages: [RequestReceived], verbs: [create, get]}"
     events = recorded(rules, story)
-    (token,) = [each for each in events if each["objectRef"].get("subresource") == "token"]
+    (token,) = [event for event in events if event["objectRef"].get("subresource") == "token"]
     assert annotations(token)["authentication.kubernetes.io/issued-credential-id"][:4] == "JTI="
     assert annotations(events[-1]) == {"k8s.io/deprecated": "true"}

@@ -43,7 +43,7 @@ async def write_and_read(http: Http, _: Api) -> None:
 
 def test_requests_are_recorded_stage_by_stage() -> None:
     received, created, *_ = events = recorded("- {level: RequestResponse}", write_and_read)
-    assert [each["stage"] for each in events] == ["RequestReceived", "ResponseComplete"] * 3
+    assert [event["stage"] for event in events] == ["RequestReceived", "ResponseComplete"] * 3
     assert received["auditID"] == created["auditID"] == "mine"
     assert "responseStatus" not in received
     assert created["requestURI"] == f"{MAPS}?fieldManager=me"
@@ -86,7 +86,7 @@ def test_watches_and_other_paths_are_recorded() -> None:
         assert (await alice.ask("GET", "/version"))[0] == 200
 
     events = recorded("- {level: Metadata}", story)
-    assert [(each["verb"], each["stage"]) for each in events] == [
+    assert [(event["verb"], event["stage"]) for event in events] == [
         ("watch", "RequestReceived"),
         ("watch", "ResponseStarted"),
         ("watch", "ResponseComplete"),
@@ -136,7 +136,7 @@ def test_stages(subresource: str, code: int | None, omitted: str, expected: str)
     with pytest.raises(StopIteration if code else RuntimeError):
         auditor.answer_annotated(handle, request).send(None)  # type: ignore[attr-defined]
     events = [json.loads(line) for line in lines]
-    found = [(each["stage"], each.get("responseStatus", {}).get("code")) for each in events]
+    found = [(event["stage"], event.get("responseStatus", {}).get("code")) for event in events]
     assert " ".join(f"{stage}:{code}" if code else stage for stage, code in found) == expected
 
 

@@ -70,7 +70,7 @@ class Receiver:
     @property
     def names(self) -> list[list[str]]:
         """The names of the objects in each list that was taken."""
-        return [[each["objectRef"]["name"] for each in body["items"]]
+        return [[obj["objectRef"]["name"] for obj in body["items"]]
                 for _, _, _, body in self.requests]  # fmt: skip
 
     @asynccontextmanager
@@ -116,7 +116,7 @@ def test_a_server_gets_batches(tmp_path: Path) -> None:
             for name in "abc":
                 await api.create(config_map(name))
             await sleep(31)
-            assert [each[2][b"authorization"] for each in receiver.requests] == [
+            assert [request[2][b"authorization"] for request in receiver.requests] == [
                 b"Bearer secret"
             ] * 2
 
@@ -142,7 +142,7 @@ def test_a_failed_list_is_sent_again(tmp_path: Path) -> None:
 
     cluster = play(story, audit_webhook=AuditWebhookConfig(config_file=path))
     assert receiver.names == [["a"]] * 5 + [["b"]] * 3
-    times = [each[0] for each in receiver.requests]
+    times = [request[0] for request in receiver.requests]
     pauses = [later - earlier for earlier, later in pairwise(times[:5])]
     for pause, least in zip(pauses, (10, 15, 22.5, 33.75), strict=True):
         assert least <= pause <= 1.2 * least + 0.1

@@ -139,7 +139,7 @@ def test_keys_come_from_files(
 def test_a_key_that_signs_no_tokens_is_said_to_be_something_else() -> None:
     """RSA, another curve, and what is no key at all."""
     others = (generate_private_key(65537, 2048), ec.derive_private_key(7, ec.SECP384R1()))
-    for wrong in (b"no key", *(each.private_bytes(*FORM) for each in others)):
+    for wrong in (b"no key", *(other.private_bytes(*FORM) for other in others)):
         with pytest.raises(BadServerConfig):
             TokenAuthority.from_pem(wrong)
 

@@ -175,7 +175,7 @@ def test_what_is_remembered_says_what_the_rules_say(
     )
     plural, _, subresource = resource.partition("/")
     asked = Attributes(BOB, verb, group, plural, "team", name, subresource)
-    expected = any(rule_allows(each, asked) for each in given_rules)
+    expected = any(rule_allows(rule, asked) for rule in given_rules)
 
     assert objects.authorizer.allows(asked) is expected
     other = Attributes(BOB, verb, group, plural, "team", "b", subresource)

@@ -41,7 +41,7 @@ def test_covered_rules_allow_nothing_that_the_others_do_not(held: list, wanted: 
                 for name in ("x", "z"):
                     asked = Attributes(user, verb, group, resource, "", name, subresource)
                     if rule_allows(wanted, asked):
-                        assert any(rule_allows(each, asked) for each in held)
+                        assert any(rule_allows(rule, asked) for rule in held)
 
 
 @given(st.lists(RULES, min_size=1, max_size=3))

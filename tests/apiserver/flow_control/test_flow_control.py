@@ -52,7 +52,7 @@ async def until_there(api: Api) -> None:
     """Return once the defaults exist and have their status."""
     while True:
         schemas = await api.list("flowschemas")
-        if len(schemas) == 11 and all("status" in each for each in schemas):
+        if len(schemas) == 11 and all("status" in schema for schema in schemas):
             return
         await sleep(0.5)
 

@@ -36,8 +36,8 @@ def data(**items: str) -> Object:
 def owners(obj: Object) -> list[tuple[str, str, str, Any]]:
     """Return the managers of an object and what they own."""
     return [
-        (each["manager"], each["operation"], each.get("subresource", ""), each["fieldsV1"])
-        for each in obj["metadata"].get("managedFields", ())
+        (field["manager"], field["operation"], field.get("subresource", ""), field["fieldsV1"])
+        for field in obj["metadata"].get("managedFields", ())
     ]
 
 
@@ -80,7 +80,7 @@ def test_updates_take_fields_from_their_managers() -> None:
         ]
 
         unnamed = await api.patch(*HERE, {"data": {"y": "3"}})
-        assert [each[0] for each in owners(unnamed)] == ["client", "kubernetes-admin"]
+        assert [owner[0] for owner in owners(unnamed)] == ["client", "kubernetes-admin"]
         bare = await api.update(config_map("a", x="1", y="3"))
         assert owners(bare) == owners(unnamed)
         cleared = await api.patch(*HERE, {"metadata": {"managedFields": [{}]}})
@@ -100,7 +100,7 @@ def test_an_object_without_managers_gets_them_with_the_first_apply() -> None:
         problem = await refusal(apply(api, data(x="2")))
         assert 'conflict with "before-first-apply" using v1: .data.x' in str(problem)
         agreed = await apply(api, data(x="1"))
-        assert [each[0] for each in owners(agreed)] == ["one", "before-first-apply"]
+        assert [owner[0] for owner in owners(agreed)] == ["one", "before-first-apply"]
 
     with Cluster() as cluster:
         cluster.run(story)
@@ -172,7 +172,7 @@ def test_status_and_scale_have_managers_of_their_own() -> None:
         assert (scaled["kind"], scaled["spec"]) == ("Scale", {"replicas": 7})
         owned = owners(await api.get(*where))
         assert ("sizer", "Apply", "scale", {"f:spec": {"f:replicas": {}}}) in owned
-        assert not [each for each in owned if each[0] == "scaler"]
+        assert not [pair for pair in owned if pair[0] == "scaler"]
 
     with Cluster() as cluster:
         cluster.run(story)

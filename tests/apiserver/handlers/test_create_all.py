@@ -46,8 +46,8 @@ def test_each_object_is_judged_alone() -> None:
         assert (first, third) == (None, None)
         assert isinstance(second, AlreadyExists)
         found = await api.list("configmaps", "default")
-        assert [each["data"]["x"] for each in found] == ["2", "1", "2"]
-        assert len({each["metadata"]["resourceVersion"] for each in found}) == 3
+        assert [obj["data"]["x"] for obj in found] == ["2", "1", "2"]
+        assert len({obj["metadata"]["resourceVersion"] for obj in found}) == 3
         assert len(requests) == 1
 
     with Cluster() as cluster:
@@ -71,7 +71,7 @@ def test_what_etcd_does_not_answer_is_the_outcome_of_all() -> None:
             await maps.create_all([config_map("d"), config_map("e")])
         cluster.world.hosts["m1"].machine.restart()
         await sleep(10)
-        names = [name_of(each) for each in await api.list("configmaps", "default")]
+        names = [name_of(config_map) for config_map in await api.list("configmaps", "default")]
         assert names == ["a", "b", "c"]
 
     with Cluster() as cluster:
@@ -101,7 +101,7 @@ def test_bindings_of_one_moment_go_in_few_requests() -> None:
 
         assert outcomes == {"gone": NotFound, "other": Conflict}
         found = await api.list("pods", "default")
-        assert all(field(each, "spec", "nodeName") == name_of(each) for each in found)
+        assert all(field(pod, "spec", "nodeName") == name_of(pod) for pod in found)
         assert len(requests) == 3
 
     with Cluster() as cluster:
@@ -124,8 +124,8 @@ def test_events_that_wait_together_go_in_few_requests() -> None:
             nursery.cancel_scope.cancel()
 
         found = await api.list("events", "default")
-        found.sort(key=lambda each: int(each["metadata"]["resourceVersion"]))
-        assert [each["involvedObject"]["name"] for each in found] == names
+        found.sort(key=lambda obj: int(obj["metadata"]["resourceVersion"]))
+        assert [event["involvedObject"]["name"] for event in found] == names
         assert recorder.dropped == 0
         assert len(requests) == 3
 
@@ -140,7 +140,7 @@ def test_bodies_that_are_none_are_refused() -> None:
             "create", "", "v1", "pods", "default", "a", "binding", token=ADMIN, further=(b"\xc1",)
         )
         answer = await client.call(request)
-        assert [decode(each.body)["code"] for each in answer.items] == [405, 400]
+        assert [decode(obj.body)["code"] for obj in answer.items] == [405, 400]
         assert await api.list("pods", "default") == []
 
     with Cluster() as cluster:

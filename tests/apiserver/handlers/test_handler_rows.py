@@ -48,7 +48,7 @@ def test_the_manager_is_named_or_the_user_agent(query: str, agent: str, manager:
 
     async def story(http: Http, _: Api) -> None:
         _, made = await http.ask("POST", MAPS + query, config_map("a", x="1"), user_agent=agent)
-        assert [each["manager"] for each in made["metadata"]["managedFields"]] == [manager]
+        assert [field["manager"] for field in made["metadata"]["managedFields"]] == [manager]
 
     play(story)
 
@@ -151,7 +151,7 @@ def test_repeated_owners_are_dropped(given: list[Object], kept: list[Object]) ->
     obj: Object = {"metadata": {"ownerReferences": given}}
     write.drop_repeated_owners(obj)
     assert obj["metadata"]["ownerReferences"] == kept
-    repeated = ", ".join([each["uid"] for at, each in enumerate(given) if each in given[:at]])
+    repeated = ", ".join([owner["uid"] for at, owner in enumerate(given) if owner in given[:at]])
     assert [text.rpartition("observed: ")[2] for text in write.warnings] == [repeated] * bool(
         repeated
     )

@@ -115,10 +115,10 @@ def test_a_patch_does_not_change_the_kind(patch: Any, why: str) -> None:
         assert isinstance(problem, Invalid)
         assert str(problem).startswith(' "" is invalid: patch: Invalid value: "{\\"apiVersion\\":')
         assert why in str(problem)
-        kept = [await api.patch(*where, {"kind": each}) for each in ("", None)]
+        kept = [await api.patch(*where, {"kind": kind}) for kind in ("", None)]
         if isinstance(patch, dict):
             kept.append(await api.patch(*where, patch, form="strategic-merge-patch"))
-        assert {(each["kind"], each["apiVersion"]) for each in kept} == {("ConfigMap", "v1")}
+        assert {(obj["kind"], obj["apiVersion"]) for obj in kept} == {("ConfigMap", "v1")}
 
     with Cluster() as cluster:
         cluster.run(story)

@@ -214,7 +214,7 @@ def test_the_object_and_its_status_have_different_writers() -> None:
 
         assert (seen["spec"]["replicas"], seen["status"]) == (2, status)
         assert (grown["spec"]["replicas"], grown["status"]) == (3, status)
-        generations = [each["metadata"]["generation"] for each in (made, seen, grown)]
+        generations = [obj["metadata"]["generation"] for obj in (made, seen, grown)]
         assert generations == [1, 1, 2]
 
     with Cluster() as cluster:

@@ -168,13 +168,13 @@ def test_logs_and_watches_over_a_websocket() -> None:
     async def story(_http: Http, api: Api) -> None:
         assert await messages(f"{POD}/log") == (None, [b"", b"main 1\n", b"2\n"])
         assert (await messages(f"{POD}/log", "base64.binary.k8s.io"))[1][1:] == [
-            base64.b64encode(each).decode() for each in (b"main 1\n", b"2\n")
+            base64.b64encode(data).decode() for data in (b"main 1\n", b"2\n")
         ]
         for name in "ab":
             await api.create(config_map(name))
         target = "/api/v1/namespaces/default/configmaps?watch&timeoutSeconds=1"
         _, found = await messages(target)
-        events = [json.loads(each) for each in found]
+        events = [json.loads(line) for line in found]
         assert [event["object"]["metadata"]["name"] for event in events] == ["a", "b"]
 
     play(story)

@@ -14,4 +14,9 @@ def test_the_newest_stable_version_of_a_custom_kind_is_preferred() -> None:
     found = group_of(resources_of({"spec": spec}), "example.com")
     assert found is not None
     assert found["preferredVersion"]["version"] == "v2"
-    assert [each["version"] for each in found["versions"]] == ["v2", "v1", "v2beta1", "v1alpha1"]
+    assert [version["version"] for version in found["versions"]] == [
+        "v2",
+        "v1",
+        "v2beta1",
+        "v1alpha1",
+    ]

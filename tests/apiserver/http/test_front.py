@@ -28,7 +28,7 @@ def test_objects_are_created_read_changed_and_deleted() -> None:
         status, put = await http.ask("PUT", f"{MAPS}/a", {**made, "metadata": {"name": "a"}})
         assert (status, put["data"]) == (200, {"x": "1"})
         status, listed = await http.ask("GET", f"{MAPS}/?fieldSelector=metadata.name%3Da")
-        assert [each["metadata"]["name"] for each in listed["items"]] == ["a"]
+        assert [obj["metadata"]["name"] for obj in listed["items"]] == ["a"]
         assert listed["metadata"]["resourceVersion"] == put["metadata"]["resourceVersion"]
         assert (await http.ask("DELETE", f"{MAPS}/a"))[1]["status"] == "Success"
         status, gone = await http.ask("GET", f"{MAPS}/a")
@@ -48,7 +48,7 @@ def test_long_lists_come_in_one_piece() -> None:
 
         for query in ("", "?resourceVersion=0", "?fieldSelector=metadata.name!%3Dm0"):
             status, listed = await http.ask("GET", MAPS + query)
-            names = [each["metadata"]["name"] for each in listed["items"]]
+            names = [obj["metadata"]["name"] for obj in listed["items"]]
             assert (status, names[-8:]) == (200, [f"m{number}" for number in range(1, 9)])
             assert "continue" not in listed["metadata"]
         _, page = await http.ask("GET", f"{MAPS}?limit=2")
@@ -185,10 +185,12 @@ def test_clients_find_out_what_there_is() -> None:
         whole = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
         found = await http.send("GET", "/apis", accept=f"{whole},application/json")
         assert found.content_type == whole
-        groups = {each["metadata"]["name"] for each in json.loads(found.body)["items"]}
+        groups = {obj["metadata"]["name"] for obj in json.loads(found.body)["items"]}
         assert {"apps", "batch", "rbac.authorization.k8s.io"} <= groups
         _, core = await http.ask("GET", "/api/v1")
-        assert {"pods", "pods/status", "nodes"} <= {each["name"] for each in core["resources"]}
+        assert {"pods", "pods/status", "nodes"} <= {
+            resource["name"] for resource in core["resources"]
+        }
         _, index = await http.ask("GET", "/openapi/v3")
         place = index["paths"]["apis/apps/v1"]["serverRelativeURL"]
         _, document = await http.ask("GET", place)
@@ -332,7 +334,7 @@ def test_all_that_is_wrong_with_the_fields_stands_in_one_message() -> None:
         )
         warned = await http.send("POST", MAPS, body)
         texts = [value for name, value in warned.headers if name == b"warning"]
-        assert texts == [f"299 - {json.dumps(each)}".encode() for each in found]
+        assert texts == [f"299 - {json.dumps(warning)}".encode() for warning in found]
         assert json.loads(warned.body)["data"] == {"a": "1", "b": "2"}
 
     play(story)

@@ -24,10 +24,10 @@ def heavy() -> dict[str, tuple[str, str, Any, int]]:
     number = range(20_000)
     start = {"v": "meta.k8s.io/v1", "rv": 1, "start": "a" * (SIZE // 2)}
     token = base64.urlsafe_b64encode(json.dumps(start).encode()).decode()
-    values = ",".join(f"v{each}" for each in number)
-    unequal = ",".join(f"k{each}!=v" for each in number)
-    names = ",".join(f"metadata.name!=v{each}" for each in number[:10_000])
-    bad_keys = {f"k {each}": "v" for each in number}
+    values = ",".join(f"v{index}" for index in number)
+    unequal = ",".join(f"k{index}!=v" for index in number)
+    names = ",".join(f"metadata.name!=v{index}" for index in number[:10_000])
+    bad_keys = {f"k {index}": "v" for index in number}
     twice = b",".join([b'"a":1'] * 50_000)
     return {
         "values": ("GET", f"{MAPS}?labelSelector=a+in+({values})", None, 200),
@@ -117,8 +117,8 @@ def test_patterns_copies_sets_and_nesting_end_soon() -> None:
     ("body", "code"),
     [
         (b"a: &a [x,x,x,x,x,x,x,x,x]\n" + b"".join(
-            b"%c: &%c [%s]\n" % (98 + each, 98 + each, b",".join([b"*%c" % (97 + each)] * 9))
-            for each in range(12)
+            b"%c: &%c [%s]\n" % (98 + level, 98 + level, b",".join([b"*%c" % (97 + level)] * 9))
+            for level in range(12)
         ), 400),
         (b"data:\n" + b"  k: v\n" * 250_000, 413),
         (b"a: " + b"[" * 200_000, 400),
@@ -139,7 +139,7 @@ def test_long_warnings_are_cut() -> None:
 
     async def story(http: Http, api: Api) -> None:
         await api.create(service_account())
-        unknown = {f"{'x' * 400}{each}": 1 for each in range(90)}
+        unknown = {f"{'x' * 400}{index}": 1 for index in range(90)}
         answer = await http.send("POST", MAPS, {"metadata": {"name": "a"}, **unknown})
         texts = [value for name, value in answer.headers if name == b"warning"]
         assert len(texts) == 16

@@ -182,17 +182,17 @@ def test_kubectl_1_28_finds_the_resources() -> None:
             assert answer.status == 200
             assert answer.content_type == "application/json"  # else it reads a version 2 as beta
             known = json.loads(answer.body)
-            groups = [f"{root}/{each}" for each in known.get("versions", ())] + [
-                f"{root}/{each['groupVersion']}"
+            groups = [f"{root}/{version}" for version in known.get("versions", ())] + [
+                f"{root}/{version['groupVersion']}"
                 for group in known.get("groups", ())
-                for each in group["versions"]
+                for version in group["versions"]
             ]
             for path in groups:
                 status, listed = await http.ask(
                     "GET", f"{path}?timeout=32s", accept="application/json, */*", user_agent=AGENT
                 )
                 assert (status, listed["kind"]) == (200, "APIResourceList")
-                found |= {each["name"] for each in listed["resources"]}
+                found |= {resource["name"] for resource in listed["resources"]}
         assert {"pods", "deployments", "clusterroles"} <= found
 
     play(story)
@@ -229,7 +229,7 @@ def test_a_metadata_informer_keeps_its_watch(accept: str) -> None:
             await http.send("GET", f"{MAPS}?limit=500&resourceVersion=0", accept=lists)
         )
         assert listed["kind"] == "PartialObjectMetadataList"
-        assert [each["metadata"]["name"] for each in listed["items"]] == ["a"]
+        assert [obj["metadata"]["name"] for obj in listed["items"]] == ["a"]
         assert "data" not in listed["items"][0]
 
         await api.create(config_map("b", x="1"))

@@ -68,13 +68,13 @@ def test_kinds_and_their_parameters_are_found() -> None:
     """By the operation that patches them; definitions refer to each other."""
     pods = [REGISTRY.get("", "v1", "pods")]
     made = document_type().FromString(v2_to_protobuf(swagger(pods)))
-    (patch,) = [each.value.patch for each in made.paths.path if each.value.patch.parameters]
-    names = [each.parameter.non_body.query.name for each in patch.parameters]
+    (patch,) = [path.value.patch for path in made.paths.path if path.value.patch.parameters]
+    names = [parameter.parameter.non_body.query.name for parameter in patch.parameters]
     assert names == ["dryRun", "fieldManager", "fieldValidation"]
     kind = {"group": "", "version": "v1", "kind": "Pod"}
-    assert [json.loads(each.value.yaml) for each in patch.extension] == [kind]
-    schemas = {each.name: each.value for each in made.definitions.named}
-    fields = {each.name: each.value for each in schemas["io.k8s.api.core.v1.Pod"].properties.named}
+    assert [json.loads(extension.value.yaml) for extension in patch.extension] == [kind]
+    schemas = {pair.name: pair.value for pair in made.definitions.named}
+    fields = {pair.name: pair.value for pair in schemas["io.k8s.api.core.v1.Pod"].properties.named}
     assert fields["spec"].reference == "#/definitions/io.k8s.api.core.v1.PodSpec"
     assert fields["kind"].type.value == ["string"]
 
@@ -84,17 +84,17 @@ def test_version_3_has_the_same() -> None:
     resources = [REGISTRY.get("apps", "v1", "deployments"), *resources_of(BOX)]
     found = document_type(FIELDS_3).FromString(v3_to_protobuf(document(resources)))
     assert found.openapi == "3.0.0"
-    paths = {each.name: each.value for each in found.paths.path}
+    paths = {pair.name: pair.value for pair in found.paths.path}
     patch = paths["/apis/apps/v1/namespaces/{namespace}/deployments/{name}"].patch
-    names = [each.parameter.name for each in patch.parameters]
+    names = [parameter.parameter.name for parameter in patch.parameters]
     assert names == ["dryRun", "fieldManager", "fieldValidation"]
-    assert [each.name for each in patch.extension] == ["x-kubernetes-group-version-kind"]
+    assert [extension.name for extension in patch.extension] == ["x-kubernetes-group-version-kind"]
     (json_body, _) = paths["/apis/example.com/v1/boxes"].post.body.body.content.named
     assert json_body.name == "application/json"
     assert json_body.value.schema.reference.ref == "#/components/schemas/com.example.v1.Box"
-    schemas = {each.name: each.value.schema for each in found.components.schemas.named}
+    schemas = {pair.name: pair.value.schema for pair in found.components.schemas.named}
     deployment = schemas["io.k8s.api.apps.v1.Deployment"]
-    fields = {each.name: each.value.schema for each in deployment.properties.named}
+    fields = {pair.name: pair.value.schema for pair in deployment.properties.named}
     (spec,) = fields["spec"].all
     assert spec.reference.ref == "#/components/schemas/io.k8s.api.apps.v1.DeploymentSpec"
     assert fields["kind"].type == "string"

@@ -24,9 +24,9 @@ NAMED = {"resourceVersion": "RV", "clusterIP": "VIP", "clusterIPs": "VIP", "node
 def comparable(value: Any, name: str = "") -> Any:
     """Return an answer without what differs from run to run; some lists have no order."""
     if isinstance(value, dict):
-        return {key: comparable(each, key) for key, each in value.items()}
+        return {key: comparable(child, key) for key, child in value.items()}
     if isinstance(value, list):
-        made = [comparable(each, name) for each in value]
+        made = [comparable(child, name) for child in value]
         return sorted(made, key=json.dumps) if name.endswith(("managedFields", "causes")) else made
     if name in NAMED:
         return NAMED[name]

@@ -75,7 +75,7 @@ def test_each_client_gets_every_event_after_its_revision() -> None:
             for name in "cdz":
                 await api.create(config_map(name))
 
-        watches = [watching(each) for each in (after, after, after, before, after, before)]
+        watches = [watching(revision) for revision in (after, after, after, before, after, before)]
         found = await gather(*watches)(write)
         late, early = list("cdz"), list("abcdz")
         assert found == [late, late, late, early, late, early]

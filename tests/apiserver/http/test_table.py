@@ -23,11 +23,11 @@ def test_columns_say_what_they_show() -> None:
 
     def said(name: str) -> dict[str, str]:
         columns = Rows(REGISTRY.by_name(name), "v1", "").table([], {}, 0)["columnDefinitions"]
-        return {each["name"]: each["description"] for each in columns}
+        return {column["name"]: column["description"] for column in columns}
 
     nodes = said("nodes")
     assert nodes["Roles"] == "The roles of the node"
     assert nodes["Version"] == "Kubelet Version reported by the node."
     assert nodes["Name"].startswith("Name must be unique within a namespace.")
-    assert all(text for each in REGISTRY for name, text in said(each.plural).items()
-               if (each.plural, name) != ("runtimeclasses", "Handler"))  # fmt: skip
+    assert all(text for resource in REGISTRY for name, text in said(resource.plural).items()
+               if (resource.plural, name) != ("runtimeclasses", "Handler"))  # fmt: skip

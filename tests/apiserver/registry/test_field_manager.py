@@ -53,10 +53,10 @@ def _owners(shape: Shape, obj: Object) -> list[list[Any]]:
     """Return who owns what, and whether it is known since when."""
     entries = obj.get("metadata", {}).get("managedFields", ())
     found = []
-    for each in entries:
-        who = [each[name] for name in ("manager", "operation", "apiVersion")]
-        fields = sorted(_named(shape, fields_of(each["fieldsV1"])))
-        found.append([*who, each.get("subresource", ""), "time" in each, fields])
+    for entry in entries:
+        who = [entry[name] for name in ("manager", "operation", "apiVersion")]
+        fields = sorted(_named(shape, fields_of(entry["fieldsV1"])))
+        found.append([*who, entry.get("subresource", ""), "time" in entry, fields])
     return sorted(found)
 
 

@@ -47,7 +47,7 @@ def charge(
     try:
         subject.charge(change, again=False).send(None)
     except StopIteration as end:
-        return [decode(each.body)["status"]["used"] for each in end.value]
+        return [decode(response.body)["status"]["used"] for response in end.value]
     except ApiError as refusal:
         return str(refusal)
     raise AssertionError("nothing here takes time")

@@ -35,7 +35,7 @@ OTHERS = {
     ("certificatesigningrequests.certificates.k8s.io", "approval"): "spec status.certificate",
     ("configmaps", ""): "",
 }
-RESOURCES = {each.qualified_name: each for each in REGISTRY}
+RESOURCES = {resource.qualified_name: resource for resource in REGISTRY}
 
 
 def paths(name: str, subresource: str) -> str:

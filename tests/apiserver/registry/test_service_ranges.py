@@ -219,8 +219,8 @@ def test_replicas_never_hand_out_the_same() -> None:
                 for number in range(12):
                     nursery.start_soon(create, number)
 
-            assert len({address_of(each) for each in made}) == 12
-            assert len({port for each in made for port in node_ports_of(each)}) == 12
+            assert len({address_of(service) for service in made}) == 12
+            assert len({port for service in made for port in node_ports_of(service)}) == 12
             assert len(await keys(api, cluster)) == 1 + 12 + 12
 
         cluster.run(story)

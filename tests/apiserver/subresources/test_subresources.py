@@ -55,7 +55,7 @@ def test_scale_reads_and_sets_the_number_of_replicas() -> None:
         assert scale["kind"] == "Scale"
         assert scale["metadata"]["uid"] == made["metadata"]["uid"]
         assert scale["status"]["selector"] == "app=web"
-        assert [each["spec"]["replicas"] for each in (scale, patched, updated)] == [2, 5, 7]
+        assert [obj["spec"]["replicas"] for obj in (scale, patched, updated)] == [2, 5, 7]
         assert isinstance(conflict, Conflict)
         assert isinstance(negative, Invalid)
         found = await api.get(*where)

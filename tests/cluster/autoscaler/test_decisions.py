@@ -49,7 +49,9 @@ def pod(name: str, cpu: str, node: str = "", owner: Object | None = OWNER, **spe
 
 def model(*pods: Object, nodes: int = 0) -> ClusterModel:
     """Return a cluster of small nodes ``n0``, ``n1``, ..."""
-    return ClusterModel([template_node(group("n"), f"n{each}") for each in range(nodes)], pods, {})
+    return ClusterModel(
+        [template_node(group("n"), f"n{index}") for index in range(nodes)], pods, {}
+    )
 
 
 SEVEN = [pod(f"p{number}", "600m") for number in range(7)]
@@ -101,7 +103,7 @@ def test_nodes_go_whose_pods_find_a_place_elsewhere() -> None:
     }
     nodes = [template_node(group("n"), name) for name in pods]
     found = removable(
-        lambda: model(*(each for of in pods.values() for each in of), nodes=4),
+        lambda: model(*(pod for of in pods.values() for pod in of), nodes=4),
         nodes, lambda name: pods[name], tuple(pods), 0.5, DrainContext(0),
     )  # fmt: skip
     assert found == ["n3", "n1"]
@@ -120,7 +122,7 @@ def test_the_evictions_of_one_node_count_for_the_next() -> None:
         "status": {"disruptionsAllowed": 1},
     }
     found = removable(
-        lambda: model(*(each for of in pods.values() for each in of), nodes=3),
+        lambda: model(*(pod for of in pods.values() for pod in of), nodes=3),
         nodes, lambda name: pods[name], tuple(pods), 0.5, DrainContext(0, budgets_of([budget])),
     )  # fmt: skip
     assert found == ["n1"]

@@ -35,7 +35,7 @@ def test_a_cluster_grows_with_its_pods_and_shrinks_after_them() -> None:
         assert len(cluster.observer.objects("nodes")) <= 3, "the quota holds"
         run_until(cluster, lambda: len(ready_pods(cluster)) == 8, 2400)
         assert len(cluster.observer.objects("nodes")) == 4
-        assert all(each.felt for each in injector.counts().values())
+        assert all(count.felt for count in injector.counts().values())
 
         cluster.apply(hungry(2))
         run_until(cluster, lambda: len(cluster.observer.objects("nodes")) == 1, 1200)
@@ -47,7 +47,7 @@ def test_a_cluster_grows_with_its_pods_and_shrinks_after_them() -> None:
 def test_nodes_and_machines_that_stay_silent_are_replaced() -> None:
     """A kubelet that is never heard of again costs a machine, as does one that never was."""
     seconds = {"unready": 60.0, "provision": 120.0, "after_growth": 60.0}
-    knobs = {f"autoscaler.{name}_seconds": each for name, each in seconds.items()}
+    knobs = {f"autoscaler.{name}_seconds": duration for name, duration in seconds.items()}
     pool = NodePool(name="web", count=2, most=3)
     topology = Topology(masters=1, pools=(pool,), dns_replicas=0, cloud=True, knobs=knobs)  # type: ignore[arg-type]
     with SimulatedCluster(topology, seed=3) as cluster:
@@ -61,7 +61,7 @@ def test_nodes_and_machines_that_stay_silent_are_replaced() -> None:
             return "dead"
 
         def machines() -> set[str]:
-            return {each.name for each in cloud.instances.values()}
+            return {instance.name for instance in cloud.instances.values()}
 
         cloud.on_launch = never_boots
         cluster.wait_until_ready()
@@ -70,4 +70,4 @@ def test_nodes_and_machines_that_stay_silent_are_replaced() -> None:
         run_until(cluster, lambda: "dead" in machines(), 400)
         run_until(cluster, lambda: machines() == {"n1", "web-1"}, 900)
         run_until(cluster, lambda: len(ready_pods(cluster)) == 4, 60)
-        assert {name_of(each) for each in cluster.observer.objects("nodes")} == {"n1", "web-1"}
+        assert {name_of(obj) for obj in cluster.observer.objects("nodes")} == {"n1", "web-1"}

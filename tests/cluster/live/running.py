@@ -48,19 +48,19 @@ class Running:
 
     async def until_ready(self) -> float:
         """Wait until everything serves; return after how many seconds it did."""
-        await self.until(lambda events: any(each["event"] == "ready" for each in events))
+        await self.until(lambda events: any(event["event"] == "ready" for event in events))
         seconds: float = next(e["seconds"] for e in self.events if e["event"] == "ready")
         return seconds
 
     @property
     def seen(self) -> Event:
         """The latest known health of the cluster."""
-        return next(each for each in reversed(self.events) if each["event"] == "seen")
+        return next(event for event in reversed(self.events) if event["event"] == "seen")
 
     def pid(self, name: str) -> int:
         """Return the number of a process of the cluster."""
-        started = (each for each in reversed(self.events) if each["event"] == "started")
-        pid: int = next(each["pid"] for each in started if each["process"] == name)
+        started = (event for event in reversed(self.events) if event["event"] == "started")
+        pid: int = next(event["pid"] for event in started if event["process"] == name)
         return pid
 
     async def stop(self, number: signal.Signals = signal.SIGINT) -> int:

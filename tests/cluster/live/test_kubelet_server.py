@@ -26,7 +26,7 @@ def test_a_request_needs_upstreams_rights(
 ) -> None:
     """The rows of ``TestGetRequestAttributes`` in kubernetes pkg/kubelet/server/auth_test.go."""
     found = attributes_of(Request(method, target), "n1")
-    assert [each["subresource"] for each in found] == parts
-    assert {(each["verb"], each["resource"], each["name"]) for each in found} == {
-        (verb, "nodes", "n1")
-    }
+    assert [attributes["subresource"] for attributes in found] == parts
+    assert {
+        (attributes["verb"], attributes["resource"], attributes["name"]) for attributes in found
+    } == {(verb, "nodes", "n1")}

@@ -113,12 +113,13 @@ async def kill_leader(cluster: Running, writer: Writer) -> str:
     os.kill(cluster.pid(leader), signal.SIGKILL)
 
     def healed(events: list[Object]) -> bool:
-        latest = [each for each in events[starts:] if each["event"] == "seen"]
+        latest = [event for event in events[starts:] if event["event"] == "seen"]
         return (
             bool(latest)
             and latest[-1]["apiservers"] == ["m1", "m2", "m3"]
             and any(
-                each["event"] == "started" and each["process"] == leader for each in events[starts:]
+                event["event"] == "started" and event["process"] == leader
+                for event in events[starts:]
             )
             and latest[-1]["etcd_leader"] not in {"", leader}
         )
@@ -139,7 +140,7 @@ async def shake(data: Path, client: Client, cluster: Running) -> None:
         nursery.cancel_scope.cancel()
     assert first != second
     listed = await persistently(lambda: client.resource("configmaps").list("default"))
-    lost = set(writer.acknowledged) - {name_of(each) for each in listed.items}
+    lost = set(writer.acknowledged) - {name_of(obj) for obj in listed.items}
     assert not lost
 
 
@@ -167,7 +168,7 @@ def test_a_cluster_bears_kills_and_goes_on_after_a_stop(tmp_path: Path) -> None:
     async def second_life() -> list[Object]:
         def began_again(pod: Object) -> bool:
             statuses = field(pod, "status", "containerStatuses", default=())
-            return is_ready(pod) and all(each["restartCount"] for each in statuses)
+            return is_ready(pod) and all(status["restartCount"] for status in statuses)
 
         async with up(data) as cluster:
             await cluster.until_ready()

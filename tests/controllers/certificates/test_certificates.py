@@ -121,17 +121,17 @@ def test_what_is_approved_is_signed() -> None:
                 "waits": signing(csr("jane", "dev"), PERSON, CLIENT),
                 "foreign": signing(csr("jane", "dev"), "example.com/x", CLIENT, "Approved"),
             }
-            for name, each in rows.items():
-                each["metadata"]["name"] = name
-                plane.create("certificatesigningrequests", each)
+            for name, request_object in rows.items():
+                request_object["metadata"]["name"] = name
+                plane.create("certificatesigningrequests", request_object)
             plane.settle()
             return plane.objects("certificatesigningrequests")
 
     found = played()
-    assert [name for name, each in found.items() if field(each, "status", "certificate")] == [
+    assert [name for name, signing in found.items() if field(signing, "status", "certificate")] == [
         "good"
     ]
-    assert [name for name, each in found.items() if is_true(each, "Failed")] == ["bad"]
+    assert [name for name, signing in found.items() if is_true(signing, "Failed")] == ["bad"]
     pem = b64decode(found["good"]["status"]["certificate"])
     certificate = x509.load_pem_x509_certificate(pem)
     certificate.verify_directly_issued_by(Signer.authority.certificate)
@@ -153,7 +153,7 @@ def test_a_certificate_says_only_what_it_is_for() -> None:
         text = authority.sign(csr("jane", "dev"), usages, serial=2, now=now,
                               lifetime=timedelta(days=1))  # fmt: skip
         certificate = x509.load_pem_x509_certificate(text.encode())
-        found = [each.oid for each in certificate.extensions]
+        found = [extension.oid for extension in certificate.extensions]
         assert (ExtensionOID.KEY_USAGE in found) == told
 
 

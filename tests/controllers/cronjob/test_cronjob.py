@@ -105,7 +105,7 @@ def test_a_run_starts_by_time_policy_and_deadline(
     assert (found.create is not None) is (starts and not blocked)
     assert len(found.delete) == (starts and policy == "Replace" and prior == "running")
     assert found.check_in == check_in
-    reasons = {each.reason for each in found.notes}
+    reasons = {note.reason for note in found.notes}
     assert ("TooManyMissedTimes" in reasons) is many
 
 
@@ -126,8 +126,8 @@ def test_concurrency() -> None:
     assert (forbid.create, forbid.reason) == (None, "JobAlreadyActive")
     replace = step(cron_job(active=[job], concurrencyPolicy="Replace"), 101, job)
     assert replace.create is not None
-    assert [name_of(each) for each in replace.delete] == ["tick-1"]
-    assert [each["name"] for each in forbid.status["active"]] == ["tick-1"]
+    assert [name_of(job) for job in replace.delete] == ["tick-1"]
+    assert [reference["name"] for reference in forbid.status["active"]] == ["tick-1"]
 
 
 @pytest.mark.parametrize("policy", ["Forbid", "Replace"])
@@ -174,7 +174,7 @@ def test_suspended() -> None:
 def test_history() -> None:
     jobs = [*(ended(number) for number in range(5)), ended(8, "Failed"), ended(9, "Failed")]
     found = step(cron_job(), 1, *jobs)
-    assert [name_of(each) for each in found.delete] == ["tick-0", "tick-1", "tick-8"]
+    assert [name_of(job) for job in found.delete] == ["tick-0", "tick-1", "tick-8"]
     assert found.status["lastSuccessfulTime"] == "2023-11-14T21:04:00Z"
 
 
@@ -182,7 +182,7 @@ def test_jobs_that_never_started_are_the_youngest() -> None:
     """The rows of upstream's ``TestByJobStartTime``: by start, then by name."""
     never = replaced(ended(7), "", "status", "startTime")
     found = step(cron_job(successfulJobsHistoryLimit=2), 1, never, ended(2), ended(1), ended(2))
-    assert [name_of(each) for each in found.delete] == ["tick-1", "tick-2"]
+    assert [name_of(job) for job in found.delete] == ["tick-1", "tick-2"]
 
 
 def test_before_an_apiserver() -> None:
@@ -196,7 +196,7 @@ def test_before_an_apiserver() -> None:
             plane.world.hosts["kcm"].machine.crash()
             plane.world.hosts["kcm"].machine.restart()
         plane.settle(5.0)
-        times = [annotations_of(each)[SCHEDULED_AT] for each in plane.objects("jobs").values()]
+        times = [annotations_of(obj)[SCHEDULED_AT] for obj in plane.objects("jobs").values()]
         assert len(times) == len(set(times)) == 12
-        reasons = {each["reason"] for each in plane.objects("events").values()}
+        reasons = {obj["reason"] for obj in plane.objects("events").values()}
         assert "UnparseableSchedule" in reasons

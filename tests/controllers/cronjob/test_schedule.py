@@ -96,7 +96,7 @@ def test_a_run_is_the_first_that_matches(
     minute: set[int], hour: set[int], weekday: set[int], start: int
 ) -> None:
     """A run matches every field, and no minute before it does."""
-    fields = [",".join(map(str, sorted(each))) for each in (minute, hour, weekday)]
+    fields = [",".join(map(str, sorted(values))) for values in (minute, hour, weekday)]
     schedule = parse_schedule(f"{fields[0]} {fields[1]} * * {fields[2]}")
 
     def matches(moment: datetime) -> bool:

@@ -26,8 +26,8 @@ def bind(plane: ControlPlane) -> None:
 
 def places(plane: ControlPlane) -> list[str]:
     """Return the nodes of pods that are not leaving."""
-    return sorted(target_node(each) for each in plane.objects("pods").values()
-                  if not is_being_deleted(each))  # fmt: skip
+    return sorted(target_node(obj) for obj in plane.objects("pods").values()
+                  if not is_being_deleted(obj))  # fmt: skip
 
 
 def test_daemons_follow_nodes_and_templates() -> None:
@@ -61,7 +61,7 @@ def test_daemons_follow_nodes_and_templates() -> None:
             assert len(places(plane)) >= 1
             bind(plane)
         plane.settle()
-        images = {each["spec"]["containers"][0]["image"] for each in plane.objects("pods").values()}
+        images = {obj["spec"]["containers"][0]["image"] for obj in plane.objects("pods").values()}
         assert images == {"web:2"}
         status = plane.objects("daemonsets")["default/agent"]["status"]
         assert status["updatedNumberScheduled"] == status["numberAvailable"] == 2
@@ -114,7 +114,7 @@ def test_pods_that_have_ended_go_though_no_others_may_come() -> None:
         plane.kubelet()
         plane.settle(30.0)
         assert places(plane) == ["a", "b"]
-        reasons = {each["reason"] for each in plane.objects("events").values()}
+        reasons = {obj["reason"] for obj in plane.objects("events").values()}
         assert {"SucceededDaemonPod", "FailedCreate"} <= reasons
 
 
@@ -150,4 +150,4 @@ def test_failed_pods_are_replaced_less_and_less_often() -> None:
         reject(8)
         assert len(seconds) == 2
         events = plane.objects("events").values()
-        assert "FailedDaemonPod" in {each["reason"] for each in events}
+        assert "FailedDaemonPod" in {event["reason"] for event in events}

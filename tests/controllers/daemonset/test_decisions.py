@@ -162,7 +162,7 @@ def test_an_old_and_a_new_pod_on_a_node(
         for digest, state in (("old", old), ("new", new)) if state is not None
     ]  # fmt: skip
     step = place(daemon_set(surge=1, unavailable=0), "new", {"n": FIT}, pods, T0)
-    assert (len(step.create), [name_of(each) for each in step.delete]) == (created, gone)
+    assert (len(step.create), [name_of(pod) for pod in step.delete]) == (created, gone)
     assert len(step.ended) == (old == "failed") + (new == "failed")
 
 
@@ -179,11 +179,11 @@ def test_updates_in_place_keep_enough_available(states: list[str], most: int) ->
     ]
     step = update(daemon_set(unavailable=most), "new", nodes, pods, T0)
     broken = sum("ready" not in state for state in states)
-    working = [each for each in step.delete if each["status"]["conditions"][0]["status"] == "True"]
+    working = [pod for pod in step.delete if pod["status"]["conditions"][0]["status"] == "True"]
     assert len(working) <= max(0, most - broken)
-    assert all(labels_of(each)[HASH_LABEL] == "old" for each in step.delete)
-    useless = [each for each, state in zip(pods, states, strict=True) if state == "old"]
-    assert all(each in step.delete for each in useless)
+    assert all(labels_of(pod)[HASH_LABEL] == "old" for pod in step.delete)
+    useless = [pod for pod, state in zip(pods, states, strict=True) if state == "old"]
+    assert all(pod in step.delete for pod in useless)
     if "old ready" in states and broken < most:
         assert working
 

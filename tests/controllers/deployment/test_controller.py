@@ -12,9 +12,9 @@ from tests.controllers.objects import deployment, template
 def images(plane: ControlPlane) -> dict[str, int]:
     """Return how many pods there are of each image."""
     found: dict[str, int] = {}
-    for each in plane.objects("pods").values():
-        if not is_being_deleted(each):
-            image = each["spec"]["containers"][0]["image"]
+    for obj in plane.objects("pods").values():
+        if not is_being_deleted(obj):
+            image = obj["spec"]["containers"][0]["image"]
             found[image] = found.get(image, 0) + 1
     return found
 
@@ -66,7 +66,7 @@ def test_recreate() -> None:
         roll(plane, rounds=2)
         plane.update("deployments", "default/web", with_image("web:2"))
         plane.settle(5.0)
-        assert {each["spec"]["containers"][0]["image"] for each in plane.objects("pods").values()
+        assert {obj["spec"]["containers"][0]["image"] for obj in plane.objects("pods").values()
                 } == {"web:1"}  # fmt: skip
         roll(plane, rounds=3)
         assert images(plane) == {"web:2": 3}

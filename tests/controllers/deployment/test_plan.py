@@ -33,27 +33,27 @@ class Cluster:
         if made.create is not None:
             new = replaced(made.create, f"uid-{len(self.plans)}", "metadata", "uid")
             self.sets[name_of(new)] = new
-        for each in made.update:
-            self.sets[name_of(each)] = each
-        for each in made.delete:
-            del self.sets[name_of(each)]
+        for known_set in made.update:
+            self.sets[name_of(known_set)] = known_set
+        for deleted_set in made.delete:
+            del self.sets[name_of(deleted_set)]
         if made.deployment is not None:
             self.deployment = made.deployment
         return changed
 
     def kubelet(self, *, working: bool = True) -> None:
         """Let every ReplicaSet have its pods, and all of them be available if they work."""
-        for name, each in self.sets.items():
-            count = each["spec"]["replicas"]
-            old = (each.get("status") or {}).get("availableReplicas", 0)
+        for name, known_set in self.sets.items():
+            count = known_set["spec"]["replicas"]
+            old = (known_set.get("status") or {}).get("availableReplicas", 0)
             status = {
                 "replicas": count,
                 "availableReplicas": count if working else min(count, old),
                 "readyReplicas": count if working else min(count, old),
                 "observedGeneration": 1,
             }
-            self.sets[name] = {**each, "status": status}
-            self.pods[uid_of(each)] = [pod() for _ in range(count)]
+            self.sets[name] = {**known_set, "status": status}
+            self.pods[uid_of(known_set)] = [pod() for _ in range(count)]
 
     def settle(self, *, working: bool = True) -> None:
         """Go on until nothing changes."""
@@ -71,8 +71,8 @@ class Cluster:
 
     def sizes(self) -> dict[str, int]:
         """Return the replicas of each ReplicaSet by its image."""
-        return {each["spec"]["template"]["spec"]["containers"][0]["image"]:
-                each["spec"]["replicas"] for each in self.sets.values()}  # fmt: skip
+        return {replica_set["spec"]["template"]["spec"]["containers"][0]["image"]:
+                replica_set["spec"]["replicas"] for replica_set in self.sets.values()}  # fmt: skip
 
     def reason(self, kind: str = "Progressing") -> str:
         """Return the reason of a condition."""
@@ -103,8 +103,8 @@ def test_a_rolling_update_keeps_its_limits() -> None:
     limits = limits_of(cluster.deployment)
     while cluster.step():
         sizes = cluster.sizes()
-        available = sum(min(each["spec"]["replicas"], (each.get("status") or {}).get(
-            "availableReplicas", 0)) for each in cluster.sets.values())  # fmt: skip
+        available = sum(min(replica_set["spec"]["replicas"], (replica_set.get("status") or {}).get(
+            "availableReplicas", 0)) for replica_set in cluster.sets.values())  # fmt: skip
         assert sum(sizes.values()) <= limits.most
         assert available >= limits.least_available
         cluster.kubelet()
@@ -169,7 +169,7 @@ def test_scaling_in_the_middle_of_an_update_is_shared() -> None:
     cluster.set("replicas", 20)
     cluster.step()
     assert cluster.sizes() == {"web:1": 15, "broken": 10}
-    assert {annotations_of(each)[DESIRED] for each in cluster.sets.values()} == {"20"}
+    assert {annotations_of(replica_set)[DESIRED] for replica_set in cluster.sets.values()} == {"20"}
 
 
 def test_old_replica_sets_are_forgotten() -> None:
@@ -268,7 +268,7 @@ def test_the_same_template_is_found_whatever_made_it() -> None:
     old = replica_set(image="web:1", replicas=3)
     made = plan(deployment(replicas=3), [old], {}, T0)
     assert made.create is None
-    assert [name_of(each) for each in made.update] == ["web-1"]
+    assert [name_of(replica_set) for replica_set in made.update] == ["web-1"]
 
 
 def test_a_template_that_another_release_has_stored_is_the_same() -> None:

@@ -61,7 +61,7 @@ def test_shrinking_never_costs_availability(
 ) -> None:
     """Old ones shrink only as far as enough stays available, and never grow."""
     sizes = old_sets_replicas(limits, new, olds)
-    before = sum(each.surely_available for each in (*olds, new))
+    before = sum(sizes.surely_available for sizes in (*olds, new))
     after = new.surely_available
     for old in olds:
         size = sizes.get(old.name, old.replicas)
@@ -95,7 +95,7 @@ def test_every_update_comes_to_its_end(limits: Limits, first: int) -> None:
 )
 def test_shares_add_up(limits: Limits, sets: tuple[SetCount, ...], known: int) -> None:
     """After scaling in the middle of an update there are as many replicas as there may be."""
-    sets = tuple(each for each in sets if each.replicas)
+    sets = tuple(replica_set for replica_set in sets if replica_set.replicas)
     sizes = proportional_replicas(limits, sets, known)
     assert all(size >= 0 for size in sizes.values())
     if sets:
@@ -191,7 +191,7 @@ def test_scaling_in_the_middle_of_an_update(
     """Upstream's rows of ``scale`` without surge."""
     sets = [SetCount(f"{age}", -age, size, size, before) for age, size in enumerate(sizes)]
     found = proportional_replicas(Limits(after, 0, 1), sets, before)
-    assert tuple(found[each.name] for each in sets) == expected
+    assert tuple(found[replica_set.name] for replica_set in sets) == expected
 
 
 def test_scaling_counts_the_surge() -> None:

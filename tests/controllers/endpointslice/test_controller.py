@@ -11,14 +11,14 @@ def ready(plane: ControlPlane) -> tuple[list[str], list[str]]:
     """Return the addresses that are ready: in slices, and in Endpoints."""
     slices = sorted(
         end["addresses"][0]
-        for each in plane.objects("endpointslices").values()
-        for end in each["endpoints"]
+        for obj in plane.objects("endpointslices").values()
+        for end in obj["endpoints"]
         if end["conditions"]["ready"]
     )
     whole = sorted(
         address["ip"]
-        for each in plane.objects("endpoints").values()
-        for subset in each["subsets"]
+        for obj in plane.objects("endpoints").values()
+        for subset in obj["subsets"]
         for address in subset.get("addresses", ())
     )
     return slices, whole
@@ -42,7 +42,7 @@ def test_endpoints_follow_pods() -> None:
         assert ready(plane) == ([], [])
         plane.kubelet()
         plane.settle()
-        expected = sorted(each["status"]["podIP"] for key, each in plane.objects("pods").items()
+        expected = sorted(pod["status"]["podIP"] for key, pod in plane.objects("pods").items()
                           if "web" in key)  # fmt: skip
         assert ready(plane) == (expected, expected)
         assert len(plane.names("endpointslices")) == 1

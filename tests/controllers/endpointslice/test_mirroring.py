@@ -36,7 +36,7 @@ def test_addresses_are_sorted_by_family_and_keep_what_is_known_of_them() -> None
     """Readiness becomes a condition."""
     found = mirrored(endpoints())
     port = (("", "TCP", 8080, ""),)
-    assert {group: [each.body for each in items] for group, items in found.items()} == {
+    assert {group: [obj.body for obj in items] for group, items in found.items()} == {
         ("IPv4", port): [
             {"addresses": ["10.1.2.3"], "conditions": {"ready": True}},
             {"addresses": ["10.1.2.5"], "conditions": {"ready": False}},
@@ -76,8 +76,11 @@ def test_slices_come_change_and_go_with_the_endpoints() -> None:
         plane.create("endpoints", endpoints(labels={"made": "by-hand"}, annotations={"why": "x"}))
         plane.settle()
         slices = list(plane.objects("endpointslices").values())
-        assert sorted(each["addressType"] for each in slices) == ["IPv4", "IPv6"]
-        assert {labels_of(each)["made"] for each in slices} == {"by-hand"}
+        assert sorted(endpoint_slice["addressType"] for endpoint_slice in slices) == [
+            "IPv4",
+            "IPv6",
+        ]
+        assert {labels_of(endpoint_slice)["made"] for endpoint_slice in slices} == {"by-hand"}
         assert slices[0]["metadata"]["annotations"] == {"why": "x"}
 
         plane.set("endpoints", "default/web", {}, "metadata", "annotations")
@@ -104,7 +107,7 @@ def test_a_thousand_addresses_of_a_subset_are_copied() -> None:
         plane.create("endpoints", make("v1", "Endpoints", "web", subsets=[subset]))
         plane.settle()
         (found,) = plane.objects("endpointslices").values()
-        ready = [each["conditions"]["ready"] for each in found["endpoints"]]
+        ready = [endpoint["conditions"]["ready"] for endpoint in found["endpoints"]]
         assert (ready.count(True), ready.count(False)) == (990, 10)
         (event,) = plane.objects("events").values()
         assert event["message"].endswith("10 addresses were skipped")

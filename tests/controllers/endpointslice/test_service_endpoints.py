@@ -89,4 +89,4 @@ def test_a_service_cannot_take_the_labels_of_slices(
     if before == more:
         assert changes.update == ()
     else:
-        assert [labels_of(each) for each in changes.update] == [{**more, **own}]
+        assert [labels_of(endpoint_slice) for endpoint_slice in changes.update] == [{**more, **own}]

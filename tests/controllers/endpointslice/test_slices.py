@@ -39,15 +39,15 @@ class Store:
 
     def apply(self, changes: Changes) -> None:
         """Carry out changes as the apiserver would."""
-        for each in changes.delete:
-            del self.slices[each["metadata"]["name"]]
-        for each in changes.update:
-            assert each["metadata"]["name"] in self.slices
-            self.slices[each["metadata"]["name"]] = each
-        for each in changes.create:
+        for deleted in changes.delete:
+            del self.slices[deleted["metadata"]["name"]]
+        for updated in changes.update:
+            assert updated["metadata"]["name"] in self.slices
+            self.slices[updated["metadata"]["name"]] = updated
+        for created in changes.create:
             self._names += 1
             name = f"slice-{self._names}"
-            self.slices[name] = replaced(each, name, "metadata", "name")
+            self.slices[name] = replaced(created, name, "metadata", "name")
         self.writes += len(changes.create) + len(changes.update) + len(changes.delete)
 
     def sync(self, pods: list[Object], most: int = 100, of: Object | None = None) -> Changes:
@@ -59,8 +59,8 @@ class Store:
 
     def uids(self) -> list[str]:
         """Return the pods in all slices."""
-        return sorted(end["targetRef"]["uid"] for each in self.slices.values()
-                      for end in each["endpoints"])  # fmt: skip
+        return sorted(end["targetRef"]["uid"] for endpoint_slice in self.slices.values()
+                      for end in endpoint_slice["endpoints"])  # fmt: skip
 
 
 @given(rounds=st.lists(st.sets(st.integers(0, 30)), min_size=1, max_size=6), most=st.integers(1, 8))
@@ -70,8 +70,8 @@ def test_slices_hold_what_is_wanted(rounds: list[set[int]], most: int) -> None:
     for wanted in rounds:
         pods = [backend(number) for number in sorted(wanted)]
         store.sync(pods, most)
-        assert store.uids() == sorted(uid_of(each) for each in pods)
-        sizes = [len(each["endpoints"]) for each in store.slices.values()]
+        assert store.uids() == sorted(uid_of(pod) for pod in pods)
+        sizes = [len(endpoint_slice["endpoints"]) for endpoint_slice in store.slices.values()]
         assert max(sizes) <= most
         assert sizes == [0] if not wanted else 0 not in sizes
         assert store.sync(pods, most) == Changes()
@@ -95,7 +95,10 @@ def test_what_new_slices_cannot_hold_in_full_goes_where_there_is_room() -> None:
     store = Store()
     store.sync([backend(number) for number in range(4)], 10)
     store.sync([backend(number) for number in range(19)], 10)
-    assert sorted(len(each["endpoints"]) for each in store.slices.values()) == [9, 10]
+    assert sorted(len(endpoint_slice["endpoints"]) for endpoint_slice in store.slices.values()) == [
+        9,
+        10,
+    ]
 
 
 def test_what_an_endpoint_says() -> None:
@@ -163,7 +166,10 @@ def test_named_ports_make_groups() -> None:
     pods = [backend(1, spec={"containers": one}), backend(2, spec={"containers": two}), backend(3)]
     store = Store()
     store.sync(pods, of=named)
-    ports = [[port["port"] for port in each["ports"]] for each in store.slices.values()]
+    ports = [
+        [port["port"] for port in endpoint_slice["ports"]]
+        for endpoint_slice in store.slices.values()
+    ]
     assert ports == [[8080], [9090], []]
 
 
@@ -190,7 +196,10 @@ def test_two_families() -> None:
                                   "podIPs": [{"ip": "10.0.0.1"}, {"ip": "fd00::1"}]})  # fmt: skip
     store = Store()
     store.sync([two], of=both)
-    assert {each["addressType"] for each in store.slices.values()} == {"IPv4", "IPv6"}
+    assert {endpoint_slice["addressType"] for endpoint_slice in store.slices.values()} == {
+        "IPv4",
+        "IPv6",
+    }
 
 
 @pytest.mark.parametrize(
@@ -209,7 +218,7 @@ def test_two_families() -> None:
 def test_a_service_has_slices_of_its_families(spec: Object, families: set[str]) -> None:
     """Rows of upstream's ``TestSupportedServiceAddressType``, and of its fallbacks."""
     created = plan(service(**spec), {}, []).create
-    assert {each["addressType"] for each in created} == families
+    assert {endpoint_slice["addressType"] for endpoint_slice in created} == families
 
 
 def test_addresses_in_slices_have_one_spelling() -> None:

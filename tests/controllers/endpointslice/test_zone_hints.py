@@ -96,9 +96,9 @@ def test_without_an_allocation_there_is_a_reason(
 
 def test_zones_without_endpoints_get_some_of_others() -> None:
     pods = [
-        pod(f"web-{each}", uid=f"pod-{each}", ready=True, node="a",
-            status={"podIP": f"10.0.0.{each}"})
-        for each in range(1, 11)
+        pod(f"web-{number}", uid=f"pod-{number}", ready=True, node="a",
+            status={"podIP": f"10.0.0.{number}"})
+        for number in range(1, 11)
     ]  # fmt: skip
     wanted = desired(SERVICE, pods, NODES.get)
     changes, _ = plan_by_zone(SERVICE, wanted, (), {"a": 0.5, "b": 0.3, "c": 0.2})
@@ -125,22 +125,22 @@ def test_every_endpoint_is_meant_for_a_zone_after_any_changes(
     slices: dict[str, Object] = {}
     for number, placed in enumerate(rounds):
         pods = [
-            pod(f"web-{each}", uid=f"pod-{each}", ready=True, node=zone,
-                status={"podIP": f"10.0.0.{each}"})
-            for each, zone in placed.items()
+            pod(f"web-{number}", uid=f"pod-{number}", ready=True, node=zone,
+                status={"podIP": f"10.0.0.{number}"})
+            for number, zone in placed.items()
         ]  # fmt: skip
         wanted = desired(SERVICE, pods, NODES.get)
         changes, reasons = plan_by_zone(SERVICE, wanted, list(slices.values()), ratios)
-        for each in changes.delete:
-            del slices[each["metadata"]["name"]]
-        for each in changes.update:
-            slices[each["metadata"]["name"]] = each
-        for place, each in enumerate(changes.create):
+        for deleted in changes.delete:
+            del slices[deleted["metadata"]["name"]]
+        for updated in changes.update:
+            slices[updated["metadata"]["name"]] = updated
+        for place, created in enumerate(changes.create):
             name = f"slice-{number}-{place}"
-            slices[name] = replaced(each, name, "metadata", "name")
+            slices[name] = replaced(created, name, "metadata", "name")
         again, _ = plan_by_zone(SERVICE, wanted, list(slices.values()), ratios)
         assert again == Changes()
-        ends = [end for each in slices.values() for end in each["endpoints"]]
+        ends = [end for endpoint_slice in slices.values() for end in endpoint_slice["endpoints"]]
         assert len(ends) == len(pods)
         hints = [end["hints"]["forZones"][0]["name"] for end in ends if "hints" in end]
         allocations = allocate(ratios, len(pods))

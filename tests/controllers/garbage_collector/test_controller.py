@@ -15,9 +15,9 @@ def config_map(name: str, *owners: Object, namespace: str = "default") -> Object
     """Return an object with owners."""
     obj = make("v1", "ConfigMap", name, namespace=namespace)
     obj["metadata"]["ownerReferences"] = [
-        {"apiVersion": each["apiVersion"], "kind": each["kind"], "blockOwnerDeletion": True,
-         "name": each["metadata"]["name"], "uid": each["metadata"]["uid"]}
-        for each in owners
+        {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "blockOwnerDeletion": True,
+         "name": owner["metadata"]["name"], "uid": owner["metadata"]["uid"]}
+        for owner in owners
     ]  # fmt: skip
     return obj
 
@@ -50,7 +50,7 @@ def test_what_is_learnt_before_its_owner_is_not_asked_for() -> None:
         plane.run(GarbageCollector)
         plane.settle()
 
-        assert {each.verb for each in server.requests[asked:]} <= {"list", "watch"}
+        assert {request.verb for request in server.requests[asked:]} <= {"list", "watch"}
         plane.delete("configmaps", "default/z")
         plane.settle()
         assert plane.names("configmaps") == []

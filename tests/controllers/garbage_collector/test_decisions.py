@@ -25,9 +25,9 @@ def owned(uid: str, *owners: str, block: bool = True) -> Object:
     """Return an object with owners."""
     obj = make("v1", "ConfigMap", uid, uid=uid)
     obj["metadata"]["ownerReferences"] = [
-        {"apiVersion": "v1", "kind": "ConfigMap", "name": each, "uid": each,
+        {"apiVersion": "v1", "kind": "ConfigMap", "name": owner, "uid": owner,
          "blockOwnerDeletion": block}
-        for each in owners
+        for owner in owners
     ]  # fmt: skip
     return obj
 
@@ -62,7 +62,7 @@ def test_patches_are_for_one_version() -> None:
     assert patch_owners(obj, without=("a",))["metadata"]["ownerReferences"] == [owners_of(obj)[1]]
     assert patch_owners(obj, without=("a", "b"))["metadata"]["ownerReferences"] is None
     unblocked = patch_owners(obj, unblock=True)["metadata"]["ownerReferences"]
-    assert [each["blockOwnerDeletion"] for each in unblocked] == [False, False]
+    assert [reference["blockOwnerDeletion"] for reference in unblocked] == [False, False]
     del owners_of(obj)[1]["blockOwnerDeletion"]
     unblocked = patch_owners(obj, unblock=True)["metadata"]["ownerReferences"]
     assert "blockOwnerDeletion" not in unblocked[1]
@@ -117,25 +117,27 @@ class Store:
         if node is None or obj is None:
             return
         if node.orphaning:
-            for each in self.graph.dependents(uid):
-                self.patch(each.uid, patch_owners(self.objects[each.uid], without=(uid,)))
+            for dependent in self.graph.dependents(uid):
+                self.patch(dependent.uid, patch_owners(self.objects[dependent.uid], without=(uid,)))
             self.patch(uid, patch_finalizers(self.objects[uid], ORPHAN))
         elif node.waiting:
             blocking = self.graph.blocking(uid)
             if not blocking:
                 self.patch(uid, patch_finalizers(obj, FOREGROUND))
-            self.queue |= {each.uid: None for each in blocking if not each.waiting}
+            self.queue |= {node.uid: None for node in blocking if not node.waiting}
         elif not node.deleting:
             self.act(uid, obj)
 
     def act(self, uid: str, obj: Object) -> None:
         """Carry out a decision."""
         states = {}
-        for each in owners_of(obj):
-            owner = self.graph.get(each["uid"])
-            states[each["uid"]] = ABSENT if owner is None else WAITING if owner.waiting else SOLID
+        for reference in owners_of(obj):
+            owner = self.graph.get(reference["uid"])
+            states[reference["uid"]] = (
+                ABSENT if owner is None else WAITING if owner.waiting else SOLID
+            )
         dependents = self.graph.dependents(uid)
-        circle = any(each.waiting for each in dependents)
+        circle = any(dependent.waiting for dependent in dependents)
         match decide(obj, states, dependents=bool(dependents), circle=circle):
             case DropOwners(uids):
                 self.patch(uid, patch_owners(obj, without=uids))
@@ -176,7 +178,7 @@ def test_what_is_left_has_an_owner_or_never_had_one(
     assert len(store.graph) == len(store.objects)
     for uid, obj in store.objects.items():
         assert not obj["metadata"].get("deletionTimestamp"), uid
-        assert all(each["uid"] in store.objects for each in owners_of(obj))
+        assert all(owner["uid"] in store.objects for owner in owners_of(obj))
     users = {name for name, _ in deletions}
     for uid in store.deleted:
         assert uid in users or owners.get(uid, set()) - {uid}
@@ -200,8 +202,8 @@ def test_the_graph_knows_each_dependent_of_each_owner(
             graph.put(owned(name, *sorted(owners)))
             present[name] = owners
         for owner in NAMES:
-            found = {each.uid for each in graph.dependents(owner)}
-            assert found == {each for each, wanted in present.items() if owner in wanted}
+            found = {dependent.uid for dependent in graph.dependents(owner)}
+            assert found == {dependent for dependent, wanted in present.items() if owner in wanted}
             assert graph.has_dependents(owner) == bool(found)
 
 

@@ -52,7 +52,7 @@ def children(plane: ControlPlane) -> set[str]:
     """Return the names of the children that are there."""
     names = {name.replace(" ", "-"): name for name, *_ in ROWS}
     found = [*plane.names("configmaps"), *plane.objects("nodes")]
-    return {names[each] for each in found if each in names}
+    return {names[uid] for uid in found if uid in names}
 
 
 @pytest.mark.parametrize("late", [False, True], ids=["watching", "begins later"])
@@ -74,7 +74,7 @@ def test_a_child_goes_only_if_its_reference_is_certainly_void(*, late: bool) -> 
         plane.settle()
         assert children(plane) == {name for name, *_, stays in ROWS if stays}
 
-        messages = [each["message"] for each in plane.objects("events").values()]
+        messages = [obj["message"] for obj in plane.objects("events").values()]
         uid = uid_of(owners["far"])
         far = f"[v1/ConfigMap, namespace: default, name: far, uid: {uid}]"
         assert f'ownerRef {far} does not exist in namespace "default"' in messages
@@ -140,7 +140,7 @@ def test_what_custom_objects_own_goes_with_their_kind() -> None:
 
 def test_absent_owners_are_asked_for_once() -> None:
     """The one used least recently is forgotten first; upstream's ``TestAbsentOwnerCache``."""
-    first, second, third = (Identity("v1", "Pod", "a", each) for each in "xyz")
+    first, second, third = (Identity("v1", "Pod", "a", letter) for letter in "xyz")
     cache = ReferenceCache(2)
     cache.add("1", first)
     cache.add("2", second)
@@ -167,7 +167,9 @@ def test_deleting_a_dependent_takes_two_requests() -> None:
         before = len(server.requests)
         plane.delete("configmaps", "default/owner")
         plane.settle()
-        verbs = [each.verb for each in server.requests[before + 1 :] if each.verb != "list"]
+        verbs = [
+            request.verb for request in server.requests[before + 1 :] if request.verb != "list"
+        ]
         assert sorted(verbs) == ["delete"] * 5 + ["get"] * 5
 
         before = len(server.requests)
@@ -176,5 +178,5 @@ def test_deleting_a_dependent_takes_two_requests() -> None:
                 "configmaps", child(f"y{number}", "default", reference("v1", "ConfigMap", absent))
             )
             plane.settle()
-        asked = [each for each in server.requests[before:] if each.name == "absent"]
+        asked = [request for request in server.requests[before:] if request.name == "absent"]
         assert len(asked) == 1

@@ -40,8 +40,8 @@ def test_failures_since_the_last_success_count(
     succeeded: list[float], failed: list[float], pause: float
 ) -> None:
     """Of a failure and a success at the same time the success is the later."""
-    pods = [ended_pod("Succeeded", each) for each in succeeded]
-    pods += [ended_pod("Failed", each) for each in failed]
+    pods = [ended_pod("Succeeded", index) for index in succeeded]
+    pods += [ended_pod("Failed", index) for index in failed]
     assert backoff_seconds(pods, at(NOW)) == pause
 
 
@@ -88,8 +88,8 @@ def test_the_time_at_which_a_pod_ended(
     ended = pod(phase="Failed")
     status: Object = {
         "phase": "Failed",
-        "containerStatuses": [container(each) for each in containers],
-        "initContainerStatuses": [container(each) for each in init],
+        "containerStatuses": [container(state) for state in containers],
+        "initContainerStatuses": [container(state) for state in init],
     }
     if "ready" in facts:
         value, since = facts["ready"]

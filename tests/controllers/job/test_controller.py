@@ -48,7 +48,7 @@ def run(plane: ControlPlane, wanted: Object, *phases: str, most: int = 100) -> O
 
 def tracked(plane: ControlPlane) -> list[Object]:
     """Return the pods that wait to be counted."""
-    return [each for each in plane.objects("pods").values() if each["metadata"].get("finalizers")]
+    return [obj for obj in plane.objects("pods").values() if obj["metadata"].get("finalizers")]
 
 
 def status_of(plane: ControlPlane) -> Any:
@@ -62,9 +62,7 @@ def test_twenty_completions() -> None:
         run(plane, job(completions=20, parallelism=6), "Succeeded", most=4)
         assert status_of(plane)["succeeded"] == 20
         assert len(plane.names("pods")) == 20
-        assert not any(
-            each["metadata"].get("finalizers") for each in plane.objects("pods").values()
-        )
+        assert not any(obj["metadata"].get("finalizers") for obj in plane.objects("pods").values())
 
 
 def test_completions_survive_a_restart_of_the_controller() -> None:
@@ -85,8 +83,8 @@ def test_completions_survive_a_restart_of_the_controller() -> None:
                 break
         plane.settle()
         assert get_condition(plane.objects("jobs")["default/work"], "Complete")
-        created = {each["message"] for each in plane.objects("events").values()
-                   if each["reason"] == "SuccessfulCreate"}  # fmt: skip
+        created = {obj["message"] for obj in plane.objects("events").values()
+                   if obj["reason"] == "SuccessfulCreate"}  # fmt: skip
         assert status_of(plane)["succeeded"] == 8
         assert len(created) <= 9
 
@@ -96,9 +94,9 @@ def test_indexes() -> None:
         run(plane, job(completions=4, parallelism=2, completionMode="Indexed"), "Succeeded",
             "Failed")  # fmt: skip
         assert status_of(plane)["completedIndexes"] == "0-3"
-        done = sorted(annotations_of(each)[COMPLETION_INDEX]
-                      for each in plane.objects("pods").values()
-                      if each["status"]["phase"] == "Succeeded")  # fmt: skip
+        done = sorted(annotations_of(obj)[COMPLETION_INDEX]
+                      for obj in plane.objects("pods").values()
+                      if obj["status"]["phase"] == "Succeeded")  # fmt: skip
         assert done == ["0", "1", "2", "3"]
 
 
@@ -117,9 +115,7 @@ def test_failures_end_a_job_and_a_deleted_job_frees_its_pods() -> None:
         assert labels_of(waiting)["job-name"] == "work"
         plane.delete("jobs", "default/work")
         plane.settle()
-        assert not any(
-            each["metadata"].get("finalizers") for each in plane.objects("pods").values()
-        )
+        assert not any(obj["metadata"].get("finalizers") for obj in plane.objects("pods").values())
 
 
 def test_a_pod_that_has_lost_its_job_is_let_go() -> None:
@@ -140,9 +136,9 @@ def test_pods_that_fail_together_are_counted_in_one_write() -> None:
         plane.settle()
         end(plane, "Failed")
         plane.settle()
-        written = [each.after for each in plane.store.history if each.key[1] == "jobs"]
+        written = [change.after for change in plane.store.history if change.key[1] == "jobs"]
         statuses = [decode_request(body).get("status") or {} for body in written if body]
-        assert {each.get("failed", 0) for each in statuses} == {0, 3}
+        assert {status.get("failed", 0) for status in statuses} == {0, 3}
 
 
 def test_a_pod_that_was_deleted_is_replaced_after_a_pause() -> None:
@@ -158,8 +154,8 @@ def test_a_pod_that_was_deleted_is_replaced_after_a_pause() -> None:
         counts = []
         for _ in range(3):
             plane.settle(4.0)
-            for each in plane.objects("pods").values():
-                if each["metadata"].get("deletionTimestamp") and not finalizers_of(each):
+            for obj in plane.objects("pods").values():
+                if obj["metadata"].get("deletionTimestamp") and not finalizers_of(obj):
                     plane.store.write(key, None)
             counts.append(len(plane.names("pods")))
 

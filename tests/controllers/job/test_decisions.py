@@ -51,52 +51,52 @@ class Cluster:
                       annotations={COMPLETION_INDEX: index})  # fmt: skip
             new["metadata"]["finalizers"] = [TRACKING_FINALIZER]
             self.pods[name_of(new)] = new
-        for each in made.delete:
+        for deleted in made.delete:
             now = format_time(at(self.seconds))
-            gone = replaced(each, now, "metadata", "deletionTimestamp")
+            gone = replaced(deleted, now, "metadata", "deletionTimestamp")
             if made.uncounted:
                 gone = replaced(gone, [], "metadata", "finalizers")
-            self.pods[name_of(each)] = gone
+            self.pods[name_of(deleted)] = gone
         if not status:
             return made
         self.job = replaced(self.job, made.status, "status")
         if release:
-            for each in made.release:
-                kept = replaced(self.pods[name_of(each)], [], "metadata", "finalizers")
-                self.pods[name_of(each)] = kept
+            for released in made.release:
+                kept = replaced(self.pods[name_of(released)], [], "metadata", "finalizers")
+                self.pods[name_of(released)] = kept
         self.vanish()
         return made
 
     def vanish(self) -> None:
         """Let pods go that are deleted and held by nothing."""
         self.pods = {
-            name: each for name, each in self.pods.items()
-            if not each["metadata"].get("deletionTimestamp") or each["metadata"]["finalizers"]
+            name: stored for name, stored in self.pods.items()
+            if not stored["metadata"].get("deletionTimestamp") or stored["metadata"]["finalizers"]
         }  # fmt: skip
 
     def end(self, name: str, phase: str) -> None:
         """Let a pod end, if it has not; one that is being deleted was killed."""
-        each = self.pods[name]
-        if each["status"]["phase"] in {"Succeeded", "Failed"}:
+        stored = self.pods[name]
+        if stored["status"]["phase"] in {"Succeeded", "Failed"}:
             return
-        if each["metadata"].get("deletionTimestamp"):
+        if stored["metadata"].get("deletionTimestamp"):
             phase = "Failed"
         if phase == "Succeeded":
             self.succeeded.append(name)
-        self.pods[name] = replaced(each, phase, "status", "phase")
+        self.pods[name] = replaced(stored, phase, "status", "phase")
 
     def remove(self, name: str) -> None:
         """Delete a pod, as somebody may who does not know better."""
-        each = self.pods[name]
+        stored = self.pods[name]
         now = format_time(at(self.seconds))
-        self.pods[name] = replaced(each, now, "metadata", "deletionTimestamp")
+        self.pods[name] = replaced(stored, now, "metadata", "deletionTimestamp")
         self.vanish()
 
     def running(self) -> list[str]:
         """Return the names of active pods."""
-        return [name for name, each in self.pods.items()
-                if each["status"]["phase"] in {"Pending", "Running"}
-                and not each["metadata"].get("deletionTimestamp")]  # fmt: skip
+        return [name for name, stored in self.pods.items()
+                if stored["status"]["phase"] in {"Pending", "Running"}
+                and not stored["metadata"].get("deletionTimestamp")]  # fmt: skip
 
     def settle(self) -> None:
         """Go on, with everything working, until the Job is over."""
@@ -226,8 +226,8 @@ def test_restarts_in_place_count_as_failures() -> None:
     cluster = Cluster(job(restart="OnFailure", backoffLimit=2))
     cluster.step()
     restarts = [{"restartCount": 3}]
-    for name, each in cluster.pods.items():
-        cluster.pods[name] = replaced(each, restarts, "status", "containerStatuses")
+    for name, stored in cluster.pods.items():
+        cluster.pods[name] = replaced(stored, restarts, "status", "containerStatuses")
     for _ in range(4):
         cluster.step()
     assert (get_condition(cluster.job, "Failed") or {})["reason"] == "BackoffLimitExceeded"

@@ -305,7 +305,9 @@ def test_restarts_in_place_reach_the_limit(limit: int, restarts: int, fails: boo
         pod("p", phase="Running"), [{"restartCount": restarts}], "status", "containerStatuses"
     )
     found = plan(job(restart="OnFailure", backoffLimit=limit), [running], at(1)).status
-    assert [each["type"] for each in found.get("conditions", ())] == ["FailureTarget"] * fails
+    assert [condition["type"] for condition in found.get("conditions", ())] == [
+        "FailureTarget"
+    ] * fails
 
 
 def test_an_indexed_pod_is_called_after_its_index() -> None:

@@ -53,14 +53,14 @@ def test_policies_decide_on_the_end_of_a_job(row: Any) -> None:
     row = json.loads(json.dumps(row).replace("LONGAGO", LONG_AGO))
     made = job(restart=row.get("restartPolicy", "Never"), **{"completions": None, **row["spec"]})
     one = replaced(made, row.get("status", {}), "status")
-    pods = [pod_of(*each) for each in enumerate(row["pods"])]
+    pods = [pod_of(*pair) for pair in enumerate(row["pods"])]
     step = plan(one, pods, T0)
     status = step.status
     if step.release:
-        released = {uid_of(each) for each in step.release}
+        released = {uid_of(pod) for pod in step.release}
         left = [
-            replaced(each, [], "metadata", "finalizers") if uid_of(each) in released else each
-            for each in pods
+            replaced(pod, [], "metadata", "finalizers") if uid_of(pod) in released else pod
+            for pod in pods
         ]
         written = replaced(one, step.status, "status")
         status = plan(written, left, T0, complete=False, failures=step.failures).status

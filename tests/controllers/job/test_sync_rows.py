@@ -55,14 +55,14 @@ def test_a_job_is_brought_one_step_further(row: Any) -> None:
     one = replaced(job(**spec), before, "status")
     if row.get("deleting"):
         one = replaced(one, format_time(T0), "metadata", "deletionTimestamp")
-    pods = [pod_of(*each) for each in enumerate(row["pods"].split())]
+    pods = [pod_of(*pair) for pair in enumerate(row["pods"].split())]
     acts = "expects" not in row
     failures = Failures(row.get("failures", 0), T0)
     step = plan(one, pods, T0, failures=failures, acts=acts)
-    released = {uid_of(each) for each in (*step.release, *(step.delete if step.uncounted else ()))}
+    released = {uid_of(pod) for pod in (*step.release, *(step.delete if step.uncounted else ()))}
     left = [
-        replaced(each, [], "metadata", "finalizers") if uid_of(each) in released else each
-        for each in pods
+        replaced(pod, [], "metadata", "finalizers") if uid_of(pod) in released else pod
+        for pod in pods
     ]
     status = step.status
     if step.release:

@@ -40,7 +40,7 @@ class Nodes:
     def taints(self, name: str) -> list[tuple[str, str]]:
         """Return key and effect of a node's taints."""
         found = self.plane.objects("nodes")[name]["spec"].get("taints") or []
-        return sorted((each["key"].rpartition("/")[2], each["effect"]) for each in found)
+        return sorted((taint["key"].rpartition("/")[2], taint["effect"]) for taint in found)
 
     def tainted(self) -> int:
         """Return from how many nodes pods are sent away."""
@@ -199,7 +199,7 @@ def marked(seed: int) -> list[str]:
         begun = len(plane.store.history)
         nodes.silent.add("n0")
         nodes.live(60)
-        return [each.key[3] for each in plane.store.history[begun:] if each.key[1] == "pods"]
+        return [change.key[3] for change in plane.store.history[begun:] if change.key[1] == "pods"]
 
 
 def test_the_order_of_a_nodes_pods_follows_from_the_seed() -> None:
@@ -227,7 +227,7 @@ def test_taints_are_added_before_others_are_removed() -> None:
         for _ in range(200):
             plane.settle(0.0005)
             taints = plane.objects("nodes")["n"]["spec"].get("taints") or []
-            keys = [each["key"].rpartition("/")[2] for each in taints]
+            keys = [taint["key"].rpartition("/")[2] for taint in taints]
             if not seen or seen[-1] != keys:
                 seen.append(keys)
 

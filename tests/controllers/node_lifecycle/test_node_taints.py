@@ -23,7 +23,7 @@ def with_ready(status: str, **spec: object) -> Object:
 
 def keys(taints: list[Object] | None) -> list[tuple[str, str]]:
     """Return key and effect of each taint."""
-    return [(each["key"], each["effect"]) for each in taints or ()]
+    return [(point["key"], point["effect"]) for point in taints or ()]
 
 
 def test_conditions_become_taints() -> None:
@@ -80,7 +80,7 @@ def test_one_taint_at_a_time_sends_pods_away() -> None:
 
 def test_which_taint() -> None:
     """A node that says that it is not ready is not-ready, a silent one unreachable."""
-    assert [no_execute_key(each) for each in ("True", "False", "Unknown")] == [
+    assert [no_execute_key(status) for status in ("True", "False", "Unknown")] == [
         None,
         NOT_READY,
         UNREACHABLE,

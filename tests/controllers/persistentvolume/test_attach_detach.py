@@ -55,7 +55,10 @@ def user(name: str, on: str) -> Object:
 def attached(plane: ControlPlane) -> dict[str, bool]:
     """Return the nodes that have the volume, and whether they can use it."""
     found = plane.objects("volumeattachments").values()
-    return {each["spec"]["nodeName"]: bool(field(each, "status", "attached")) for each in found}
+    return {
+        attachment["spec"]["nodeName"]: bool(field(attachment, "status", "attached"))
+        for attachment in found
+    }
 
 
 def use(plane: ControlPlane, *volumes: str) -> None:
@@ -88,8 +91,10 @@ def test_a_volume_follows_its_pod() -> None:
         plane.create("pods", user("b", "n2"))
         plane.settle(10.0)
         assert attached(plane) == {"n1": True}
-        messages = [each["message"] for each in plane.objects("events").values()]
-        assert any("Multi-Attach error" in each and "pod(s) a" in each for each in messages)
+        messages = [obj["message"] for obj in plane.objects("events").values()]
+        assert any(
+            "Multi-Attach error" in message and "pod(s) a" in message for message in messages
+        )
         plane.delete("pods", "default/a", gracePeriodSeconds=0)
         plane.settle(10.0)
         assert attached(plane) == {"n2": True}
@@ -163,7 +168,7 @@ def test_a_pod_needs_its_volumes_until_its_containers_have_ended(
     phase: str, deleted: bool, states: list[str], needed: bool
 ) -> None:
     """Source: kubernetes attachdetach/util (DetermineVolumeAction), volume/util."""
-    status = {"containerStatuses": [{"name": "a", "state": {each: {}}} for each in states]}
+    status = {"containerStatuses": [{"name": "a", "state": {state: {}}} for state in states]}
     one = pod("a", phase=phase, node="n1", status=status, deleted=deleted)
     assert needs_volumes(one) is needed
     assert not needs_volumes(pod("a", phase=phase, status=status)), "it is on no node"
@@ -193,9 +198,9 @@ def test_a_volume_that_cannot_be_unmounted_stays_with_a_healthy_node() -> None:
         plane.create("pods", user("b", "n2"))
         plane.settle(2 * UNMOUNT_SECONDS)
         assert attached(plane) == {"n1": True}
-        refused = [each for each in plane.objects("events").values()
-                   if each["reason"] == "FailedAttachVolume"]  # fmt: skip
-        assert [each.get("count", 1) for each in refused] == [1]
+        refused = [obj for obj in plane.objects("events").values()
+                   if obj["reason"] == "FailedAttachVolume"]  # fmt: skip
+        assert [event.get("count", 1) for event in refused] == [1]
         assert refused[0]["message"] == (
             'Multi-Attach error for volume "disk" Volume is already exclusively attached to one '
             "node and can't be attached to another"

@@ -31,12 +31,12 @@ def storage_class(provisioner: str = "kubernetes.io/no-provisioner", **fields: A
 def phases(plane: ControlPlane) -> dict[str, str]:
     """Return the phase of each volume and claim."""
     found = {**plane.objects("persistentvolumes"), **plane.objects("persistentvolumeclaims")}
-    return {key: each["status"].get("phase", "") for key, each in found.items()}
+    return {key: obj["status"].get("phase", "") for key, obj in found.items()}
 
 
 def reasons(plane: ControlPlane) -> set[str]:
     """Return the reasons of all events."""
-    return {each["reason"] for each in plane.objects("events").values()}
+    return {obj["reason"] for obj in plane.objects("events").values()}
 
 
 def test_a_claim_waits_for_a_volume_and_releases_it() -> None:

@@ -55,7 +55,7 @@ def unpacked(kind: str, row: Object) -> Object:
         metadata["namespace"] = "default"
     metadata["annotations"] = {
         key: text or "yes"
-        for key, _, text in (each.partition("=") for each in row.get("annotations", "").split())
+        for key, _, text in (pair.partition("=") for pair in row.get("annotations", "").split())
     }
     if "labels" in row:
         metadata["labels"] = row["labels"]
@@ -66,7 +66,7 @@ class Store:
     """Objects of one kind: a lister and a client at once."""
 
     def __init__(self, *objects: Object) -> None:
-        self.objects = {key_of(each): each for each in objects}
+        self.objects = {key_of(obj): obj for obj in objects}
 
     def get_now(self, name: str, namespace: str = "") -> Object | None:
         """Return an object as a cache has it."""
@@ -134,7 +134,7 @@ class Binder(PersistentVolumeBinder):
 def test_volumes_and_claims_find_each_other(row: Any) -> None:
     """As upstream has it after one look, with its events."""
     kinds = {"volumes": "PersistentVolume", "claims": "PersistentVolumeClaim"}
-    stores = {name: Store(*(unpacked(kind, each) for each in row[name]))
+    stores = {name: Store(*(unpacked(kind, packed) for packed in row[name]))
               for name, kind in kinds.items()}  # fmt: skip
     pods = []
     if "pod" in row:
@@ -145,11 +145,11 @@ def test_volumes_and_claims_find_each_other(row: Any) -> None:
     binder.look(row)
     for name, kind in kinds.items():
         after = row.get(f"{name} after", row[name])
-        expected = {each["name"]: unpacked(kind, each) for each in after}
-        found = {each["metadata"]["name"]: each for each in stores[name].list()}
+        expected = {packed["name"]: unpacked(kind, packed) for packed in after}
+        found = {obj["metadata"]["name"]: obj for obj in stores[name].list()}
         assert found.keys() == expected.keys()
-        for each, wanted in expected.items():
-            made = found[each]
+        for object_name, wanted in expected.items():
+            made = found[object_name]
             assert made["status"] == wanted["status"]
             assert set(made["metadata"]["annotations"]) == set(wanted["metadata"]["annotations"])
             for path in (("volumeName",), ("claimRef", "name"), ("claimRef", "uid")):

@@ -38,10 +38,10 @@ class Surroundings:
         self.autoscaler: Object = {}
         states = row["pods"] if isinstance(row["pods"], list) else ["Running"] * row["pods"]
         self.pods = pods_of({"requests": ["500m"] * len(states), **row, "pods": states})
-        for each in self.pods:
-            each["metadata"]["labels"] = {"name": "test-pod", **row.get("labels", {})}
-            (ready,) = each["status"]["conditions"]
-            ready["lastTransitionTime"] = each["status"]["startTime"]
+        for pod in self.pods:
+            pod["metadata"]["labels"] = {"name": "test-pod", **row.get("labels", {})}
+            (ready,) = pod["status"]["conditions"]
+            ready["lastTransitionTime"] = pod["status"]["startTime"]
 
     def _may_fail(self, what: str) -> None:
         if self.row.get("fails") == what:
@@ -83,14 +83,14 @@ class Surroundings:
         """Return what pods use; half of it is each container's."""
         share = 2 if more[-1] else 1
         size = 2**20 * 1000 if resource == "memory" else 0
-        return {name: PodMetric((size or each.value) // share, NOW, MINUTE)
-                for name, each in self.of_pods().items()}  # fmt: skip
+        return {name: PodMetric((size or metric.value) // share, NOW, MINUTE)
+                for name, metric in self.of_pods().items()}  # fmt: skip
 
     def of_pods(self, *_: Any) -> dict[str, PodMetric]:
         """Return numbers of pods."""
         if not self.levels:
             raise MetricsError("no metrics returned")
-        return {f"test-pod-{place}": PodMetric(each) for place, each in enumerate(self.levels)}
+        return {f"test-pod-{place}": PodMetric(level) for place, level in enumerate(self.levels)}
 
     async def of_object(self, *_: Any) -> int:
         """Return the number of an object."""
@@ -157,7 +157,10 @@ def test_an_autoscaler_says_what_it_does(row: Any, monkeypatch: pytest.MonkeyPat
     with pytest.raises(StopIteration):
         look.send(None)
     status = autoscaler["status"]
-    said = [f"{each['type']} {each['status']} {each['reason']}" for each in status["conditions"]]
+    said = [
+        f"{condition['type']} {condition['status']} {condition['reason']}"
+        for condition in status["conditions"]
+    ]
     assert [status["desiredReplicas"], *said] == row["expected"]
 
 

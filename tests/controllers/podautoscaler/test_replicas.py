@@ -41,8 +41,8 @@ def utilization(
 ) -> Proposal:
     """Return what pods ask for that use so much; ``None`` is a missing measurement."""
     names = [f"p{place}" for place in range(len(used))]
-    metrics = {name: PodMetric(each) for name, each in zip(names, used, strict=True)
-               if each is not None}  # fmt: skip
+    metrics = {name: PodMetric(amount) for name, amount in zip(names, used, strict=True)
+               if amount is not None}  # fmt: skip
     missing = tuple(name for name in names if name not in metrics)
     groups = PodsByReadiness(len(metrics) - unready, tuple(names[:unready]), missing, ())
     requests = dict.fromkeys(names, request)
@@ -150,8 +150,8 @@ def test_requests_are_those_of_all_containers_or_of_one() -> None:
 
 def measured(**containers: str | None) -> Object:
     """Return the metrics of a pod: the CPU of each container; ``None`` is a missing figure."""
-    return {"containers": [{"name": name, "usage": {"cpu": each} if each else {}}
-                           for name, each in containers.items()]}  # fmt: skip
+    return {"containers": [{"name": name, "usage": {"cpu": cpu} if cpu else {}}
+                           for name, cpu in containers.items()]}  # fmt: skip
 
 
 @pytest.mark.parametrize(

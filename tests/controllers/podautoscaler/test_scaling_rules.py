@@ -49,7 +49,7 @@ def test_it_shrinks_to_the_most_that_was_wanted_in_five_minutes() -> None:
     assert (found.replicas, found.stabilized) == (7, "ScaleDownStabilized")
     assert history.recommendations[-1] == ScaleEvent(3, NOW)
     history.forget_before(NOW - 300 * SECOND)
-    assert [each.replicas for each in history.recommendations] == [7, 4, 3]
+    assert [recommendation.replicas for recommendation in history.recommendations] == [7, 4, 3]
 
 
 def rules(select: str = "Max", window: int = 0, **policies: tuple[int, int]) -> Object:
@@ -99,7 +99,7 @@ def test_what_was_added_in_the_period_counts() -> None:
 def test_windows_of_both_directions(recent: list[int], desired: int, replicas: int) -> None:
     """Up to the least, down to the most that was wanted lately; between them nothing changes."""
     free = rules(window=60, Pods=(100, 60))
-    history = ScalingHistory([ago(each, 30) for each in recent])
+    history = ScalingHistory([ago(change, 30) for change in recent])
     behavior = {"scaleUp": free, "scaleDown": free}
     found = limited_by_behavior(behavior, history, 10, desired, 1, 50, NOW)
     assert found.replicas == replicas

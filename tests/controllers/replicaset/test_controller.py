@@ -38,7 +38,7 @@ def test_pods_come_and_go() -> None:
         plane.kubelet()
         plane.update("replicasets", "default/web", lambda it: replaced(it, 2, "spec", "replicas"))
         plane.settle()
-        leaving = [key for key, each in plane.objects("pods").items() if is_being_deleted(each)]
+        leaving = [key for key, pod in plane.objects("pods").items() if is_being_deleted(pod)]
         assert len(leaving) == 3
         plane.kubelet()
         plane.settle()
@@ -105,8 +105,8 @@ def test_a_replication_controller_is_kept_in_the_same_way() -> None:
                   "kind": "ReplicationController"}  # fmt: skip
         plane.create("replicationcontrollers", wanted)
         plane.settle()
-        owners = [owner_of_controller(each) for each in plane.objects("pods").values()]
-        assert [each and each["kind"] for each in owners] == ["ReplicationController"] * 3
+        owners = [owner_of_controller(obj) for obj in plane.objects("pods").values()]
+        assert [owner and owner["kind"] for owner in owners] == ["ReplicationController"] * 3
         assert "loose" in plane.names("pods")
 
 
@@ -119,7 +119,7 @@ def test_no_status_is_written_twice() -> None:
         plane.kubelet()
         plane.settle()
         (server,) = plane.servers.values()
-        written = [decode_request(each.body)["status"] for each in server.requests
-                   if each.subresource == "status"]  # fmt: skip
+        written = [decode_request(request.body)["status"] for request in server.requests
+                   if request.subresource == "status"]  # fmt: skip
         assert written[-1]["availableReplicas"] == 20
         assert all(before != after for before, after in pairwise(written))

@@ -34,7 +34,7 @@ def test_the_least_useful_go_first() -> None:
     ready = pod("ready", node="a", ready=True)
     pods = [ready, unready, unbound]
     step = plan(replica_set(replicas=1), pods, pods, T0)
-    assert [each["metadata"]["name"] for each in step.delete] == ["unbound", "unready"]
+    assert [pod["metadata"]["name"] for pod in step.delete] == ["unbound", "unready"]
 
 
 UNBOUND = pod("unbound", phase="Pending")
@@ -58,7 +58,7 @@ OTHER = pod("other", node="c", ready=True)
 def test_who_goes(pods: list[Object], count: int, expected: set[str]) -> None:
     """Upstream's rows of ``getPodsToDelete``."""
     step = plan(replica_set(replicas=len(pods) - count), pods, pods, T0)
-    assert {name_of(each) for each in step.delete} == expected
+    assert {name_of(pod) for pod in step.delete} == expected
 
 
 def test_a_node_with_many_related_pods_loses_one_first() -> None:
@@ -85,7 +85,7 @@ def test_the_status_counts_what_is_ready_and_what_has_been_for_long() -> None:
         pod(ready=True, ready_at=5, labels=labels),
         pod(labels={"app": "web", "more": "so"}),
     ]
-    facts = [PodFacts.of(each) for each in pods]
+    facts = [PodFacts.of(pod) for pod in pods]
     status = calculate_status(owner, facts, 2, None, at(12))
     assert status == {
         "replicas": 3,

@@ -32,7 +32,7 @@ def test_the_policy_says_what_a_claim_goes_with(
     owning = stateful_set(replicas=3, persistentVolumeClaimRetentionPolicy=policy)
     its: Object = pod(f"db-{ordinal}")
     found = with_owner(owning, its, CLAIM)
-    assert [each["kind"] for each in owners_of(found or CLAIM)] == ([owner] if owner else [])
+    assert [owner["kind"] for owner in owners_of(found or CLAIM)] == ([owner] if owner else [])
     if found is not None:
         assert with_owner(owning, its, found) is None
 
@@ -62,7 +62,7 @@ def test_other_owners_are_left_alone(
     ]
     found = with_owner(owning, pod("db-0"), replaced(CLAIM, references, "metadata",
                                                      "ownerReferences"))  # fmt: skip
-    assert (found and [each["name"] for each in owners_of(found)]) == expected
+    assert (found and [owner["name"] for owner in owners_of(found)]) == expected
 
 
 @pytest.mark.parametrize(

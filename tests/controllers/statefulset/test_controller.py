@@ -13,7 +13,7 @@ from tests.controllers.statefulset.test_decisions import stateful_set
 
 def images(plane: ControlPlane) -> list[str]:
     """Return the images of the pods by name."""
-    return [each["spec"]["containers"][0]["image"] for each in plane.objects("pods").values()]
+    return [obj["spec"]["containers"][0]["image"] for obj in plane.objects("pods").values()]
 
 
 def test_pods_in_order_with_volumes_and_history() -> None:
@@ -58,10 +58,10 @@ def test_a_pod_that_is_leaving_keeps_its_name() -> None:
         plane.kubelet()
         plane.delete("pods", "default/db-0")
         plane.settle(400.0)
-        (uid,) = [each["metadata"]["uid"] for each in plane.objects("pods").values()]
+        (uid,) = [obj["metadata"]["uid"] for obj in plane.objects("pods").values()]
         plane.kubelet()
         plane.settle()
-        (another,) = [each["metadata"]["uid"] for each in plane.objects("pods").values()]
+        (another,) = [obj["metadata"]["uid"] for obj in plane.objects("pods").values()]
         assert uid != another
 
 
@@ -138,7 +138,7 @@ def test_what_cannot_be_created_is_reported(refused: str, messages: list[str]) -
         plane.create("statefulsets", stateful_set(replicas=1, volumeClaimTemplates=[claim]))
         plane.settle()
         assert plane.names("pods") == []
-        failed = [each["message"] for each in plane.objects("events").values()
-                  if each["reason"] == "FailedCreate"]  # fmt: skip
-        assert all(any(each.startswith(start) for each in failed) for start in messages)
+        failed = [obj["message"] for obj in plane.objects("events").values()
+                  if obj["reason"] == "FailedCreate"]  # fmt: skip
+        assert all(any(text.startswith(start) for text in failed) for start in messages)
         assert len(failed) == len(messages)

@@ -52,9 +52,9 @@ class Cluster:
             assert name not in self.pods, "there would be two of one identity"
             self.pods[name] = {**new, "status": {"phase": "Pending"}}
             self.log.append(f"+{ordinal}")
-        for each in made.delete:
+        for deleted in made.delete:
             now = format_time(at(self.seconds))
-            name = name_of(each)
+            name = name_of(deleted)
             assert "deletionTimestamp" not in self.pods[name]["metadata"]
             self.pods[name] = replaced(self.pods[name], now, "metadata", "deletionTimestamp")
             self.log.append(f"-{name.rpartition('-')[2]}")
@@ -68,8 +68,8 @@ class Cluster:
 
     def kubelet(self) -> None:
         """Let every pod be ready, and those that leave be gone."""
-        for name, each in list(self.pods.items()):
-            if each["metadata"].get("deletionTimestamp"):
+        for name, stored in list(self.pods.items()):
+            if stored["metadata"].get("deletionTimestamp"):
                 del self.pods[name]
             else:
                 self.up(name)
@@ -222,8 +222,8 @@ def test_never_two_of_one_identity_and_always_an_end(
     wanted = cluster.set["spec"]["replicas"]
     image = cluster.set["spec"]["template"]["spec"]["containers"][0]["image"]
     assert cluster.images() == [image] * wanted
-    assert all(labels_of(each)[HASH_LABEL] == name_of(new_revision(cluster.set, 1))
-               for each in cluster.pods.values())  # fmt: skip
+    assert all(labels_of(pod)[HASH_LABEL] == name_of(new_revision(cluster.set, 1))
+               for pod in cluster.pods.values())  # fmt: skip
 
 
 @pytest.mark.parametrize(

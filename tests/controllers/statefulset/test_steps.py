@@ -53,7 +53,7 @@ def actions(pods: str, **more: Any) -> str:
     """Return the ordinals of the pods that are created and deleted next."""
     step = look(pods, **more)
     created = [f"+{ordinal}" for ordinal, _ in step.create]
-    deleted = [f"-{ordinal_of(stateful_set(), each)}" for each in step.delete]
+    deleted = [f"-{ordinal_of(stateful_set(), pod)}" for pod in step.delete]
     return " ".join([*created, *deleted])
 
 
@@ -189,7 +189,7 @@ def test_the_status_counts_pods(pods: str, counts: tuple[int, ...], *, complete:
     """Total, ready, available, of the old revision, of the new; ready ones complete an update."""
     status = look(pods, replicas=3, minReadySeconds=5).status
     names = ("replicas", "readyReplicas", "availableReplicas", "currentReplicas", "updatedReplicas")
-    assert tuple(status[each] for each in names) == counts
+    assert tuple(status[name] for name in names) == counts
     assert (status["currentRevision"] == status["updateRevision"]) is complete
 
 

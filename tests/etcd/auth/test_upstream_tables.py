@@ -228,9 +228,9 @@ def test_every_branch_of_a_transaction_needs_rights() -> None:
         compare = Compare(key, CompareTarget.VERSION, CompareResult.EQUAL, 0, b"zoo")
         assert refusal(auth, Lessor(), "foo", Txn((compare,))) == wanted
     for operations, wanted in ((IN, ""), (OUT, DENIED)):
-        for each in operations:
-            nested = Txn(failure=(each,))
-            for one in (each, nested, Txn(success=(nested,))):
+        for operation in operations:
+            nested = Txn(failure=(operation,))
+            for one in (operation, nested, Txn(success=(nested,))):
                 assert refusal(auth, Lessor(), "foo", Txn((), (one,), IN)) == wanted, one
                 assert refusal(auth, Lessor(), "foo", Txn((), IN, (one,))) == wanted, one
 
@@ -271,4 +271,4 @@ def test_the_roles_of_a_user_are_sorted() -> None:
         auth.apply(UserGrantRole("user", role))
     assert auth.users["user"].roles == ("abc", "role1", "role2", "role3", "xyz")
     auth.apply(RoleGrantPermission("abc", Permission(READ, b"a")))
-    assert [each.key for each in auth.permissions_of("user")] == [b"a"]
+    assert [permission.key for permission in auth.permissions_of("user")] == [b"a"]

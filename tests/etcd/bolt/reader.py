@@ -14,7 +14,7 @@ def buckets(data: bytes) -> dict[bytes, dict[bytes, bytes]]:
     for name, value, is_bucket in _items(data, root, seen):
         assert is_bucket
         below = struct.unpack_from("<Q", value)[0]
-        items = [(key, each) for key, each, _ in _items(data, below, seen)]
+        items = [(key, value) for key, value, _ in _items(data, below, seen)]
         assert [key for key, _ in items] == sorted(dict(items))
         found[name] = dict(items)
     assert sorted(seen) == list(range(pages))

@@ -97,7 +97,7 @@ def messages(chance: Random) -> bytes:
     for number in range(1, 2 * chance.randint(1, 12), 2):
         method = chance.choice(sorted(METHODS))
         other = MESSAGES[METHODS[chance.choice(sorted(METHODS))]]()
-        fields = [each for each in other.DESCRIPTOR.fields if each.type == each.TYPE_BYTES]
+        fields = [field for field in other.DESCRIPTOR.fields if field.type == field.TYPE_BYTES]
         for field in fields:
             setattr(other, field.name, chance.randbytes(chance.below(9)))
         noise = bytes(chance.choice([8, 10, 18, 26, chance.below(256)]) for _ in range(6))

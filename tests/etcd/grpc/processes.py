@@ -48,7 +48,7 @@ class ServingMembers:
     def start(self, name: str) -> None:
         """Start a member over what its directory holds."""
         names = self.names if name in self.names else [*self.names, name]
-        cluster = ",".join([f"{each}={self.members[each]}" for each in names])
+        cluster = ",".join([f"{name}={self.members[name]}" for name in names])
         command = [sys.executable, "-m", "kactors.cli.main", "etcd", "--insecure", "--name", name]
         command += ["--data-dir", str(self.directory / name), "--initial-cluster", cluster]
         command += [

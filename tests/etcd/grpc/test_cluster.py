@@ -12,7 +12,7 @@ def test_a_client_of_etcd_sees_what_the_apiservers_have_written() -> None:
         async with GrpcEtcdClient.connected("m1") as client:
             found = await client.get(b"/registry/", range_end=b"/registry0", keys_only=True)
             members = await client.ask("Cluster", "MemberList")
-            return found.count, [url for each in members.members for url in each.clientURLs]
+            return found.count, [url for member in members.members for url in member.clientURLs]
 
     with SimulatedCluster(Topology.of(3, 0, etcd_clients=True), seed=1) as cluster:
         cluster.world.run_for(30.0)

@@ -68,6 +68,6 @@ def test_histories_of_grpc_clients_are_linearizable(storm: str) -> None:
         store.world.call(CLIENT, clients)
         assert not [bug for front in store.fronts.values() for bug in front.bugs]
         store.await_agreement()
-    answered = [each for each in history.operations if each.return_ns is not None]
+    answered = [operation for operation in history.operations if operation.return_ns is not None]
     assert len(answered) > 200, len(answered)
     assert check(history.operations).verdict is Verdict.LINEARIZABLE

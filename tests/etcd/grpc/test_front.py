@@ -85,12 +85,12 @@ def test_watches_of_one_call_are_told_apart() -> None:
             await watch.ask_for_progress()
             progress = await anext(watch)
             assert (progress.watch_id, progress.header.revision) == (-1, 3)
-        created = [(each.watch_id, each.canceled) for each in first if each.created]
+        created = [(response.watch_id, response.canceled) for response in first if response.created]
         assert created == [(0, False), (7, False), (-1, True)]
-        assert [each.cancel_reason for each in first if each.canceled] == [
+        assert [response.cancel_reason for response in first if response.canceled] == [
             "mvcc: duplicate watch ID provided on the WatchStream"
         ]
-        assert [each.events[0].kv.value for each in first if each.events] == [b"1"]
+        assert [response.events[0].kv.value for response in first if response.events] == [b"1"]
 
     with Store() as store:
         store.ask(story)
@@ -121,12 +121,14 @@ def test_large_revisions_come_whole_unless_fragments_are_wanted() -> None:
             puts = [PutRequest(key=b"a%d" % n, value=bytes(14_000)) for n in range(100)]
             await client.txn(success=[RequestOp(request_put=put) for put in puts])
             responses = [await anext(watch)]
-            while sum(len(each.events) for each in responses) < 200:
+            while sum(len(response.events) for response in responses) < 200:
                 responses.append(await anext(watch))
-            whole = [each for each in responses if each.watch_id == 0]
-            assert [(len(each.events), each.fragment) for each in whole] == [(100, False)]
-            parts = [each for each in responses if each.watch_id == 1]
-            assert [each.fragment for each in parts] == [True] * (len(parts) - 1) + [False]
+            whole = [response for response in responses if response.watch_id == 0]
+            assert [(len(response.events), response.fragment) for response in whole] == [
+                (100, False)
+            ]
+            parts = [response for response in responses if response.watch_id == 1]
+            assert [part.fragment for part in parts] == [True] * (len(parts) - 1) + [False]
 
     with Store() as store:
         store.ask(story)

@@ -15,7 +15,9 @@ async def events(watch: WatchStream, seconds: float = 1.0) -> Seen:
     found: Seen = []
     with move_on_after(seconds):
         async for response in watch:
-            found += [(each.kv.mod_revision, each.kv.key, each.type) for each in response.events]
+            found += [
+                (event.kv.mod_revision, event.kv.key, event.type) for event in response.events
+            ]
     return found
 
 
@@ -63,7 +65,8 @@ def test_watches_that_begin_at_a_high_rate_miss_nothing() -> None:
             with move_on_after(2.0):
                 async for response in watch:
                     found.setdefault(response.watch_id, []).extend(
-                        (each.kv.mod_revision, each.kv.key, each.type) for each in response.events
+                        (event.kv.mod_revision, event.kv.key, event.type)
+                        for event in response.events
                     )
             return [found.get(number, []) for number in range(60)]
 
@@ -140,9 +143,9 @@ def test_a_learner_with_a_new_address_is_still_one() -> None:
         await client.ask("Cluster", "MemberUpdate", ID=first.member.ID, peerURLs=["http://x2:1"])
         members = (await client.ask("Cluster", "MemberList")).members
         second = client.ask("Cluster", "MemberAdd", peerURLs=["http://x3:1"], isLearner=True)
-        return [url for each in members if each.isLearner for url in each.peerURLs], await refusal(
-            second
-        )
+        return [
+            url for member in members if member.isLearner for url in member.peerURLs
+        ], await refusal(second)
 
     with Store(3) as store:
         urls, told = store.ask(story)

@@ -137,8 +137,8 @@ def follower_of(store: Store) -> str:
 
 async def put_all(client: GrpcEtcdClient, puts: list[str]) -> None:
     """Put ``key=value`` one after the other."""
-    for each in puts:
-        key, _, value = each.partition("=")
+    for put in puts:
+        key, _, value = put.partition("=")
         await client.put(key.encode(), value.encode())
 
 
@@ -263,12 +263,12 @@ def test_hashes_agree_after_compactions(store: Store) -> None:
 
         async def hashes(client: GrpcEtcdClient, revision: int = revision) -> list[tuple[int, int]]:
             answers = [
-                await client.ask("Maintenance", "HashKV", revision=each)
-                for each in range(revision, last + 1)
+                await client.ask("Maintenance", "HashKV", revision=number)
+                for number in range(revision, last + 1)
             ]
             return [(answer.hash, answer.compact_revision) for answer in answers]
 
         store.ask(compact, follower)
         store.await_agreement()
         first, *others = [store.ask(hashes, name) for name in store.names]
-        assert all(each == first for each in others), revision
+        assert all(other == first for other in others), revision

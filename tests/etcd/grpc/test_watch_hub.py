@@ -69,7 +69,7 @@ async def write(client: GrpcEtcdClient, rng: Random, steps: int) -> list[Seen]:
                 size = rng.choice([10, 200_000])
                 puts = [RequestOp(request_put=PutRequest(key=k, value=bytes(size))) for k in KEYS]
                 revision = (await client.txn(success=puts)).header.revision
-                log += [(revision, each, 0) for each in KEYS]
+                log += [(revision, key, 0) for key in KEYS]
             case _:
                 log.append(((await client.put(key, b"v")).header.revision, key, 0))
         if rng.random() < 0.2:

@@ -31,11 +31,14 @@ def index(*objects: Object) -> DnsIndex:
 def ask(made: DnsIndex, name: str, kind: RecordType | str = A) -> list[Any] | str:
     """Return values (of SRV records: port and target), or why there are none."""
     if isinstance(kind, str):
-        kind = next((each for each in RecordType if each.value == kind), None)
+        kind = next((record_type for record_type in RecordType if record_type.value == kind), None)
     answer = made.answer(name, kind)
     if answer.rcode is not Rcode.NOERROR:
         return str(answer.rcode.value)
-    return [(each.port, each.value) if each.type is SRV else each.value for each in answer.records]
+    return [
+        (record.port, record.value) if record.type is SRV else record.value
+        for record in answer.records
+    ]
 
 
 def headless(name: str = "db", **spec: Any) -> Object:
@@ -151,7 +154,7 @@ def apply(made: DnsIndex, now: dict[str, Object], change: tuple[Any, ...]) -> No
         case ("no service", name):
             made.remove_service(now.pop(name, service(name)))
         case ("slice", name, of, ips):
-            found = [endpoint(f"10.1.0.{each}") for each in ips]
+            found = [endpoint(f"10.1.0.{ip}") for ip in ips]
             now[name] = endpoint_slice(name, *found, of=of)
             made.set_slice(now[name])
         case ("no slice", name):
@@ -174,7 +177,7 @@ def test_answers_are_those_of_the_objects_that_there_are(drawn: list[tuple[Any, 
     for name in "ab":
         full = f"{name}.default.svc.cluster.local"
         headless = name in now and now[name]["spec"].get("clusterIP") == "None"
-        served = any(each.name == f"{full}." for each in fresh.records())
+        served = any(record.name == f"{full}." for record in fresh.records())
         exists = served if headless else name in now
         assert (ask(made, full) != "NXDOMAIN") == exists
 

@@ -97,7 +97,7 @@ def test_names_are_answered_as_by_coredns(
         port, target = expected.split(":")
         assert found == [(int(port), full(target))]
     else:
-        assert found == ([] if expected == "-" else [full(each) for each in expected.split()])
+        assert found == ([] if expected == "-" else [full(name) for name in expected.split()])
 
 
 def test_ports_of_endpoints_are_answered_once(made: DnsIndex) -> None:
@@ -143,7 +143,7 @@ def test_addresses_have_names_as_by_coredns(address: str, expected: list[str] | 
     )  # fmt: skip
     found = ask(made, reverse_name(address), "PTR")
     if isinstance(expected, list):
-        expected = [f"{each}.{ZONE}." for each in expected]
+        expected = [f"{name}.{ZONE}." for name in expected]
     assert found == expected
 
 

@@ -59,7 +59,7 @@ def test_all_addresses_of_a_name_are_tried() -> None:
 
         found = [cluster.dial("set.default", port=53, seconds=3.0)[0] for _ in range(6)]
 
-        assert {each.end.pod for each in found} == {"dns-1"}
+        assert {connection.end.pod for connection in found} == {"dns-1"}
 
 
 def test_the_last_problem_is_told() -> None:

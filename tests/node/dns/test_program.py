@@ -47,5 +47,5 @@ def test_each_container_has_a_server_of_its_own() -> None:
     program = coredns([Address("m1", "kube-apiserver")])
     servers = [program(context(lambda _: b"token")) for _ in range(2)]
 
-    assert all(isinstance(each, DnsServer) for each in servers)
+    assert all(isinstance(server, DnsServer) for server in servers)
     assert servers[0] is not servers[1]

@@ -34,8 +34,8 @@ ALWAYS, ON_FAILURE, NEVER = "Always", "OnFailure", "Never"
 
 def describe(actions: PodActions) -> str:
     """Return the names to start, those to kill with ``-``, and what becomes of the pod."""
-    words = [f"-{each.container.name}" for each in actions.kill]
-    words += [each["name"] for each in actions.start]
+    words = [f"-{kill.container.name}" for kill in actions.kill]
+    words += [container["name"] for container in actions.start]
     words += ["over"] if actions.kill_pod else []
     words += ["sandbox"] if actions.create_sandbox is not None else []
     words += ["all"] if actions.start_over else []
@@ -59,7 +59,7 @@ def decide(states: str, specs: list[Object], policy: str, *, ready: bool = True)
         if letter in PROBES:
             kind, result = PROBES[letter]
             probes[made.id, kind] = result
-    by_name = {each["name"]: each for each in specs}
+    by_name = {spec["name"]: spec for spec in specs}
     made_of = [by_name.get(name) or container(name) for name in names]
     one = pod(initContainers=made_of[: len(init)], containers=made_of[len(init) :],
               restartPolicy=policy)  # fmt: skip

@@ -18,7 +18,7 @@ INIT = [container("one"), container("side", restartPolicy="Always"), container("
 
 def names(actions: PodActions) -> list[str]:
     """Return the names of the containers to start."""
-    return [each["name"] for each in actions.start]
+    return [container["name"] for container in actions.start]
 
 
 def test_first_a_sandbox_and_anew_when_it_is_gone() -> None:
@@ -92,10 +92,10 @@ def test_laws_of_the_restart_policy(drawn: list[Any], policy: str) -> None:
     runtime = view(*_starts(one, drawn))
     actions = compute_pod_actions(one, runtime, {})
     assert not (actions.kill_pod and (actions.start or actions.kill))
-    for each in actions.start:
-        status = runtime.latest.get(each["name"])
+    for started in actions.start:
+        status = runtime.latest.get(started["name"])
         assert status is None or not status.running
-        if status is not None and not is_sidecar(each) and each["name"] in {"a", "b"}:
+        if status is not None and not is_sidecar(started) and started["name"] in {"a", "b"}:
             assert policy == "Always" or (policy == "OnFailure" and status.exit_code != 0)
     if actions.kill_pod and not any(status.exit_code for status in runtime.latest.values()):
         assert policy != "Always"

@@ -26,12 +26,12 @@ ROWS = [json.loads(line) for line in TABLE.read_text().splitlines()]
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row["row"])
 def test_conditions_follow_from_the_states_of_containers(row: Any) -> None:
     spec: Object = {"containers": [], **row["spec"]}
-    said = {each["name"]: each for each in row["statuses"]}
+    said = {status["name"]: status for status in row["statuses"]}
 
     def statuses(kind: str) -> list[Object]:
         empty: Object = {"ready": False, "state": {"waiting": {}}, "lastState": {}}
-        return [{**empty, "name": each["name"], **said.get(each["name"], {})}
-                for each in spec.get(kind, ())]  # fmt: skip
+        return [{**empty, "name": container["name"], **said.get(container["name"], {})}
+                for container in spec.get(kind, ())]  # fmt: skip
 
     status = {
         "phase": row["phase"],

@@ -45,7 +45,7 @@ def test_another_image_or_other_resources_begin_without_a_back_off(
     assert backoff_key(unrelated, first) == key
     more = {**resources, "requests": {**resources.get("requests", {}), "cpu": "150m"}}
     others = (second, {**first, "image": "foo/image:v2"}, {**first, "resources": more})
-    assert key not in {backoff_key(one, each) for each in others}
+    assert key not in {backoff_key(one, other) for other in others}
     assert backoff_key(pod("other"), first) != key
 
 
@@ -66,10 +66,12 @@ def test_replaced_sandboxes_go_with_their_last_container(
     ready: list[bool], used: list[int], removed: list[int]
 ) -> None:
     """The place in a list is the attempt; the last one is the newest."""
-    sandboxes = [sandbox(attempt, ready=each) for attempt, each in enumerate(ready)]
-    left = [attrs.evolve(start("main", exit_code=0), sandbox_id=f"sandbox-{each}") for each in used]
+    sandboxes = [sandbox(attempt, ready=is_ready) for attempt, is_ready in enumerate(ready)]
+    left = [
+        attrs.evolve(start("main", exit_code=0), sandbox_id=f"sandbox-{number}") for number in used
+    ]
     found = unused_sandboxes(sandboxes, left)
-    assert [each.attempt for each in found] == removed
+    assert [status.attempt for status in found] == removed
 
 
 def test_the_newest_sandbox_has_the_highest_attempt_whatever_the_clock_says() -> None:

@@ -24,10 +24,10 @@ def brief(state: Object | None, *, reasons: bool) -> Object:
     return {
         kind: {
             key: value
-            for key, value in each.items()
+            for key, value in state.items()
             if value and (key in {"exitCode", "message"} or (reasons and key == "reason"))
         }
-        for kind, each in (state or {}).items()
+        for kind, state in (state or {}).items()
     }
 
 
@@ -42,7 +42,7 @@ def test_nothing_is_forgotten_that_was_reported(row: Any) -> None:
     init: list[Object] = spec.get("initContainers", [])
     default = Waiting("PodInitializing" if init else "ContainerCreating")
     waiting = {"": RESTARTING_ALL if row.get("restarting") else default}
-    old = {each["name"]: each for each in row["old"]}
+    old = {status["name"]: status for status in row["old"]}
     for container, expected in zip(init or spec["containers"], row["expected"], strict=True):
         found = container_status(pod, container, PodRuntime.of([], starts), {}, old, waiting)
         reasons = container["name"] not in row["runtime"]

@@ -87,5 +87,5 @@ def test_an_init_container_gives_variables_to_the_others() -> None:
             containers=[container(env=[from_file("A")])],
         )
         cluster.until_ready("web")
-        main = next(each for each in cluster.containers() if each.name == "main")
+        main = next(container for container in cluster.containers() if container.name == "main")
         assert cluster.life().runtime.environment(main.id)["A"] == "one"

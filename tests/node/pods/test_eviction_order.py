@@ -38,8 +38,8 @@ def test_pods_go_by_excess_priority_and_use(
         for place, (requested, _, priority) in enumerate(rows)
     ]
     used = [{"main": amount * MIB} for _, amount, _ in rows]
-    ranked = rank(reversed(pods), resource, lambda each: used[int(each["metadata"]["name"])])
-    assert [int(each["metadata"]["name"]) for each in ranked] == list(range(len(rows)))
+    ranked = rank(reversed(pods), resource, lambda pod: used[int(pod["metadata"]["name"])])
+    assert [int(pod["metadata"]["name"]) for pod in ranked] == list(range(len(rows)))
 
 
 @pytest.mark.parametrize(
@@ -59,9 +59,9 @@ def test_the_message_names_the_containers_above_their_requests(
     requested: str, used: str, named: str
 ) -> None:
     asked = {
-        name: int(size) for name, _, size in (each.partition(":") for each in requested.split())
+        name: int(size) for name, _, size in (word.partition(":") for word in requested.split())
     }
-    uses = {name: int(size) for name, _, size in (each.partition(":") for each in used.split())}
+    uses = {name: int(size) for name, _, size in (word.partition(":") for word in used.split())}
     init = [
         asking(name, size, **({"restartPolicy": "Always"} if name[0] == "s" else {}))
         for name, size in asked.items()

@@ -30,7 +30,7 @@ def merged(more: list[tuple[str, str, str]], runs: bool, failure: PodFailure | N
         "phase": "Running",
         "reason": "Unknown",
         "message": "Message",
-        "conditions": [dict(zip(names, each, strict=True)) for each in conditions],
+        "conditions": [dict(zip(names, condition, strict=True)) for condition in conditions],
     }
     runtime = view(start("main", exit_code=None if runs else 137))
     given: Any = {"old": old, "now_ns": EPOCH_NS, "host_ip": "1.2.3.4", "failure": failure}
@@ -66,7 +66,7 @@ def test_what_a_kubelet_says_is_merged(
     status = merged(more, runs, failure)
 
     assert (status["phase"], status.get("reason", "")) == (phase, reason)
-    found = {each["type"]: each for each in status["conditions"]}
+    found = {condition["type"]: condition for condition in status["conditions"]}
     assert found["PodScheduled"]["status"] == "True"
     if ready is not None:
         assert (

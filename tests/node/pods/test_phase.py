@@ -36,8 +36,8 @@ ALWAYS, ON_FAILURE, NEVER = "Always", "OnFailure", "Never"
 def statuses(letters: str) -> list[Object]:
     """Return container statuses."""
     return [
-        {"state": STATES[each][0], "lastState": STATES[each][1], "started": each == "T"}
-        for each in letters
+        {"state": STATES[letter][0], "lastState": STATES[letter][1], "started": letter == "T"}
+        for letter in letters
     ]
 
 
@@ -144,8 +144,8 @@ def test_a_pod_is_pending_while_it_is_initialised_again(
 def test_the_policy_of_a_container_comes_before_that_of_its_pod(
     policies: list[str | None], policy: str, init: bool, letters: str, phase: str
 ) -> None:
-    parts = [container(f"c{number}", **({"restartPolicy": each} if each else {}))
-             for number, each in enumerate(policies)]  # fmt: skip
+    parts = [container(f"c{number}", **({"restartPolicy": policy} if policy else {}))
+             for number, policy in enumerate(policies)]  # fmt: skip
     if init:
         one = pod(initContainers=parts, containers=[container("a")], restartPolicy=policy)
         assert pod_phase(one, statuses(letters), statuses("W"), initialised=True) == phase
@@ -173,8 +173,9 @@ def test_a_pod_whose_containers_all_restart_is_not_over(
         "r": {"restartPolicy": NEVER, "restartPolicyRules": rules},
         "s": {"restartPolicy": ALWAYS, "restartPolicyRules": rules}, "p": {},
     }  # fmt: skip
-    init, own = ([container(f"{where}{number}", **made[kind]) for number, kind in enumerate(each)]
-                 for where, each in zip("ic", kinds.split("/"), strict=True))  # fmt: skip
+    init, own = ([container(f"{where}{number}", **made[kind]) for number,
+        kind in enumerate(letters)]
+                 for where, letters in zip("ic", kinds.split("/"), strict=True))  # fmt: skip
     one = pod(initContainers=init, containers=own, restartPolicy=NEVER)
     of_init, of_own = map(statuses, letters.split("/"))
     assert pod_phase(one, of_init, of_own, initialised=True) == phase

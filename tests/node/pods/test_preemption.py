@@ -51,7 +51,7 @@ def test_few_pods_go_and_those_that_count_least(
 ) -> None:
     """None if all together would not do; never one that is critical itself."""
     found = pods_to_preempt(asking("new", priority=CRITICAL), OTHERS, missing)
-    assert sorted(each["metadata"]["name"] for each in found) == sorted(expected)
+    assert sorted(pod["metadata"]["name"] for pod in found) == sorted(expected)
 
 
 def test_a_critical_pod_takes_the_place_of_another() -> None:

@@ -29,7 +29,7 @@ def status(one: Object, runtime: PodRuntime, *, later: int = 0, **more: Any) -> 
 
 def conditions(found: Object) -> dict[str, str]:
     """Return the status of each condition."""
-    return {each["type"]: each["status"] for each in found["conditions"]}
+    return {condition["type"]: condition["status"] for condition in found["conditions"]}
 
 
 def test_a_pod_that_was_just_bound_is_pending() -> None:
@@ -61,7 +61,9 @@ def test_a_pod_that_runs_and_answers_is_ready() -> None:
         "1.2.3.4",
         2,
     )
-    times = {each["type"]: each["lastTransitionTime"][-3:] for each in found["conditions"]}
+    times = {
+        condition["type"]: condition["lastTransitionTime"][-3:] for condition in found["conditions"]
+    }
     assert times == {"PodReadyToStartContainers": "20Z", "Initialized": "20Z", "Ready": "25Z",
                      "ContainersReady": "25Z", "PodScheduled": "20Z"}  # fmt: skip
     assert found["startTime"] == unready["startTime"]
@@ -194,7 +196,7 @@ def test_containers_of_a_pod_that_is_over_have_an_end(
 
     Source: kubernetes status_manager_test.go (TestTerminatePod_DefaultUnknownStatus).
     """
-    states = [[{"state": LETTERS[each][0], "lastState": LETTERS[each][1]} for each in part]
+    states = [[{"state": LETTERS[letter][0], "lastState": LETTERS[letter][1]} for letter in part]
               for part in (init, containers)]  # fmt: skip
     mark_lost(*states)
 

@@ -33,7 +33,7 @@ STATES: dict[str, Object] = {
 def told(phase: str, letters: str, **more: Any) -> Object:
     """Return an earlier status of a pod with the containers a and b."""
     statuses = [
-        {"name": name, "state": STATES[each]} for name, each in zip("ab", letters, strict=True)
+        {"name": name, "state": STATES[letter]} for name, letter in zip("ab", letters, strict=True)
     ]
     return {"phase": phase, "containerStatuses": statuses, **more}
 
@@ -42,7 +42,7 @@ def said(old: Object, runs: str = "", *, policy: str = "Always", **more: Any) ->
     """Return the new status of the pod, of which these containers run."""
     metadata: Object = {"deletionTimestamp": TIME} if more.pop("deleted", False) else {}
     one = pod(containers=[container("a"), container("b")], restartPolicy=policy, metadata=metadata)
-    runtime = PodRuntime.of([sandbox()], [start(each) for each in runs])
+    runtime = PodRuntime.of([sandbox()], [start(run) for run in runs])
     return generate_pod_status(
         one, runtime, {}, old=old, now_ns=EPOCH_NS, host_ip="1.2.3.4", **more
     )
@@ -65,7 +65,7 @@ def test_the_phase_of_a_pod_whose_containers_are_gone(
     """What had ended stays so; what ran is started again, unless the pod goes."""
     found = said(old, **more)
     assert found["phase"] == phase
-    assert [each["restartCount"] for each in found["containerStatuses"]] == [restarts] * 2
+    assert [status["restartCount"] for status in found["containerStatuses"]] == [restarts] * 2
     reason = {"Succeeded": "PodCompleted", "Failed": "PodFailed"}.get(phase)
     if reason:
         assert (get_condition({"status": found}, "Ready") or {})["reason"] == reason
@@ -96,7 +96,7 @@ def test_the_messages_of_many_containers_are_shortened() -> None:
     long = [attrs.evolve(start(name, exit_code=1), message="é" * 200) for name in names]
     runtime = PodRuntime.of([sandbox()], long)
     found = generate_pod_status(one, runtime, {}, old={}, now_ns=EPOCH_NS, host_ip="1.2.3.4")
-    messages = [each["state"]["terminated"]["message"] for each in found["containerStatuses"]]
+    messages = [status["state"]["terminated"]["message"] for status in found["containerStatuses"]]
     assert set(messages) == {"é" * 128}
 
 
@@ -118,7 +118,9 @@ def test_a_resize_may_wait_while_another_is_going_on(
 ) -> None:
     new: Object = {"conditions": [{"type": "PodResizePending", "status": "True"}]}
     add_allocation(new, {"main": {}}, pending, restarting, {}, TIME)
-    assert [(each["type"], each.get("reason")) for each in new["conditions"]] == expected
+    assert [
+        (condition["type"], condition.get("reason")) for condition in new["conditions"]
+    ] == expected
 
 
 def test_a_pod_shows_its_own_resources() -> None:

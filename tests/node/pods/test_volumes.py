@@ -47,8 +47,8 @@ def test_configmaps_and_secrets_are_files() -> None:
 def test_a_limit_that_is_not_set_is_what_the_node_offers() -> None:
     """A request that is not set is nothing."""
     items = [
-        {"path": each, "resourceFieldRef": {"containerName": "main", "resource": f"{each}.cpu"}}
-        for each in ("limits", "requests")
+        {"path": part, "resourceFieldRef": {"containerName": "main", "resource": f"{part}.cpu"}}
+        for part in ("limits", "requests")
     ]
     found = volume_files(
         pod(), {"downwardAPI": {"items": items}}, OBJECTS.get, str, {"cpu": "3500m"}
@@ -86,7 +86,7 @@ def test_projected_volumes_are_made_of_many_things() -> None:
         "app": b"web",
     }
     assert references_of(one) == (Reference("configmaps", "conf"),)
-    assert [each.seconds for each in tokens_of(one)] == [3600]
+    assert [token.seconds for token in tokens_of(one)] == [3600]
     assert needs_objects(one)
     assert not needs_objects(pod(volumes=[{"name": "v", "emptyDir": {}}]))
 

@@ -28,8 +28,8 @@ def endpoint(number: int, text: str) -> Endpoint:
     return Endpoint(
         f"10.0.0.{number}", 80, node="n1" if here else "n2", ready=state == "r",
         serving=state != "u", terminating=state == "t",
-        zone_hints=tuple(each for each in hints if each.isalpha()),
-        node_hints=tuple(f"n{each}" for each in hints if each.isdigit()),
+        zone_hints=tuple(hint for hint in hints if hint.isalpha()),
+        node_hints=tuple(f"n{hint}" for hint in hints if hint.isdigit()),
     )  # fmt: skip
 
 
@@ -80,7 +80,7 @@ def test_a_node_may_use_what_policies_and_hints_leave_it(
     found = categorize_endpoints(made, port, "n1", zone)
 
     def numbers(chosen: tuple[Endpoint, ...]) -> str:
-        return "".join(each.ip[-1] for each in chosen)
+        return "".join(endpoint.ip[-1] for endpoint in chosen)
 
     assert (numbers(found.cluster), numbers(found.local)) == (cluster, local)
     assert found.anywhere is anywhere

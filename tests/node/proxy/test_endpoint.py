@@ -9,7 +9,10 @@ def test_slices_are_read_together_and_in_the_order_of_addresses() -> None:
     one = endpoint_slice("a", endpoint("10.1.0.10"), endpoint("10.1.0.9"))
     two = endpoint_slice("b", endpoint("10.1.0.9", node="n2"))
     found = endpoints_of([one, two], "")
-    assert [(each.ip, each.node) for each in found] == [("10.1.0.9", "n2"), ("10.1.0.10", "n1")]
+    assert [(endpoint.ip, endpoint.node) for endpoint in found] == [
+        ("10.1.0.9", "n2"),
+        ("10.1.0.10", "n1"),
+    ]
 
 
 def test_a_terminating_endpoint_displaces_none_at_its_address() -> None:
@@ -18,10 +21,10 @@ def test_a_terminating_endpoint_displaces_none_at_its_address() -> None:
     new = endpoint("10.1.0.9", node="n2")
     for first, second in ((old, new), (new, old)):
         slices = [endpoint_slice("a", first), endpoint_slice("b", second)]
-        assert [each.node for each in endpoints_of(slices, "")] == ["n2"]
-        assert [each.node for each in endpoints_of([endpoint_slice("a", first, second)], "")] == [
-            "n2"
-        ]
+        assert [endpoint.node for endpoint in endpoints_of(slices, "")] == ["n2"]
+        assert [
+            endpoint.node for endpoint in endpoints_of([endpoint_slice("a", first, second)], "")
+        ] == ["n2"]
 
 
 def test_what_is_not_said_is_taken_for_ready() -> None:
@@ -37,7 +40,7 @@ def test_only_the_port_of_that_name_counts() -> None:
     """A slice may have several, and none at all."""
     ports = [{"name": "http", "port": 8080}, {"name": "dns", "port": 53}]
     one = endpoint_slice("a", endpoint("10.1.0.1"), ports=ports)
-    assert [each.port for each in endpoints_of([one], "dns")] == [53]
+    assert [endpoint.port for endpoint in endpoints_of([one], "dns")] == [53]
     assert endpoints_of([one], "") == ()
     assert endpoints_of([endpoint_slice("a", endpoint("10.1.0.1"), ports=None)], "") == ()
 

@@ -93,7 +93,7 @@ def test_a_client_stays_with_its_endpoint() -> None:
     later = {node.route(now=1200.0 + 61.0 * step).ip for step in range(1, 30)}
     assert later == {"10.1.0.1", "10.1.0.2"}
     stays = node.route(now=5000.0).ip
-    others = [each for each in both if each["addresses"] != [stays]]
+    others = [endpoint for endpoint in both if endpoint["addresses"] != [stays]]
     node.endpoints(*others)
     assert node.route(now=5001.0).ip == others[0]["addresses"][0]
 

@@ -94,8 +94,8 @@ def test_each_family_has_its_own_addresses(
     """Rows of upstream's ``TestServiceToServiceMap``: external, of load balancers, and ranges."""
     found = {**service(**spec), "status": {"loadBalancer": {"ingress": ingress}}}
     made = [
-        (each.cluster_ips[0], each.external_ips, each.source_ranges)
-        for each in service_ports(found)
+        (port.cluster_ips[0], port.external_ips, port.source_ranges)
+        for port in service_ports(found)
     ]
     assert made == [
         (cluster, (*external, *balancers), tuple(ranges))

@@ -62,10 +62,10 @@ def test_a_local_policy_has_its_own_fallback() -> None:
 def test_laws_of_categories(drawn: list[Endpoint], port: ServicePort) -> None:
     """Nobody who does not serve; local ones are here; if anybody is ready, somebody is chosen."""
     found = categorize_endpoints(drawn, port, "n1", "a")
-    for each in (*found.cluster, *found.local):
-        assert each.ready or (each.serving and each.terminating)
-    assert all(each.node == "n1" for each in found.local)
-    if any(each.ready for each in drawn):
+    for chosen_endpoint in (*found.cluster, *found.local):
+        assert chosen_endpoint.ready or (chosen_endpoint.serving and chosen_endpoint.terminating)
+    assert all(endpoint.node == "n1" for endpoint in found.local)
+    if any(endpoint.ready for endpoint in drawn):
         assert found.cluster
-        assert all(each.ready for each in found.cluster)
+        assert all(endpoint.ready for endpoint in found.cluster)
     assert found.anywhere >= bool(found.cluster or found.local)

@@ -37,7 +37,7 @@ def apply(tracker: ServiceTracker, change: tuple[object, ...], now: dict[str, Ob
         case ("no service", str(name), _):
             tracker.remove_service(now.pop(name, service(name)))
         case ("slice", str(name), str(of), list(last)):
-            found = [endpoint(f"10.1.0.{each}") for each in last]
+            found = [endpoint(f"10.1.0.{number}") for number in last]
             now[name] = endpoint_slice(name, *found, of=of)
             tracker.set_slice(now[name])
         case ("no slice", str(name), _, _):

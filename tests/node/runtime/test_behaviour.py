@@ -14,8 +14,8 @@ from tests.node.objects import pod
 
 def test_the_annotation_for_one_container_wins_over_that_for_all() -> None:
     said = {"run-seconds.main": "7", "run-seconds": "3"}
-    for each in (said, dict(reversed(said.items()))):
-        found = pod(behaviour=each)
+    for behaviour in (said, dict(reversed(said.items()))):
+        found = pod(behaviour=behaviour)
         assert str(behaviour_of(found, "main").run_seconds) == "7"
         assert str(behaviour_of(found, "other").run_seconds) == "3"
 

@@ -39,7 +39,7 @@ def test_a_container_listens_where_its_probes_look() -> None:
         "startupProbe": {"exec": {"command": ["true"]}},
     }
     found = ports_of({"ports": ports, **probes})
-    assert [each["containerPort"] for each in found] == [80, 10254]
+    assert [port["containerPort"] for port in found] == [80, 10254]
     assert ports_of(probes) == ()
 
 

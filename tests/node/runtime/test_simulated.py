@@ -71,8 +71,8 @@ def test_sigterm_is_heard_in_time_and_sigkill_at_once() -> None:
         made = runtime()
         polite = await started(made, pod("polite", behaviour={"stop-seconds": "2"}))
         deaf = await started(made, pod("deaf", behaviour={"stop-seconds": "never"}))
-        for each in (polite, deaf):
-            made.stop_container(each.id)
+        for started_container in (polite, deaf):
+            made.stop_container(started_container.id)
         await sleep(3)
         first, second = made.containers()
         assert (first.state, first.exit_code) == (ContainerState.EXITED, 0)

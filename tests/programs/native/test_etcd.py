@@ -37,7 +37,7 @@ def storm(seed: int) -> tuple[Check, str]:
                 world.run_for(0.5)
                 world.hosts[member].machine.restart()
         world.run_for(4.0)
-        answered = [each for each in clients.operations if not each.unknown]
+        answered = [operation for operation in clients.operations if not operation.unknown]
         assert len(answered) > 20
         return check(clients.operations), world.digest
 

@@ -41,4 +41,4 @@ def test_nothing_runs_on_a_node_that_was_killed() -> None:
         for node in ("n1", "n2")
     ]
     observer.forget("n1")
-    assert [each.node for each in observer.running()] == ["n2"]
+    assert [container.node for container in observer.running()] == ["n2"]

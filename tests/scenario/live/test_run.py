@@ -112,13 +112,13 @@ def test_a_scenario_has_its_verdict_and_its_timeline_in_real_time(
         return False
 
     outcome = trio.run(_run, tmp_path, scenario, progress)
-    standing = {each.name: each.met for each in outcome.goals}
+    standing = {goal.name: goal.met for goal in outcome.goals}
     assert standing.pop("what cannot be is missed") is False
     assert standing["pods run on"], outcome.violations
     assert outcome.verdict == "violated"
     assert "what cannot be is missed" in outcome.violations[0].text
     assert outcome.timeline.samples[-1].pods["Ready"] >= 2
-    assert [each.summary for each in outcome.timeline.steps] == ["Scale web to 3"]
+    assert [step.summary for step in outcome.timeline.steps] == ["Scale web to 3"]
     assert outcome.as_json()["verdict"] == "violated"
     show(attrs.evolve(outcome, violations=(), interrupted=True))
     shown = capsys.readouterr().out
@@ -204,14 +204,14 @@ def test_what_has_no_live_form_is_left_out_and_named() -> None:
         ),
     )  # fmt: skip
     found, left_out = live_scenario(scenario, containers=False)
-    assert [each.kind for each in found.plan] == ["Bounce", "Bounce", "Cut", "Delay", "DiskFull"]
+    assert [fault.kind for fault in found.plan] == ["Bounce", "Bounce", "Cut", "Delay", "DiskFull"]
     assert [goal.name for goal in found.goals] == ["nodes"]
     assert found.calls == ()
     assert len(left_out) == 3
     real, more = live_scenario(scenario, containers=True)
     assert real.plan == found.plan
     assert [goal.name for goal in real.goals] == ["nodes", "served"]
-    assert any("tc netem" in each for each in more)
+    assert any("tc netem" in text for text in more)
 
 
 def test_containers_end_as_their_simulated_ones_would() -> None:

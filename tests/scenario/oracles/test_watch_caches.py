@@ -77,7 +77,7 @@ def test_custom_resources_are_not_compared(stage: Stage) -> None:
 
     stage.oracle.look()
 
-    assert "lamps" not in " ".join(each.text for each in stage.findings)
+    assert "lamps" not in " ".join(finding.text for finding in stage.findings)
 
 
 @pytest.mark.parametrize("revisions", [(2, 4), (3, 2), (2, 2), (2, 3, 4, 6)])

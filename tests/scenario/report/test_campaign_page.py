@@ -31,8 +31,8 @@ def run(scenario: str, seed: int, signature: str = "", **more: Any) -> Run:
 def campaign(*runs: Run) -> Campaign:
     """Return a campaign of these."""
     made = Campaign(alike=SHARED)
-    for each in runs:
-        made.add(each)
+    for run in runs:
+        made.add(run)
     return made
 
 

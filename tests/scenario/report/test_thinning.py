@@ -13,9 +13,9 @@ def test_nothing_is_lost(seconds: int, most: int) -> None:
     """Calls and operations add up, the seconds too, and there are not too many stretches."""
     found = thin([sample(float(at)) for at in range(seconds)], most)
     assert len(found) <= most
-    assert sum(each.calls["web"]["served"] for each in found) == 3 * seconds
-    assert sum(each.api.done for each in found if each.api is not None) == 4 * seconds
-    assert sum(each.seconds for each in found) == seconds
+    assert sum(stretch.calls["web"]["served"] for stretch in found) == 3 * seconds
+    assert sum(stretch.api.done for stretch in found if stretch.api is not None) == 4 * seconds
+    assert sum(stretch.seconds for stretch in found) == seconds
 
 
 def test_what_is_bad_survives() -> None:

@@ -146,11 +146,13 @@ def _matches(text: str, pattern: str) -> bool:
 @pytest.mark.parametrize("name", _PROBLEMS)
 def test_a_failed_call_is_explained(environment: RunEnvironment, name: str) -> None:
     outcome, pattern = _PROBLEMS[name]
-    calls = [each for each in environment.traffic[name].failures if each.outcome is outcome]
+    calls = [
+        failure for failure in environment.traffic[name].failures if failure.outcome is outcome
+    ]
 
-    told = [call_problem(environment.records, each) for each in calls]
+    told = [call_problem(environment.records, call) for call in calls]
 
-    assert any(_matches(each, pattern) for each in told), sorted(set(told))
+    assert any(_matches(text, pattern) for text in told), sorted(set(told))
 
 
 def test_requests_to_the_api_fail_for_the_trouble_of_masters(environment: RunEnvironment) -> None:

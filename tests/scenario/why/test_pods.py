@@ -159,7 +159,7 @@ def records() -> Iterator[Records]:
 
 def _told(records: Records, name: str) -> str:
     """Return the explanations of the pods of a name, as the terminal shows them."""
-    return "\n".join(line for each in explain(records, name) for line in each.lines())
+    return "\n".join(line for explanation in explain(records, name) for line in explanation.lines())
 
 
 #: Pod, or owner -> what its explanation says, in this order.

@@ -262,7 +262,7 @@ def test_single_points_override_multi_point() -> None:
 
     first, weight = built.plugins.score[0]
     assert (first.name, weight) == ("ImageLocality", 5)
-    names = [each.name for each in built.plugins.filter]
+    names = [plugin.name for plugin in built.plugins.filter]
     assert "NodeName" not in names
     assert names[0] == "NodeUnschedulable"
 

@@ -33,15 +33,17 @@ def answers(plugin: str, around: Surroundings, pod: PodInfo) -> dict[str, str] |
         refusals = {node.name: framework.run_filters(state, pod, node) for node in nodes}
     except CycleError as problem:
         return str(problem)
-    return {name: "" if each is None else each.message for name, each in refusals.items()}
+    return {name: "" if status is None else status.message for name, status in refusals.items()}
 
 
 def uses(*claims: str, name: str = "pod", ephemeral: bool = False, **arguments: Any) -> PodInfo:
     """Return a pod that uses claims."""
     if ephemeral:
-        volumes: list[Object] = [{"name": each, "ephemeral": {}} for each in claims]
+        volumes: list[Object] = [{"name": claim, "ephemeral": {}} for claim in claims]
     else:
-        volumes = [{"name": each, "persistentVolumeClaim": {"claimName": each}} for each in claims]
+        volumes = [
+            {"name": claim, "persistentVolumeClaim": {"claimName": claim}} for claim in claims
+        ]
     return info(name, volumes=volumes, **arguments)
 
 

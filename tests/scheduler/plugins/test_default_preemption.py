@@ -25,7 +25,7 @@ def preempt(around: Surroundings, pod: PodInfo, profile: Profile | None = None) 
 
 def victims(result: PostFilterResult) -> list[str]:
     """Return the names of the evicted pods."""
-    return [each.pod.name for each in result.effects if isinstance(each, EvictPod)]
+    return [effect.pod.name for effect in result.effects if isinstance(effect, EvictPod)]
 
 
 def low(name: str, cpu: str = "1", **more: Any) -> PodInfo:
@@ -175,8 +175,8 @@ def test_less_important_nominations_are_taken_back() -> None:
 
     effects = preempt(around, high()).effects
 
-    patches = [each for each in effects if isinstance(each, PatchPodStatus)]
-    assert [(each.pod.name, each.nominated_node) for each in patches] == [("hopeful", "")]
+    patches = [effect for effect in effects if isinstance(effect, PatchPodStatus)]
+    assert [(patch.pod.name, patch.nominated_node) for patch in patches] == [("hopeful", "")]
 
 
 def test_the_least_harm() -> None:

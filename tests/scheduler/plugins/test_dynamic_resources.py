@@ -54,20 +54,22 @@ def request(name: str = "r", expression: str = "", **exactly: Any) -> Object:
 
 def first(*choices: Object) -> Object:
     """Return a request with alternatives."""
-    found = [{"deviceClassName": "gpu", "name": f"s{n}", **each} for n, each in enumerate(choices)]
+    found = [
+        {"deviceClassName": "gpu", "name": f"s{n}", **choice} for n, choice in enumerate(choices)
+    ]
     return {"name": "r", "firstAvailable": found}
 
 
 def taken(claim: Object, where: str, *devices: str, users: tuple[str, ...] = ()) -> Object:
     """Return a claim that has devices of a pool."""
     results = [
-        {"request": "r", "driver": DRIVER, "pool": where, "device": each} for each in devices
+        {"request": "r", "driver": DRIVER, "pool": where, "device": device} for device in devices
     ]
     names = {"key": "metadata.name", "operator": "In", "values": [where]}
     place = {"nodeSelectorTerms": [{"matchFields": [names]}]}
     status = {
         "allocation": {"devices": {"results": results}, "nodeSelector": place},
-        "reservedFor": [{"resource": "pods", "name": each, "uid": each} for each in users],
+        "reservedFor": [{"resource": "pods", "name": user, "uid": user} for user in users],
     }
     return {**claim, "status": status}
 
@@ -86,7 +88,7 @@ def world(*objects: Object) -> Surroundings:
 
 def needs(*claims: str, **arguments: Any) -> PodInfo:
     """Return a pod with claims."""
-    found = [{"name": each, "resourceClaimName": each} for each in claims]
+    found = [{"name": claim, "resourceClaimName": claim} for claim in claims]
     return info(resourceClaims=found, **arguments)
 
 
@@ -363,7 +365,7 @@ def test_a_claim_that_is_still_to_be_made() -> None:
     claims = [{"name": "gpu", "resourceClaimTemplateName": "t"}]
     made = {"resourceClaimStatuses": [{"name": "gpu", "resourceClaimName": "c"}]}
     plugin = framework.plugins.get("DynamicResources")
-    (gate,) = (each for each in framework.plugins.pre_enqueue if each is plugin)
+    (gate,) = (enabled for enabled in framework.plugins.pre_enqueue if enabled is plugin)
 
     before = gate.pre_enqueue(info(resourceClaims=claims))
     around.view.put("ResourceClaim", wish())
@@ -382,10 +384,10 @@ def test_devices_in_the_wrong_place() -> None:
     nodes = around.cache.snapshot().nodes
     framework.run_pre_filter(state, pod, nodes)
     statuses = NodeStatuses()
-    for each in nodes:
-        status = framework.run_filters(state, pod, each)
+    for node_object in nodes:
+        status = framework.run_filters(state, pod, node_object)
         assert status is not None
-        statuses.set(each.name, status)
+        statuses.set(node_object.name, status)
 
     result = framework.run_post_filters(state, pod, statuses)
 

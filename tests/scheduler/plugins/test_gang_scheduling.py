@@ -50,7 +50,11 @@ GROUPS: list[tuple[str, Object, Hint]] = [
 
 def hint(resource: EventResource, waits: str, new: object) -> Hint:
     """Ask the plugin whether something new helps a pod that waits."""
-    (found,) = (each for each in plugin().events_to_register() if each.event.resource is resource)
+    (found,) = (
+        registration
+        for registration in plugin().events_to_register()
+        if registration.event.resource is resource
+    )
     assert found.hint is not None
     return found.hint(PodInfo.of(member("p", waits)), None, new)
 
@@ -58,10 +62,10 @@ def hint(resource: EventResource, waits: str, new: object) -> Hint:
 def plugin(*there: Object, groups: Iterable[Object] = ()) -> GangScheduling:
     """Return the plugin of a scheduler that knows some pods and groups."""
     scheduler = core()
-    for each in groups:
-        scheduler.object_changed("PodGroup", None, each)
-    for each in there:
-        scheduler.pod_changed(None, each, 0)
+    for added_group in groups:
+        scheduler.object_changed("PodGroup", None, added_group)
+    for existing in there:
+        scheduler.pod_changed(None, existing, 0)
     found = scheduler.frameworks["default-scheduler"].gangs
     assert found is not None
     return found
@@ -101,9 +105,9 @@ def test_pods_that_may_enter_the_queue(
     of: str, groups: dict[str, int], others: str, objection: str
 ) -> None:
     """Those whose group is known and complete, and those without one."""
-    there = [member(f"other-{number}", each) for number, each in enumerate(others)]
+    there = [member(f"other-{number}", other) for number, other in enumerate(others)]
     me = member("p", of)
-    found = plugin(*there, me, groups=[group(*each) for each in groups.items()])
+    found = plugin(*there, me, groups=[group(*pair) for pair in groups.items()])
 
     status = found.pre_enqueue(PodInfo.of(me))
 

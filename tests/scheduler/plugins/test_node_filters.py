@@ -58,7 +58,7 @@ def test_fewer_soft_taints_are_better() -> None:
              on_node(node("c", taints=[SOFT, {**SOFT, "key": "other"}]))]  # fmt: skip
     plugin.pre_score(state, pod, nodes)
 
-    scores = [plugin.score(state, pod, each) for each in nodes]
+    scores = [plugin.score(state, pod, node) for node in nodes]
 
     assert scores == [0, 1, 2]
     assert plugin.normalize_scores(state, pod, nodes, scores) == [100, 50, 0]
@@ -165,7 +165,7 @@ def test_preferred_nodes() -> None:
     nodes = [on_node(node("a", labels={"a": "", "b": ""})), on_node(node("b", labels={"b": ""})),
              on_node(node("c"))]  # fmt: skip
 
-    scores = [plugin.score(state, pod, each) for each in nodes]
+    scores = [plugin.score(state, pod, node) for node in nodes]
 
     assert scores == [40, 10, 0]
     assert plugin.normalize_scores(state, pod, nodes, scores) == [100, 25, 0]

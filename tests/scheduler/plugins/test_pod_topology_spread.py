@@ -125,7 +125,7 @@ def test_soft_constraints_prefer_the_emptier() -> None:
     pod, nodes = web(topologySpreadConstraints=[soft]), around.cache.snapshot().nodes
 
     assert plugin.pre_score(state, pod, nodes) is None
-    scores = [plugin.score(state, pod, each) for each in nodes]
+    scores = [plugin.score(state, pod, node) for node in nodes]
 
     assert scores == [3, 0, 2]  # counts times the logarithm of five, rounded
     assert plugin.normalize_scores(state, pod, nodes, scores) == [0, 100, 33]
@@ -181,4 +181,10 @@ def test_hints() -> None:
 
 def test_rounding() -> None:
     """Halves go up; what is just below a half does not."""
-    assert [nearest(each) for each in (0.0, 0.49999999999999994, 0.5, 1.5, 2.4)] == [0, 0, 1, 2, 2]
+    assert [nearest(number) for number in (0.0, 0.49999999999999994, 0.5, 1.5, 2.4)] == [
+        0,
+        0,
+        1,
+        2,
+        2,
+    ]

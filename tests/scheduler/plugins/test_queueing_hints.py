@@ -37,7 +37,9 @@ def hint(
         around.view.put(kind, obj)
     names = ("PrioritySort", plugin, "DefaultBinder")
     profile = Profile(multi_point=tuple(map(PluginChoice, names)), plugin_args={plugin: args or {}})
-    (found,) = [each for each in around.framework(profile).plugins if each.name == plugin]
+    (found,) = [
+        candidate for candidate in around.framework(profile).plugins if candidate.name == plugin
+    ]
     for registered in found.events_to_register():
         if registered.event.matches(ClusterEvent(*event)):
             return QUEUE if registered.hint is None else registered.hint(pod, old, new)
@@ -66,7 +68,7 @@ def a_node(
     spec: Object = {"unschedulable": cordoned}
     spec["taints"] = [
         {"key": key, "value": value, "effect": "NoSchedule"}
-        for key, _, value in (each.partition("=") for each in taints)
+        for key, _, value in (taint.partition("=") for taint in taints)
     ]
     metadata = {"name": "node-a", "labels": pairs(labels)}
     return NodeFacts.of({"metadata": metadata, "spec": spec, "status": status})
@@ -81,7 +83,7 @@ def room(**amounts: str) -> NodeFacts:
 
 def pairs(text: str) -> dict[str, str]:
     """Return ``key=value key=value`` as a dict."""
-    return {key: value for key, _, value in (each.partition("=") for each in text.split())}
+    return {key: value for key, _, value in (pair.partition("=") for pair in text.split())}
 
 
 def pod(
@@ -167,7 +169,7 @@ def test_resources_of_pods() -> None:
     one, two = {"requests": {"cpu": "1"}}, {"requests": {"cpu": "2"}}
     less, more = {"requests": {"memory": "1"}}, {"requests": {"memory": "2"}}
     kinds = {"one": one, "two": two, "less": less, "more": more}
-    whole = {name: {"resources": each} for name, each in kinds.items()}
+    whole = {name: {"resources": resources} for name, resources in kinds.items()}
     gone: list[Row] = [
         (other(**one), None, pod(**one), QUEUE),
         (pod("other"), None, pod(), SKIP),
@@ -422,10 +424,10 @@ def test_pods_that_are_counted_for_spreading() -> None:
 def uses(*claims: str, name: str = "p", **more: Any) -> PodInfo:
     """Return a pod with claims; one with a slash before its name is ephemeral."""
     volumes = [
-        {"name": each[1:], "ephemeral": {}}
-        if each.startswith("/")
-        else {"name": each, "persistentVolumeClaim": {"claimName": each}}
-        for each in claims
+        {"name": claim[1:], "ephemeral": {}}
+        if claim.startswith("/")
+        else {"name": claim, "persistentVolumeClaim": {"claimName": claim}}
+        for claim in claims
     ]
     return pod(name, volumes=volumes, **more)
 

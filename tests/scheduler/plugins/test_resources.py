@@ -234,11 +234,11 @@ def test_columns_compute_what_the_plugins_do(
 
     every = slice(None)
     assert fit_mask(fits, needs, columns, every).tolist() == [
-        fits.filter(state, pod, each) is None for each in made
+        fits.filter(state, pod, node) is None for node in made
     ]
     assert fit_scores(fits, needs, columns, every).tolist() == [
-        fits.score(state, pod, each) for each in made
+        fits.score(state, pod, node) for node in made
     ]
     assert balance_scores(balanced, needs, columns, every).tolist() == [
-        balanced.score(state, pod, each) for each in made
+        balanced.score(state, pod, node) for node in made
     ]

@@ -56,10 +56,10 @@ def test_the_same_victims_and_the_same_reasons(seed: int) -> None:
         around.add_nodes(node(f"n{number}", cpu=size, memory="2Gi", pods=5, more=more))
         around.place(
             f"n{number}",
-            *(some_pod(f"p{number}-{each}", chance) for each in range(chance.below(7))),
+            *(some_pod(f"p{number}-{index}", chance) for index in range(chance.below(7))),
         )
-        for each in range(chance.below(3)):
-            around.nominator.nominate(some_pod(f"w{number}-{each}", chance), f"n{number}")
+        for nominee in range(chance.below(3)):
+            around.nominator.nominate(some_pod(f"w{number}-{nominee}", chance), f"n{number}")
     budgets = [some_budget(number, chance) for number in range(chance.below(3))]
     pod = some_pod("pod", chance)
     framework, state = tried(around, pod)
@@ -112,8 +112,8 @@ def test_profiles_without_the_filter() -> None:
     """There are no sums where the filter for room is disabled, or not the last one."""
     around, pod, state = Surroundings(), info("pod"), CycleState()
     names = Profile().multi_point
-    without = tuple(each for each in names if each.name != "NodeResourcesFit")
-    first = tuple(sorted(names, key=lambda each: each.name != "NodeResourcesFit"))
+    without = tuple(name for name in names if name.name != "NodeResourcesFit")
+    first = tuple(sorted(names, key=lambda plugin: plugin.name != "NodeResourcesFit"))
 
     for chosen in (without, first):
         framework = around.framework(Profile(multi_point=chosen))

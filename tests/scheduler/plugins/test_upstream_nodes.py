@@ -27,7 +27,7 @@ from tests.scheduler.making import Surroundings
 CASES: Final = sorted((Path(__file__).parent / "cases").glob("*.jsonl"))
 CODES: Final = {Code.UNSCHEDULABLE: "no", Code.UNSCHEDULABLE_AND_UNRESOLVABLE: "never"}
 #: Namespaces that upstream's tests of pod affinity have.
-TEAMS: Final = {f"subteam{each}.team{team}": f"team{team}" for each in "12" for team in "12"}
+TEAMS: Final = {f"subteam{digit}.team{team}": f"team{team}" for digit in "12" for team in "12"}
 
 
 def pod(short: Object, uid: str) -> PodInfo:
@@ -52,10 +52,10 @@ def node(short: Object) -> NodeFacts:
 def answers(plugin: str, row: Object) -> list[Any]:
     """Return what the plugin says of the nodes, and what both forms make of it."""
     around, wanted = Surroundings(), row["want"]
-    for each in row["nodes"]:
-        around.cache.add_node(node(each))
-    for number, each in enumerate(row.get("pods", ())):
-        around.cache.add_pod(pod(each, f"pod-{number}"))
+    for node_row in row["nodes"]:
+        around.cache.add_node(node(node_row))
+    for number, pod_row in enumerate(row.get("pods", ())):
+        around.cache.add_pod(pod(pod_row, f"pod-{number}"))
     for name, team in TEAMS.items():
         around.view.put("Namespace", {"metadata": {"name": name, "labels": {"team": team}}})
     names, args = ("PrioritySort", plugin, "DefaultBinder"), {plugin: row.get("args", {})}
@@ -65,7 +65,7 @@ def answers(plugin: str, row: Object) -> list[Any]:
         pod(row["pod"], "new"),
         around.cache.snapshot(),
     )
-    is_score = all(isinstance(each, int) for each in wanted.values())
+    is_score = all(isinstance(expected, int) for expected in wanted.values())
     nodes = [found for name in wanted if (found := snapshot.get(name)) is not None]
     state = CycleState()
     framework.run_pre_filter(state, new, snapshot.nodes)
@@ -73,8 +73,8 @@ def answers(plugin: str, row: Object) -> list[Any]:
         scores = framework.run_scores(state, new, nodes)
         said: dict[str, Any] = dict(zip(wanted, scores, strict=True))
     else:
-        statuses = [framework.run_filters(state, new, each) for each in nodes]
-        found = ["yes" if each is None else CODES[each.code] for each in statuses]
+        statuses = [framework.run_filters(state, new, node) for node in nodes]
+        found = ["yes" if status is None else CODES[status.code] for status in statuses]
         said = dict(zip(wanted, found, strict=True))
     results: list[Any] = [said]
     for algorithm in (ScalarAlgorithm(100), VectorAlgorithm(around.cache, 100)):
@@ -97,8 +97,10 @@ def test_upstream_tables(path: Path) -> None:
     for line in path.read_text().splitlines():
         row = json.loads(line)
         wanted = row["want"]
-        feasible = {name: each if each == "yes" else "refused" for name, each in wanted.items()}
-        is_score = all(isinstance(each, int) for each in wanted.values())
+        feasible = {
+            name: expected if expected == "yes" else "refused" for name, expected in wanted.items()
+        }
+        is_score = all(isinstance(expected, int) for expected in wanted.values())
         expected = [wanted] * 3 if is_score else [wanted, feasible, feasible]
         found = answers(path.stem, row)
         if found != expected:

@@ -117,11 +117,11 @@ def candidates(around: Surroundings, pod: PodInfo) -> dict[str, tuple[str, int]]
     except FitError as error:
         found = plugin.find(state, pod, error.statuses)
         return {
-            each.node: (
-                " ".join(sorted(victim.name for victim in each.victims.pods)),
-                each.victims.violations,
+            candidate.node: (
+                " ".join(sorted(victim.name for victim in candidate.victims.pods)),
+                candidate.victims.violations,
             )
-            for each in (found if isinstance(found, list) else ())
+            for candidate in (found if isinstance(found, list) else ())
         }
     raise AssertionError("the pod fits")
 

@@ -31,7 +31,7 @@ def test_it_is_a_sorted_dictionary(steps: list[tuple[str, str, int]]) -> None:
             assert heap.pop() == first
             model.pop(first or "", None)
         assert len(heap) == len(model)
-        assert all(heap.get(each) == each for each in model)
+        assert all(heap.get(key) == key for key in model)
 
 
 def test_hollow_entries_do_not_pile_up() -> None:

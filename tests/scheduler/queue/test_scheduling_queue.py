@@ -258,7 +258,7 @@ def test_nominations_follow_the_pod() -> None:
     nominator = Nominator()
     pod = info("p", status={"nominatedNodeName": "n1"})
     nominator.nominate(pod)
-    assert [each.name for each in nominator.pods_of("n1")] == ["p"]
+    assert [pod.name for pod in nominator.pods_of("n1")] == ["p"]
 
     nominator.update(info("p"))
     assert nominator.node_of(pod.uid) == "n1"
@@ -298,7 +298,7 @@ def test_no_pod_is_lost(steps: list[tuple[str, int]]) -> None:
     for what, number in steps:
         gates = [{"name": "g"}] if what == "gate" else []
         pod = info(f"p{number}", priority=number % 2, schedulingGates=gates)
-        flying = [each for each in tried if each.pod.uid == pod.uid]
+        flying = [queued for queued in tried if queued.pod.uid == pod.uid]
         match what:
             case "gate" if pod.uid in alive:
                 pass  # Gates can be taken away, and not be added.
@@ -308,7 +308,7 @@ def test_no_pod_is_lost(steps: list[tuple[str, int]]) -> None:
             case "delete":
                 pods.delete(pod.uid)
                 alive.pop(pod.uid, None)
-                tried = [each for each in tried if each not in flying]
+                tried = [queued for queued in tried if queued not in flying]
             case "pop":
                 found = pods.pop(now_ns)
                 tried += [found] if found else []

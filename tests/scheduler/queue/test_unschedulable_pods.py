@@ -12,14 +12,14 @@ def waiting(name: str, *plugins: str) -> QueuedPod:
 
 def names(pods: list[QueuedPod]) -> list[str]:
     """Return their names."""
-    return [each.pod.name for each in pods]
+    return [pod.pod.name for pod in pods]
 
 
 def test_pods_are_found_by_plugin() -> None:
     """A pod is found once, however many of the plugins refused it, in the order of arrival."""
     pods = UnschedulablePods()
-    for each in (waiting("c", "Fit"), waiting("a", "Spread", "Fit"), waiting("b", "Taint")):
-        pods.add(each)
+    for queued in (waiting("c", "Fit"), waiting("a", "Spread", "Fit"), waiting("b", "Taint")):
+        pods.add(queued)
 
     assert names(pods.refused_by(["Spread", "Fit"])) == ["c", "a"]
     assert names(pods.refused_by(["Taint", "Nobody"])) == ["b"]

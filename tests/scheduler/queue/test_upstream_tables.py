@@ -51,7 +51,7 @@ def hints(registered: Registered, asked: list[int]) -> Hints:
     def event(plugin: int, name: str, says: Hint) -> tuple[str, PluginEvent]:
         return str(plugin), PluginEvent(EVENTS[name], lambda *_: asked.append(plugin) or says)
 
-    return Hints({PROFILE: [event(*each) for each in registered]})
+    return Hints({PROFILE: [event(*pair) for pair in registered]})
 
 
 def names(*plugins: int) -> frozenset[str]:
@@ -154,7 +154,7 @@ def places(count: int, actions: str, registered: Registered) -> tuple[str, str, 
     waiting = queue.pending().unschedulable
     first = [found.pod.name for found in (queue.pop(0) for _ in range(active)) if found]
     then = [found.pod.name for found in iter(lambda: queue.pop(60 * SECOND), None)]
-    left = sorted({str(each) for each in range(1, count + 1)} - {*first, *then, *popped})
+    left = sorted({str(number) for number in range(1, count + 1)} - {*first, *then, *popped})
     assert len(left) == waiting
     return "".join(first), "".join(sorted(then)), "".join(left)
 
@@ -211,7 +211,7 @@ def test_backoff_queue_ordering() -> None:
     """``TestBackoffQueueOrdering``: of those that end together, the more important first."""
     now, queue = 100 * SECOND, backoff()
     table = "0 1 0, 1 1 1000, 2 2 1999, 3 1 2000, 4 2 2000, 5 1 3000"
-    for name, priority, milliseconds in (each.split() for each in table.split(", ")):
+    for name, priority, milliseconds in (row.split() for row in table.split(", ")):
         since = now - int(milliseconds) * 10**6
         pod = info(name, priority=int(priority))
         queue.add(QueuedPod(pod, 0, since, unschedulable_count=1))

@@ -65,8 +65,8 @@ def some_claim(number: int, chance: Random) -> Object:
 def some_slice(name: str, names: list[str], chance: Random) -> Object:
     """Draw the devices of a node, or of many."""
     devices = [
-        {"name": f"d{each}", "attributes": {"size": {"int": chance.below(2)}}}
-        for each in range(1 + chance.below(3))
+        {"name": f"d{number}", "attributes": {"size": {"int": chance.below(2)}}}
+        for number in range(1 + chance.below(3))
     ]
     if chance.chance(0.2):
         devices[0]["taints"] = [{"key": "broken", "effect": "NoSchedule"}]
@@ -119,7 +119,7 @@ def change_something(view: ClusterView, names: list[str], chance: Random) -> Non
     else:
         view.put(kind, made)
     if names and chance.chance(0.4):
-        limits = [{"name": each, "allocatable": {"count": chance.below(4)}} for each in DRIVERS]
+        limits = [{"name": driver, "allocatable": {"count": chance.below(4)}} for driver in DRIVERS]
         notes = {MIGRATED: "kubernetes.io/aws-ebs"} if chance.chance(0.7) else {}
         metadata = {"name": chance.choice(names), "annotations": notes}
         view.put("CSINode", {"metadata": metadata, "spec": {"drivers": limits}})

@@ -43,7 +43,7 @@ PROFILES = {
         plugin_args={
             "NodeResourcesFit": {"scoringStrategy": {"type": "MostAllocated", "resources": GPU}},
             "NodeResourcesBalancedAllocation": {
-                "resources": [{"name": each["name"]} for each in GPU]
+                "resources": [{"name": request["name"]} for request in GPU]
             },
         }
     ),

@@ -14,6 +14,6 @@ def test_a_decision_takes_few_calls() -> None:
     }
 
     # A search that has to go on looks at twice as many nodes each time.
-    grown = {what: each for what, each in found.items() if each[1] > 1.2 * each[0] + 100}
+    grown = {what: counts for what, counts in found.items() if counts[1] > 1.2 * counts[0] + 100}
     assert not grown
     assert not {what: many for what, (_, many) in found.items() if many >= LIMIT}

@@ -126,7 +126,7 @@ class Twins:
     def some_budget(self) -> Object:
         """Draw a disruption budget, perhaps with pods whose eviction has begun."""
         chance = self.chance
-        gone = {each.name: "" for each in self.placed if chance.chance(0.1)}
+        gone = {pod.name: "" for pod in self.placed if chance.chance(0.1)}
         labels = {"app": chance.choice(APPS)} if chance.chance(0.8) else {"v": "1"}
         namespace = chance.choice(["default", "other"])
         return {
@@ -191,8 +191,8 @@ class Twins:
         if plain.nominated_node:
             self.preempted += 1
             self.around.nominator.nominate(pod, plain.nominated_node)
-            victims = {each.pod.uid for each in plain.effects if isinstance(each, EvictPod)}
-            for victim in [each for each in self.placed if each.uid in victims]:
+            victims = {effect.pod.uid for effect in plain.effects if isinstance(effect, EvictPod)}
+            for victim in [pod for pod in self.placed if pod.uid in victims]:
                 self.placed.remove(victim)
                 self.around.cache.remove_pod(victim.uid)
 

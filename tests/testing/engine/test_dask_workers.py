@@ -54,7 +54,7 @@ def test_jobs_are_done_there_as_here(workers: DaskWorkers) -> None:
     """A job that crashes takes no worker with it, and an exception comes back."""
     assert workers.cores() == 1
     found = list(run_jobs(double, [(number,) for number in range(3)], workers))
-    assert sorted(found, key=lambda each: each.number) == [
+    assert sorted(found, key=lambda done: done.number) == [
         JobResult(number, 2 * number) for number in range(3)
     ]
 

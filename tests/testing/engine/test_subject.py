@@ -160,4 +160,4 @@ def test_usual_fields_of_schedules_need_no_code_to_become_smaller() -> None:
         Settings(5, 9), FaultPlan((Crash("a", start=At(1)),))
     )
     assert list(plainer("settings")(schedule)) == [Plan(Settings(0, 9), crashes)]
-    assert [each.plan.faults[0].end for each in milder("plan")(pause)] == [For(2)]
+    assert [schedule.plan.faults[0].end for schedule in milder("plan")(pause)] == [For(2)]

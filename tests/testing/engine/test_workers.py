@@ -71,7 +71,7 @@ def test_every_job_is_done() -> None:
     """More jobs than processes; each result says whose it is."""
     outcomes = list(run_jobs(double, [(number,) for number in range(5)], 2))
 
-    assert sorted(outcomes, key=lambda each: each.number) == [
+    assert sorted(outcomes, key=lambda done: done.number) == [
         JobResult(number, 2 * number) for number in range(5)
     ]
 
@@ -132,7 +132,7 @@ def linger_in_a_copy(directory: str) -> Iterator[int | Death]:
 def test_a_series_has_one_process_and_an_answer_for_each_job() -> None:
     outcomes = list(run_series(several, [((1, 0, 3), 3), ((4,), 1)], 2))
 
-    assert sorted(outcomes, key=lambda each: each.number) == [
+    assert sorted(outcomes, key=lambda done: done.number) == [
         JobResult(0, 2), JobResult(1, None, "ended with status 3"), JobResult(2, 6), JobResult(3, 8)
     ]  # fmt: skip
 

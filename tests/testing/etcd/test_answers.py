@@ -44,7 +44,9 @@ def judge(*asked: RecordedRequest, log: Model | None = None) -> set[tuple[Promis
     """Return the promises that requests and their answers break."""
     answers = Answers(lambda: 0)
     answers.all.extend(asked)
-    return {(each.promise, each.detail) for each in answers.violations(log or model())}
+    return {
+        (violation.promise, violation.detail) for violation in answers.violations(log or model())
+    }
 
 
 FIRST = RecordedRequest("c1", PUT1, 0, 20, PutResponse(header(2)))
@@ -183,7 +185,7 @@ def test_notes_are_kept_with_their_times() -> None:
 
     sim.run(story)
 
-    assert [(each.call_ns, each.return_ns, each.refused) for each in answers.all] == [
+    assert [(request.call_ns, request.return_ns, request.refused) for request in answers.all] == [
         (0, 1, False),
         (2, None, True),
         (3, None, False),

@@ -24,7 +24,7 @@ def test_a_lease_ends_when_it_may(at_ns: int, early: bool) -> None:
 
     found = list(lease_violations(ended(at_ns), [lease]))
 
-    assert [each.promise for each in found] == ([Promise.LEASE_EARLY] if early else [])
+    assert [violation.promise for violation in found] == ([Promise.LEASE_EARLY] if early else [])
 
 
 def test_the_text_says_how_early() -> None:

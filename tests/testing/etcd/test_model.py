@@ -67,7 +67,7 @@ def branches() -> st.SearchStrategy[tuple[Operation, ...]]:
         return tuple(kept)
 
     writes = st.lists(st.one_of(PUTS, RANGES), max_size=4).map(distinct)
-    return st.one_of(writes, st.builds(lambda each: (each,), DELETES))
+    return st.one_of(writes, st.builds(lambda value: (value,), DELETES))
 
 
 TXNS = st.builds(Txn, st.lists(compares(), max_size=2).map(tuple), branches(), branches())

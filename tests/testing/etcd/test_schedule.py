@@ -76,8 +76,8 @@ def test_storms_are_of_every_sort() -> None:
     """Two hundred of them have every work, all sizes, short and long plans, and many faults."""
     drawn = [nth_schedule(0, number) for number in range(200)]
 
-    assert {worker.work for each in drawn for worker in each.workers} == set(Work)
-    assert {each.knobs.members for each in drawn} == {1, 2, 3, 4, 5}
-    assert {not each.plan.faults for each in drawn} == {True, False}
-    assert max(len(each.plan.faults) for each in drawn) > 15
-    assert len({type(fault) for each in drawn for fault in each.plan}) >= 20
+    assert {worker.work for schedule in drawn for worker in schedule.workers} == set(Work)
+    assert {schedule.knobs.members for schedule in drawn} == {1, 2, 3, 4, 5}
+    assert {not schedule.plan.faults for schedule in drawn} == {True, False}
+    assert max(len(schedule.plan.faults) for schedule in drawn) > 15
+    assert len({type(fault) for schedule in drawn for fault in schedule.plan}) >= 20

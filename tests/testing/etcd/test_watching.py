@@ -44,18 +44,18 @@ def watching(*responses: tuple[int, tuple[Event, ...]], **options: Any) -> Watch
 def wrong(*watches: Watching) -> set[str]:
     """The guarantees that were broken."""
     found = list(watch_violations(model(), watches))
-    assert all(each.promise is Promise.WATCH for each in found)
-    return {each.detail for each in found}
+    assert all(violation.promise is Promise.WATCH for violation in found)
+    return {violation.detail for violation in found}
 
 
 def test_a_watch_that_tells_everything_is_right() -> None:
     """One by one, all at once, or only what it was asked for."""
-    each = watching(*((event.kv.mod_revision, (event,)) for event in EVENTS))
+    watch = watching(*((event.kv.mod_revision, (event,)) for event in EVENTS))
     at_once = watching((4, EVENTS), (4, ()))
     puts = watching((4, EVENTS[:2]), no_delete=True)
     deletions = watching((4, EVENTS[2:]), no_put=True)
 
-    assert not wrong(each, at_once, puts, deletions)
+    assert not wrong(watch, at_once, puts, deletions)
 
 
 #: Watches that break a guarantee of etcd, and which guarantee that is.

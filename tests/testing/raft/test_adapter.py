@@ -52,7 +52,7 @@ class WithoutBase:
         return repr(message)
 
 
-@pytest.mark.parametrize("adapter", [Smallest(), WithoutBase()], ids=lambda each: each.name)
+@pytest.mark.parametrize("adapter", [Smallest(), WithoutBase()], ids=lambda mutant: mutant.name)
 def test_an_adapter_is_tested_with_and_without_the_base_class(adapter: Any) -> None:
     survives(Schedule(seed=1), adapter)
 

@@ -45,7 +45,7 @@ class Named(Plain):  # type: ignore[misc]
     """Uses other names, numbers for roles, dictionaries for messages, and a callback to send."""
 
     def __init__(self, node_id: int, cluster: list[int], store: Any, rng: Any, send: Any) -> None:
-        peers = [each for each in cluster if each != node_id]
+        peers = [name for name in cluster if name != node_id]
         super().__init__(node_id, peers, store, rng)
         self._send = send
 
@@ -275,7 +275,7 @@ def test_logs_are_read_in_many_forms() -> None:
 def test_roles_have_many_forms() -> None:
     """Texts, numbers, and classes of states."""
     leading = type("LeaderState", (), {})()
-    assert {str(role_of(each)) for each in ("LEADER", "Leader", 2, leading)} == {"leader"}
+    assert {str(role_of(role)) for role in ("LEADER", "Leader", 2, leading)} == {"leader"}
     with pytest.raises(UnknownShape, match="use 'follower', 'candidate' and 'leader'"):
         role_of("boss")
 

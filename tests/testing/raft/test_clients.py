@@ -24,10 +24,12 @@ def test_a_history_tells_what_clients_saw() -> None:
 
     history = world.clients.history()
 
-    assert [each.call_ns for each in history] == sorted(each.call_ns for each in history)
-    writes = [each for each in history if isinstance(each.action, Put)]
-    reads = [each for each in history if isinstance(each.action, Get)]
-    assert sum(each.return_ns is not None for each in writes) == world.clients.acknowledged > 10
+    assert [operation.call_ns for operation in history] == sorted(
+        operation.call_ns for operation in history
+    )
+    writes = [operation for operation in history if isinstance(operation.action, Put)]
+    reads = [operation for operation in history if isinstance(operation.action, Get)]
+    assert sum(write.return_ns is not None for write in writes) == world.clients.acknowledged > 10
     assert len(reads) == world.clients.served > 5
     assert check(history).verdict is Verdict.LINEARIZABLE
 

@@ -17,7 +17,7 @@ class Post:
 
     def __init__(self, *, seed: int = 1, **knobs: Any) -> None:
         self.out: list[tuple[int, int, int, Any]] = []
-        self.network = Network(seed, Knobs(**knobs), lambda *each: self.out.append(each))
+        self.network = Network(seed, Knobs(**knobs), lambda *arguments: self.out.append(arguments))
 
     def send(self, count: int, at_ns: int = 0) -> None:
         """Send numbers from 1 to 2."""
@@ -27,7 +27,7 @@ class Post:
     @property
     def numbers(self) -> list[Any]:
         """Return the arrived messages, in the order of arrival."""
-        return [message for *_, message in sorted(self.out, key=lambda each: each[0])]
+        return [message for *_, message in sorted(self.out, key=lambda pair: pair[0])]
 
 
 def test_a_good_network_delivers_once_and_soon() -> None:

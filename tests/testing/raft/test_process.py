@@ -164,7 +164,7 @@ def test_a_slow_disk_delays_all_that_follows_the_sync() -> None:
     assert it.done == STEPS[:1]
     it.world.run_for(200 * MS)
 
-    assert [each for each in it.done if each[0] != "receive"] == [
+    assert [step for step in it.done if step[0] != "receive"] == [
         *STEPS,
         ("persisted", 2),
         ("send", "later"),
@@ -192,11 +192,11 @@ def test_a_fuse_burns_down_between_any_two_steps(fuse: int) -> None:
 
     it.process.act(it.process._nothing)
 
-    steps = [each for each in it.done if each[0] != "write"]
+    steps = [step for step in it.done if step[0] != "write"]
     if fuse <= 6:
         assert it.process.core is None
         assert it.process.fuse_effect.felt
-        assert steps == [each for each in STEPS if each[0] != "write"][: len(steps)]
+        assert steps == [step for step in STEPS if step[0] != "write"][: len(steps)]
         assert ("applied", 2) not in it.done
     else:
         assert it.process.core is it.core

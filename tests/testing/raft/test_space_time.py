@@ -41,9 +41,9 @@ def test_a_stretch_ends_with_the_role_or_the_process() -> None:
     """After a crash there is a gap; who never crashes is drawn to the end."""
     layout = lay_out(story(), 100)
 
-    mine = [each for each in layout.stretches if each.member == 1]
-    (other,) = [each for each in layout.stretches if each.member == 2]
-    assert [each.view.role for each in mine] == [Role.FOLLOWER, Role.LEADER]
+    mine = [stretch for stretch in layout.stretches if stretch.member == 1]
+    (other,) = [stretch for stretch in layout.stretches if stretch.member == 2]
+    assert [happening.view.role for happening in mine] == [Role.FOLLOWER, Role.LEADER]
     assert mine[0].end == mine[1].begin
     stop = next(mark for mark in layout.marks if mark.what == "stop")
     assert mine[1].end == stop.at < other.end
@@ -64,7 +64,7 @@ def test_order_is_kept_and_silence_is_short() -> None:
     layout = lay_out(story(), 100)
     heard, lost = layout.arrows
     assert heard.end is not None
-    begin = min(each.begin for each in layout.stretches)
+    begin = min(stretch.begin for stretch in layout.stretches)
 
     second, millisecond = heard.begin - begin, heard.end - heard.begin
 
@@ -92,11 +92,11 @@ def test_what_is_not_drawn_still_counts() -> None:
     layout = lay_out(story(), 5)
 
     assert layout.left_out == 5
-    assert [(each.member, each.view.role) for each in layout.stretches] == [
+    assert [(stretch.member, stretch.view.role) for stretch in layout.stretches] == [
         (1, Role.LEADER),
         (2, Role.FOLLOWER),
     ]
-    assert layout.arrows[0].begin == min(each.begin for each in layout.stretches)
+    assert layout.arrows[0].begin == min(stretch.begin for stretch in layout.stretches)
 
 
 def test_who_was_down_before_is_not_drawn() -> None:
@@ -106,7 +106,7 @@ def test_who_was_down_before_is_not_drawn() -> None:
     layout = lay_out(recorder, 2)
 
     assert list(layout.lanes) == [1, 2]
-    assert [each.member for each in layout.stretches] == [2]
+    assert [stretch.member for stretch in layout.stretches] == [2]
 
 
 def test_nothing_is_laid_out_empty() -> None:

@@ -35,9 +35,10 @@ def test_requests_are_the_same_wherever_their_bytes_are_cut(
         if start < end:
             parser.feed(sent[start:end])
     found = [
-        (each.method, each.target, [(n.decode(), v.decode()) for n, v in each.headers[:-1]],
-         each.body)
-        for each in parser.requests
+        (request.method, request.target, [(n.decode(), v.decode()) for n,
+            v in request.headers[:-1]],
+         request.body)
+        for request in parser.requests
     ]  # fmt: skip
     assert found == requests
     assert not parser.in_head
@@ -50,4 +51,4 @@ def test_any_bytes_end_in_requests_or_in_a_refusal(pieces: list[bytes]) -> None:
     with suppress(MalformedMessage):
         for piece in pieces:
             parser.feed(piece)
-    assert all(len(each.body) <= 50 for each in parser.requests)
+    assert all(len(request.body) <= 50 for request in parser.requests)

@@ -48,7 +48,7 @@ class Suffixed(Kind):
     def converted(self, obj: Any, old: str, new: str) -> Any:
         """Return a value in another version."""
         if isinstance(obj, list):
-            return [self.converted(each, old, new) for each in obj]
+            return [self.converted(child, old, new) for child in obj]
         if not isinstance(obj, dict):
             return obj
         return {

@@ -19,9 +19,9 @@ class SchemaShape(Shape):
 
     def child(self, name: str) -> Shape | None:
         """Return the shape of a field."""
-        for each in self.found["map"].get("fields") or ():
-            if each["name"] == name:
-                return shape(self.types, each["type"])
+        for field in self.found["map"].get("fields") or ():
+            if field["name"] == name:
+                return shape(self.types, field["type"])
         others = self.found["map"].get("elementType")
         return shape(self.types, others) if others else None
 
@@ -63,8 +63,8 @@ def _list_shape(types: Types, found: Types) -> Shape:
     element = types.get(element.get("namedType") or "", element)
     fields = (element.get("map") or {}).get("fields") or ()
     defaults = {
-        each["name"]: each["default"]
-        for each in fields
-        if each["name"] in keys and each.get("default") is not None
+        field["name"]: field["default"]
+        for field in fields
+        if field["name"] in keys and field.get("default") is not None
     }
     return SchemaShape(keys=keys, defaults=defaults, holds="list", types=types, found=found)

@@ -31,13 +31,13 @@ ENV = st.lists(
     st.fixed_dictionaries({"name": NAMES}, optional={"value": st.sampled_from("12")}),
     min_size=1,
     max_size=3,
-    unique_by=lambda each: each["name"],
+    unique_by=lambda member: member["name"],
 )
 CONTAINERS = st.lists(
     st.fixed_dictionaries({"name": NAMES}, optional={"image": st.sampled_from("xy"), "env": ENV}),
     min_size=1,
     max_size=3,
-    unique_by=lambda each: each["name"],
+    unique_by=lambda member: member["name"],
 )
 PODS = st.fixed_dictionaries(
     {
@@ -95,7 +95,9 @@ def test_managers_leave_each_other_what_they_own(
     """Fields of one manager survive later applies of another that do not name them."""
     made, managers = apply({"metadata": {}}, first, Managers(), "one")
     made, managers = apply(made, second, managers, "two")
-    theirs = next((each.fields for who, each in managers.items() if who.name == "two"), frozenset())
+    theirs = next(
+        (owned.fields for who, owned in managers.items() if who.name == "two"), frozenset()
+    )
 
     after, _ = apply(made, last, managers, "one")
 
@@ -124,7 +126,7 @@ def test_an_updated_field_has_one_owner(first: Object, second: Object, third: Ob
         managers = updated(POD, before, pod, managers, writer(name))
         before = pod
 
-    sets = [each.fields for each in managers.values()]
+    sets = [manager.fields for manager in managers.values()]
     leaves = [path for fields in sets for path in fields]
     assert len(leaves) == len(set(leaves))
     assert all(sets)
@@ -133,8 +135,8 @@ def test_an_updated_field_has_one_owner(first: Object, second: Object, third: Ob
 def test_lists_are_merged_in_the_order_of_the_configuration() -> None:
     """Items of other managers keep their places among their neighbours."""
 
-    def names(*each: str) -> Object:
-        return {"spec": {"containers": [{"name": name} for name in each]}}
+    def names(*container_names: str) -> Object:
+        return {"spec": {"containers": [{"name": name} for name in container_names]}}
 
     assert merge(POD, names("a", "x", "b"), names("b", "a")) == names("x", "b", "a")
     assert merge(POD, names("a", "b"), names("c", "b")) == names("a", "c", "b")
@@ -201,7 +203,7 @@ def test_items_that_cannot_be_told_apart_have_one_owner() -> None:
     managers = updated(POD, {"metadata": {}}, first, Managers(), writer("one"))
     path = ("f:spec", "f:containers", 'k:{"name":"a"}', "f:env", 'k:{"name":"PATH"}')
     (one,) = managers.values()
-    assert [each for each in one.fields if each[:5] == path] == [path]
+    assert [field for field in one.fields if field[:5] == path] == [path]
 
     second = pod(("HOME", "/"), ("PATH", "/sbin"), ("PATH", "/usr/bin"))
     managers = updated(POD, first, second, managers, writer("two"))
@@ -238,10 +240,10 @@ def test_the_oldest_managers_become_one(
     for time, text in enumerate(before.split()):
         name, version, letters = text.split(":")
         who = Manager("Update", "ancient-changes" if name == "old" else name, version, "")
-        managers[who] = Owned(frozenset((f"f:{each}",) for each in letters), version, str(time))
+        managers[who] = Owned(frozenset((f"f:{letter}",) for letter in letters), version, str(time))
     ownership._cap(managers)
     found = []
-    for who, owned in sorted(managers.items(), key=lambda each: each[1].time):
+    for who, owned in sorted(managers.items(), key=lambda pair: pair[1].time):
         letters = "".join(sorted(path[0][2:] for path in owned.fields))
         name = "old" if who.name == "ancient-changes" else who.name
         found.append(f"{name}:{who.api_version}:{letters}")

@@ -40,7 +40,7 @@ class Author(Writer):
     def reaches(self, path: Place) -> bool:
         """Return whether a field gets an owner."""
         ignored = fields_of(self.ignored.get(self.api_version, {}))
-        return bool(path) and not any(path[: len(each)] == each for each in ignored)
+        return bool(path) and not any(path[: len(prefix)] == prefix for prefix in ignored)
 
     def manager(self, operation: str) -> Manager:
         """Return the same manager for updates and for applies."""
@@ -54,7 +54,7 @@ def _of(table: str) -> tuple[dict[int, Types], list[list[Any]]]:
     for name, *row in rows(CASES / table):
         if name == "schema":
             number, types = row
-            schemas[number] = {each["name"]: each for each in types}
+            schemas[number] = {kind["name"]: kind for kind in types}
         else:
             found.append([name, *row])
     return schemas, found
@@ -93,7 +93,7 @@ def _after(
                     form(version), live, obj, owners, author, force=force, versions=versions
                 )
             except ApplyConflict as conflict:
-                found = " ".join(sorted(each.field for each in conflict.details.causes))
+                found = " ".join(sorted(cause.field for cause in conflict.details.causes))
         conflicts.append(found)
     return live, managers, conflicts
 
@@ -105,8 +105,8 @@ def test_managers_share_an_object_as_upstreams_do() -> None:
     for row, kind, ignored, steps, expected, owners, conflicts in cases:
         live, managers, found = _after(schemas, kind, ignored, steps)
         fields = {
-            each.name: [owned.api_version, to_fields_v1(owned.fields)]
-            for each, owned in managers.items()
+            manager.name: [owned.api_version, to_fields_v1(owned.fields)]
+            for manager, owned in managers.items()
         }
         if not same(live, expected) or fields != owners or found != conflicts:
             wrong.append((row, steps, live, fields, found))
@@ -121,7 +121,7 @@ def _result(form: Shape, operation: str, value: Any, *more: Any) -> Any:
             return sorted(find_fault(form, value).split("\n"))
         case "compare":
             found = compare(form, value, *more)
-            return [to_fields_v1(each) for each in (found.added, found.modified, found.removed)]
+            return [to_fields_v1(fields) for fields in (found.added, found.modified, found.removed)]
         case "merge":
             return merge(form, value, *more)
         case "fields":

@@ -17,7 +17,7 @@ def _of(kind: str) -> list[list[object]]:
 def test_elements_are_written_as_they_are_read() -> None:
     """With letters of all languages, and values of all types."""
     sets = [{text: {}} for (text,) in _of("element")]
-    assert [to_fields_v1(fields_of(each)) for each in sets] == sets
+    assert [to_fields_v1(fields_of(replica_set)) for replica_set in sets] == sets
 
 
 @pytest.mark.parametrize("text", [text for (text,) in _of("senseless")])

@@ -54,7 +54,7 @@ def test_a_pod_has_one_loopback_address_for_both_families(node: int, steps: list
         else:
             there.append([pool.allocate("pod") for pool in pools])
     places = [{loopback_of(ip) for ip in ips} for ips in there]
-    assert all(len(each) == 1 for each in places)
+    assert all(len(hosts) == 1 for hosts in places)
     assert len(set().union(*places)) == len(there)
 
 

@@ -69,7 +69,9 @@ class Node:
 
     def now(self, status: ContainerStatus) -> ContainerStatus:
         """Return the present status of a container."""
-        return next(each for each in self.runtime.containers() if each.id == status.id)
+        return next(
+            container for container in self.runtime.containers() if container.id == status.id
+        )
 
     async def until_ended(self, status: ContainerStatus) -> ContainerStatus:
         """Wait until a container has ended."""
@@ -143,7 +145,7 @@ def test_a_server_answers_probes_and_connections_until_it_is_stopped(tmp_path: P
         assert b" 404 " in screen.shown.splitlines()[0]
         with pytest.raises(ConnectionRefused):
             await access.forward(node.pod, 8081, Screen())
-        lines = [each.text for each in access.log_of(node.pod, status).between(0, 2**63)]
+        lines = [line.text for line in access.log_of(node.pod, status).between(0, 2**63)]
         assert lines[0] == "begun with hello"
         runtime.stop_container(status.id)
         ended = await node.until_ended(status)

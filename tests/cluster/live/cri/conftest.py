@@ -34,13 +34,13 @@ def state_of_machine() -> dict[str, Any]:
         "links": [line.partition(" mtu")[0] for line in links.stdout.splitlines()],
         "mounts": Path("/proc/self/mountinfo").read_text().count("\n"),
         "groups": sorted(
-            str(each)
+            str(group)
             for name in ("kactors-*", "k8s.io")
-            for each in Path("/sys/fs/cgroup").glob(f"*/{name}")
-            if not _in_use(each)
+            for group in Path("/sys/fs/cgroup").glob(f"*/{name}")
+            if not _in_use(group)
         ),
-        "runtimes": sum(_is_left(each) for each in Path("/proc").glob("[0-9]*")),
-        "places": [each for each in _PLACES if Path(each).exists()],
+        "runtimes": sum(_is_left(process) for process in Path("/proc").glob("[0-9]*")),
+        "places": [path for path in _PLACES if Path(path).exists()],
     }
 
 
@@ -63,7 +63,7 @@ def state_after(before: dict[str, Any]) -> dict[str, Any]:
 def _in_use(group: Path) -> bool:
     """Return whether a control group has processes: then it is of a cluster that runs."""
     with suppress(OSError):  # it is going away
-        return any(each.read_text() for each in group.rglob("cgroup.procs"))
+        return any(file.read_text() for file in group.rglob("cgroup.procs"))
     return True
 
 

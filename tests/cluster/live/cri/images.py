@@ -60,13 +60,13 @@ def write_python(directory: Path, name: str = "docker.io/library/python:3") -> N
     said = subprocess.run(
         [str(python), "-I", "-c", _MODULES], capture_output=True, text=True, check=True
     )
-    modules = [Path(each) for each in json.loads(said.stdout)]
-    built = [each for each in modules if each.suffix != ".py"]
+    modules = [Path(load) for load in json.loads(said.stdout)]
+    built = [module for module in modules if module.suffix != ".py"]
     whole = {python, *modules}
-    whole |= {library for each in (python, *built) for library in _libraries(each)}
-    files: dict[str, Path | bytes] = {str(each)[1:]: each for each in sorted(whole)}
+    whole |= {library for binary in (python, *built) for library in _libraries(binary)}
+    files: dict[str, Path | bytes] = {str(path)[1:]: path for path in sorted(whole)}
     with TemporaryDirectory() as made:
-        for module in (each for each in modules if each.suffix == ".py"):
+        for module in (module for module in modules if module.suffix == ".py"):
             compiled = py_compile.compile(
                 str(module),
                 f"{made}/compiled",

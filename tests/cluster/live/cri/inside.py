@@ -87,7 +87,7 @@ async def web(node: Node, facts: Facts) -> None:
     facts["changed"] = True
     facts["attached"] = await access.attach(wanted, typed, Typed(b"x\ny\n"))
     facts["typed"] = [(last := await node.ended(typed)).exit_code, node.log(wanted, last)]
-    facts["host ports"] = [[each.port, each.ip, each.target] for each in node.runtime.host_ports()]
+    facts["host ports"] = [[port.port, port.ip, port.target] for port in node.runtime.host_ports()]
     node.runtime.stop_container(main.id)
     facts["stopped"] = (await node.ended(main)).exit_code
 
@@ -171,13 +171,13 @@ async def ends(node: Node, facts: Facts) -> None:
     sandbox, started = await node.run(wanted)
     await node.until(partial(has_printed, node, wanted, started[-1]))
     node.runtime.stop_container(started[-1].id)
-    last = [await node.ended(each) for each in started]
-    facts["ends"] = [[each.exit_code, each.reason, each.message] for each in last]
+    last = [await node.ended(container) for container in started]
+    facts["ends"] = [[status.exit_code, status.reason, status.message] for status in last]
     node.runtime.remove_sandbox(sandbox.id)
 
     async def removed() -> bool:
         listed = await node.runtime._client.call("ListPodSandbox")
-        return sandbox.id not in {each.id for each in listed.items}
+        return sandbox.id not in {obj.id for obj in listed.items}
 
     await node.until(removed)
 
@@ -226,8 +226,8 @@ async def limits_of_pods(node: Node, facts: Facts) -> None:
     _, started = await node.run(wanted)
     group = Path(f"/sys/fs/cgroup/memory{node.runtime._node_place.groups.of('uid-greedy')}")
     if group.exists():  # version 1 of control groups
-        for each in started:
-            await node.ended(each)
+        for container in started:
+            await node.ended(container)
         facts["greedy"] = int((group / "memory.max_usage_in_bytes").read_text())
         facts["failures"] = int((group / "memory.failcnt").read_text())
 
@@ -319,10 +319,10 @@ def service(name: str, ip: str, **spec: Any) -> Object:
 async def services(node: Node, facts: Facts) -> None:
     """Reach pods by Services, from a pod and from the node."""
     script = "echo {0} > /tmp/index.html; exec httpd -f -p 8080 -h /tmp"
-    servers = [await node.run(pod(f"s{each}", shell(script.format(each)))) for each in (1, 2)]
+    servers = [await node.run(pod(f"s{number}", shell(script.format(number)))) for number in (1, 2)]
     for _, (server,) in servers:
         await node.until_served(server, 8080)
-    endpoints = [{"addresses": [each.ip], "nodeName": "n1"} for each, _ in servers]
+    endpoints = [{"addresses": [server.ip], "nodeName": "n1"} for server, _ in servers]
     tracker, table = ServiceTracker("n1"), ServiceTable()
     sticky = {"sessionAffinity": "ClientIP"}
     made = [
@@ -331,10 +331,14 @@ async def services(node: Node, facts: Facts) -> None:
         service("empty", "10.96.0.22"),
         service("local", "10.96.0.23", internalTrafficPolicy="Local"),
     ]
-    for each in made:
-        tracker.set_service(each)
-        name = each["metadata"]["name"]
-        found = [{**each, "nodeName": "n2"} for each in endpoints] if name == "local" else endpoints
+    for service_object in made:
+        tracker.set_service(service_object)
+        name = service_object["metadata"]["name"]
+        found = (
+            [{**endpoint, "nodeName": "n2"} for endpoint in endpoints]
+            if name == "local"
+            else endpoints
+        )
         tracker.set_slice({
             "metadata": {"name": name, "namespace": "default",
                          "labels": {"kubernetes.io/service-name": name}},
@@ -359,7 +363,7 @@ async def services(node: Node, facts: Facts) -> None:
     for name, container in zip(scripts, started, strict=True):
         facts[f"service {name}"] = node.log(client, await node.ended(container)).split("\n")
     itself = Typed()
-    own = next(each for each in node.runtime.containers("uid-s1"))
+    own = next(container for container in node.runtime.containers("uid-s1"))
     command = ["ask-each", "2", "10.96.0.20", "80"]
     await node.runtime.access.execute(pod("s1", shell("")), own, command, itself)
     facts["service itself"] = itself.printed.decode().split()
@@ -416,8 +420,8 @@ async def policies(node: Node, facts: Facts) -> None:
         "metadata": {"name": "guard", "namespace": "default"},
         "spec": {"podSelector": {"matchLabels": {"a": "guarded"}}, "ingress": [rule]},
     }
-    started = [(each, *await node.run(each)) for each in clients]
-    pods = [placed(server, sandbox), *(placed(each, place) for each, place, _ in started)]
+    started = [(client, *await node.run(client)) for client in clients]
+    pods = [placed(server, sandbox), *(placed(container, place) for container, place, _ in started)]
     await apply_rules(policy_rules([policy], pods, "n1", "IPv4", lambda _: {}))
     for wanted, _, (container,) in started:
         first = "ask" if wanted["metadata"]["name"] == "friend" else "WAIT=1 ask"
@@ -473,11 +477,11 @@ async def run_all(data: DataDirectory, machine: int) -> Facts:
         later = runtime()  # a kubelet that begins again
         later.set_pod_cidr(PODS)
         await later.wait_until_listed()
-        facts["found again"] = sorted(each.name for each in later.sandboxes())
+        facts["found again"] = sorted(sandbox.name for sandbox in later.sandboxes())
         facts["info"] = dict(later.node_info)
         facts["images"] = sorted(later.images())
-        for each in later.sandboxes():
-            later.remove_sandbox(each.id)
+        for leftover in later.sandboxes():
+            later.remove_sandbox(leftover.id)
         with trio.move_on_after(60):
             while (await later._client.call("ListPodSandbox")).items:
                 await trio.sleep(0.1)

@@ -60,7 +60,10 @@ class Screen(Typed):
 
 def pod(name: str, *containers: Object, volumes: Iterable[Object] = (), **spec: Any) -> Object:
     """Return a pod; containers have a name, an image and whatever is given."""
-    made = [{"name": f"c{place}", "image": IMAGE, **each} for place, each in enumerate(containers)]
+    made = [
+        {"name": f"c{place}", "image": IMAGE, **container}
+        for place, container in enumerate(containers)
+    ]
     return {
         "metadata": {
             "name": name,
@@ -90,14 +93,16 @@ class Node:
     ) -> tuple[SandboxStatus, list[ContainerStatus]]:
         """Run a pod; ``files`` are those of its volumes."""
         uid = wanted["metadata"]["uid"]
-        self.volumes[uid] = {name: VolumeDir(each) for name, each in (files or {}).items()}
+        self.volumes[uid] = {name: VolumeDir(content) for name, content in (files or {}).items()}
         sandbox = await self.runtime.run_pod_sandbox(wanted, 0)
         started = []
-        for each in wanted["spec"]["containers"]:
-            await self.runtime.pull_image(wanted, each, more.get("secrets", ()))
+        for container in wanted["spec"]["containers"]:
+            await self.runtime.pull_image(wanted, container, more.get("secrets", ()))
             environment = {"WORD": "a b", **self.runtime.service_variables("default")}
             started.append(
-                await self.runtime.start_container(sandbox.id, wanted, each, 0, {}, environment)
+                await self.runtime.start_container(
+                    sandbox.id, wanted, container, 0, {}, environment
+                )
             )
         return sandbox, started
 
@@ -105,7 +110,9 @@ class Node:
         """Wait until a container has ended; return its last status."""
         with trio.fail_after(60):
             while True:
-                found = {each.id: each for each in self.runtime.containers()}[container.id]
+                found = {container.id: container for container in self.runtime.containers()}[
+                    container.id
+                ]
                 if not found.running:
                     return found
                 await trio.sleep(0.05)

@@ -81,7 +81,7 @@ async def _wait(root: Path) -> None:
     assert not list(archives.new())
     assert not list(ImageArchives(client, place).new())  # a kubelet that begins anew knows it
     write_image(root / "images/big.tar", ["big:1"], {"page": b"changed"})
-    assert [each.stem for each in archives.new()] == ["big"]
+    assert [archive.stem for archive in archives.new()] == ["big"]
 
 
 def test_a_pod_waits_for_the_archive_with_its_image_alone(tmp_path: Path) -> None:

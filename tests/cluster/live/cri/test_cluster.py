@@ -20,7 +20,7 @@ def test_nothing_went_wrong(whole: Facts) -> None:
 
 def test_pods_are_real_containers_with_addresses_of_their_own(whole: Facts) -> None:
     assert len(set(whole["ids"])) == 2
-    assert all(each.startswith("containerd://") for each in whole["ids"])
+    assert all(identifier.startswith("containerd://") for identifier in whole["ids"])
     assert len(set(whole["ips"])) == 2
     assert whole["runtime"].startswith("containerd://")
 
@@ -64,7 +64,7 @@ def test_a_node_serves_its_kubelets_pages_to_whom_an_apiserver_lets(whole: Facts
     assert 'probe_type="Readiness"' in probes[1]
     assert "kubelet_running_pods" in metrics[1]
     assert "default_web-" in logs[1]
-    pods = {each["podRef"]["name"]: each for each in json.loads(summary[1])["pods"]}
+    pods = {pod["podRef"]["name"]: pod for pod in json.loads(summary[1])["pods"]}
     assert any(
         name.startswith("web-") and pod["memory"]["workingSetBytes"] and pod["network"]["rxBytes"]
         for name, pod in pods.items()

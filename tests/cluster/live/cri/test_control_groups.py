@@ -30,8 +30,8 @@ def resources(text: str) -> Object:
 def pod(whole: str, containers: list[str], init: list[str]) -> Object:
     """Return a pod with resources of its own, and those of its containers."""
     spec = {
-        part: [{"name": f"{part}-{number}", "resources": resources(each)}
-               for number, each in enumerate(texts)]
+        part: [{"name": f"{part}-{number}", "resources": resources(text)}
+               for number, text in enumerate(texts)]
         for part, texts in (("containers", containers), ("initContainers", init))
     }  # fmt: skip
     return {"metadata": {}, "spec": {**spec, **({"resources": resources(whole)} if whole else {})}}
@@ -83,14 +83,14 @@ def test_limits_are_written_for_both_versions_of_control_groups(tmp_path: Path) 
     limit = tmp_path / "v1/memory/nodes/n1/poda/memory.limit_in_bytes"
     assert limit.read_text() == str(200 * MEBI)
     own = tmp_path / "v2/nodes/n1/poda"
-    files = {each.name: each.read_text() for each in own.iterdir()}
+    files = {file.name: file.read_text() for file in own.iterdir()}
     assert files == {
         "cpu.weight": "4",
         "cpu.max": "20000 100000",
         "memory.max": str(200 * MEBI),
     }
-    for each in own.iterdir():
-        each.unlink()
+    for limit_file in own.iterdir():
+        limit_file.unlink()
     second.remove("a")
     assert not own.exists()
 

@@ -55,9 +55,9 @@ async def machines(root: Path, ended: list[str] | None = None) -> AsyncIterator[
                 servers.append(subprocess.Popen(command))
             yield made
         finally:
-            for each in servers:
-                each.kill()
-                each.wait()
+            for server in servers:
+                server.kill()
+                server.wait()
             await made.end()
 
 

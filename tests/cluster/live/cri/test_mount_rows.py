@@ -39,12 +39,12 @@ def test_a_container_has_its_volumes_with_their_protection(tmp_path: Path) -> No
     ]  # fmt: skip
     container = {"name": "main", "volumeMounts": mounts}
     made = volumes_in(tmp_path).mounts(pod(container, disk, empty, image), container, {})
-    found = [(each["container_path"], each["readonly"], each["propagation"]) for each in made]
+    found = [(mount["container_path"], mount["readonly"], mount["propagation"]) for mount in made]
     assert found == [
         ("/etc/hosts", False, 1), ("/mnt/path3", True, 0), ("/mnt/both", False, 2),
         ("/relative", False, 0), ("/image", True, 0),
     ]  # fmt: skip
-    assert [each["host_path"] for each in made][:3] == ["/mnt/disk"] * 3
+    assert [mount["host_path"] for mount in made][:3] == ["/mnt/disk"] * 3
 
 
 @pytest.mark.parametrize(

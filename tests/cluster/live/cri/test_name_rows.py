@@ -125,6 +125,6 @@ def test_a_port_of_the_node_leads_to_an_address_of_the_same_family(
     )
     sandbox = SandboxStatus("s", "u", "default", "web", FOUR, 0, True, 0, second_ip=SIX)
     found = list(host_ports([sandbox], volumes, ("192.168.1.1",)))
-    assert [(each.host_ip, each.ip) for each in found] == expected
-    assert {(each.port, each.protocol, each.target) for each in found} == {(8, "TCP", 81)}
+    assert [(port.host_ip, port.ip) for port in found] == expected
+    assert {(port.port, port.protocol, port.target) for port in found} == {(8, "TCP", 81)}
     assert not list(host_ports([sandbox], volumes, (FOUR,)))

@@ -44,7 +44,7 @@ def test_files_change_at_one_instant_and_leave_nothing(tmp_path: Path) -> None:
     write_atomically(tmp_path, {"a": b"3"}, FileModes())
     assert (tmp_path / "a").read_bytes() == b"3"
     present = str((tmp_path / "..data").readlink())
-    assert sorted(each.name for each in tmp_path.iterdir()) == sorted(["..data", present, "a"])
+    assert sorted(path.name for path in tmp_path.iterdir()) == sorted(["..data", present, "a"])
 
 
 def test_modes_come_from_all_sources_of_a_volume() -> None:
@@ -198,7 +198,7 @@ def test_a_question_is_answered_with_its_records() -> None:
 
 
 def test_an_answer_that_is_too_large_is_asked_for_again() -> None:
-    many = tuple(DnsRecord("web.ns.", "A", f"10.0.0.{each}", 0, 30) for each in range(99))
+    many = tuple(DnsRecord("web.ns.", "A", f"10.0.0.{number}", 0, 30) for number in range(99))
     packet = answer_packet(
         read_question(QUESTION), DnsAnswer("NOERROR", many), "cluster.local", datagram=True
     )
@@ -220,8 +220,9 @@ def test_what_is_no_question_is_refused(packet: bytes) -> None:
 def test_a_malformed_pull_secret_counts_as_none(text: str) -> None:
     """Source: kubernetes pkg/kubelet/kuberuntime (TestPullWithSecretsWithError)."""
     good = json.dumps({"index.docker.io/v1/": {"auth": "cGFzc2VkLXVzZXI6cGFzc2VkLXBhc3N3b3Jk"}})
-    secrets = [{"data": {kind: base64.b64encode(each.encode()).decode()}}
-               for kind, each in ((".dockerconfigjson", text), (".dockercfg", good))]  # fmt: skip
+    secrets = [{"data": {kind: base64.b64encode(content.encode()).decode()}}
+               for kind, content in ((".dockerconfigjson", text), (".dockercfg",
+                   good))]  # fmt: skip
     found = list(credentials_for("ubuntu:latest", secrets))
     assert found == [{"username": "passed-user", "password": "passed-password"}]
 

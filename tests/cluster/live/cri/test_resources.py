@@ -105,8 +105,8 @@ def test_huge_pages_are_for_those_who_ask(
 
 def test_a_machine_says_what_it_can_limit(tmp_path: Path) -> None:
     pages, first, second = (tmp_path / name for name in ("pages", "v1", "v2"))
-    for each in ("pages/hugepages-2048kB", "v1/memory", "v1/hugetlb", "v2/system.slice"):
-        (tmp_path / each).mkdir(parents=True)
+    for folder in ("pages/hugepages-2048kB", "v1/memory", "v1/hugetlb", "v2/system.slice"):
+        (tmp_path / folder).mkdir(parents=True)
     (first / "memory/memory.memsw.limit_in_bytes").touch()
     assert Controls.of(first, pages) == Controls(swap=True, page_sizes=(2 * MEBI,))
     (second / "cgroup.controllers").write_text("cpu memory")
@@ -176,8 +176,8 @@ EIGHTH = "-/1G -/1001M"
     ],
 )  # fmt: skip
 def test_who_is_killed_first_when_a_machine_runs_out_of_memory(
-    one: Object, memory: int, scores: list[int]
+    resource: Object, memory: int, scores: list[int]
 ) -> None:
     """Init containers are first in the lists."""
-    every = [*one["spec"].get("initContainers", ()), *one["spec"]["containers"]]
-    assert [oom_score(one, each, memory) for each in every] == scores
+    every = [*resource["spec"].get("initContainers", ()), *resource["spec"]["containers"]]
+    assert [oom_score(resource, container, memory) for container in every] == scores

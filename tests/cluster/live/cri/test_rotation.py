@@ -24,7 +24,7 @@ def test_a_long_log_makes_room_and_old_parts_go(tmp_path: Path) -> None:
 
     trio.run(story)
     assert log.read_text() == ""
-    parts = sorted(each.name for each in tmp_path.iterdir())
+    parts = sorted(path.name for path in tmp_path.iterdir())
     assert parts == ["0.log", "0.log.4", "0.log.5", "0.log.6", "0.log.7"]
 
 
@@ -37,4 +37,4 @@ def test_a_log_goes_on_if_the_runtime_keeps_its_file(tmp_path: Path) -> None:
 
     with pytest.raises(GrpcError, match="busy"):
         trio.run(rotate, log, "1", reopen, 5)
-    assert [each.read_text() for each in tmp_path.iterdir()] == ["a line"]
+    assert [path.read_text() for path in tmp_path.iterdir()] == ["a line"]

@@ -147,7 +147,7 @@ class Cluster:
 
 def ready(count: int) -> Callable[[list[Object]], bool]:
     """Return whether so many pods are ready."""
-    return lambda pods: sum(is_true(each, "Ready") for each in pods) == count
+    return lambda pods: sum(is_true(pod, "Ready") for pod in pods) == count
 
 
 def phase(pod: Object) -> str:
@@ -158,8 +158,8 @@ def phase(pod: Object) -> str:
 
 def restarts(pods: list[Object]) -> list[int]:
     """Return how often the containers of pods were restarted."""
-    statuses = [each for pod in pods for each in field(pod, "status", "containerStatuses")]
-    return [each["restartCount"] for each in statuses]
+    statuses = [status for pod in pods for status in field(pod, "status", "containerStatuses")]
+    return [status["restartCount"] for status in statuses]
 
 
 async def until_forwarded(cluster: Cluster) -> None:
@@ -203,12 +203,12 @@ async def converse(
     found: list[bytes] = []
     async for some in tls:
         socket.receive_data(some)
-        for each in socket.events():
-            if isinstance(each, AcceptConnection) and data:
+        for event in socket.events():
+            if isinstance(event, AcceptConnection) and data:
                 await tls.send_all(socket.send(BytesMessage(data)))
-            elif isinstance(each, BytesMessage):
-                found.append(bytes(each.data))
-            elif isinstance(each, CloseConnection):
+            elif isinstance(event, BytesMessage):
+                found.append(bytes(event.data))
+            elif isinstance(event, CloseConnection):
                 return found
         if until and until in b"".join(found):
             return found
@@ -249,13 +249,13 @@ async def look(cluster: Cluster, hosts: Hosts, data: DataDirectory, facts: Facts
     def took(what: str) -> None:
         facts[f"seconds until {what}"] = round(trio.current_time() - began, 1)
 
-    for each in objects():
-        await cluster.create(each)
+    for obj in objects():
+        await cluster.create(obj)
     took("objects were created")
     pods = await cluster.until(ready(2))
     took("pods were ready")
-    facts["ids"] = [field(each, "status", "containerStatuses")[0]["containerID"] for each in pods]
-    facts["ips"] = sorted(field(each, "status", "podIP") for each in pods)
+    facts["ids"] = [field(pod, "status", "containerStatuses")[0]["containerID"] for pod in pods]
+    facts["ips"] = sorted(field(pod, "status", "podIP") for pod in pods)
     await until_forwarded(cluster)
     await cluster.create(greedy())
     await cluster.create(job())
@@ -264,15 +264,15 @@ async def look(cluster: Cluster, hosts: Hosts, data: DataDirectory, facts: Facts
     )
     took("the job was done")
     logs = data.node("n1") / "logs"
-    facts["asked"] = [line.split(" ", 3)[3] for each in logs.glob("*_ask-*/main/0.log")
-                      for line in each.read_text().splitlines()]  # fmt: skip
+    facts["asked"] = [line.split(" ", 3)[3] for log in logs.glob("*_ask-*/main/0.log")
+                      for line in log.read_text().splitlines()]  # fmt: skip
     pods = await cluster.until(lambda pods: any(field(p, "status", "reason") for p in pods))
     facts["evicted"] = [[field(p, "status", "reason"), field(p, "status", "message")]
                         for p in pods if name_of(p) == "greedy"]  # fmt: skip
     took("a pod was evicted")
     node = (await cluster.client.resource("nodes").list()).items[0]
     ip, admin = field(node, "status", "addresses")[0]["address"], identities.admin_token(data.pki)
-    place = f"default/{name_of(next(each for each in pods if is_true(each, 'Ready')))}/main"
+    place = f"default/{name_of(next(pod for pod in pods if is_true(pod, 'Ready')))}/main"
     facts["kubelet"] = [
         await ask_kubelet(ip, request, token)
         for request, token in (
@@ -283,7 +283,7 @@ async def look(cluster: Cluster, hosts: Hosts, data: DataDirectory, facts: Facts
         )
     ]  # fmt: skip
     command = f"/exec/{place}?command=cat&command=/tmp/index.html&output=1"
-    facts["executed"] = [each.decode() for each in await converse(ip, command, admin)]
+    facts["executed"] = [data.decode() for data in await converse(ip, command, admin)]
     with trio.fail_after(60):
         facts["attached"] = await attach(ip, place, admin)
         forwarded = await converse(
@@ -293,7 +293,7 @@ async def look(cluster: Cluster, hosts: Hosts, data: DataDirectory, facts: Facts
     facts["forwarded"] = b"".join(forwarded).decode(errors="replace")
     facts["runtime"] = field(node, "status", "nodeInfo")["containerRuntimeVersion"]
     hosts._world.hosts["n1"].machine.restart()  # the kubelet begins again, the containers do not
-    name = next(name_of(each) for each in pods if is_true(each, "Ready"))
+    name = next(name_of(pod) for pod in pods if is_true(pod, "Ready"))
     await cluster.client.resource("pods").delete(name, "default")
     pods = await cluster.until(lambda pods: ready(2)(pods) and name not in map(name_of, pods))
     again = [pod for pod in pods if is_true(pod, "Ready")]
@@ -337,7 +337,7 @@ async def main(data: DataDirectory, machine: int, look: Callable[..., Any] = loo
             except Exception as problem:  # noqa: BLE001 - a test says what is missing
                 facts["problem"] = repr(problem)
                 pods = await Cluster(client).pods()
-                facts["pods"] = [[name_of(each), each.get("status")] for each in pods]
+                facts["pods"] = [[name_of(pod), pod.get("status")] for pod in pods]
                 events = (await client.resource("events").list("default")).items
                 facts["events"] = [f"{e.get('reason')}: {e.get('message')}"[:300] for e in events][
                     -20:

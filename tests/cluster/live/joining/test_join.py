@@ -27,10 +27,10 @@ def two_machines() -> Iterator[tuple[list[str], list[str]]]:
         for _ in ADDRESSES
     ]  # fmt: skip
     try:
-        for each in holders:
-            assert each.stdout is not None
-            each.stdout.readline()
-        around = [["nsenter", f"--target={each.pid}", "--net", "--"] for each in holders]
+        for holder in holders:
+            assert holder.stdout is not None
+            holder.stdout.readline()
+        around = [["nsenter", f"--target={holder.pid}", "--net", "--"] for holder in holders]
         wire = f"ip link add wire type veth peer name wire netns {holders[1].pid}"
         subprocess.run([*around[0], "sh", "-c", wire], check=True)
         for place, address in zip(around, ADDRESSES, strict=True):
@@ -38,9 +38,9 @@ def two_machines() -> Iterator[tuple[list[str], list[str]]]:
             subprocess.run([*place, "sh", "-c", up], check=True)
         yield around[0], around[1]
     finally:
-        for each in holders:
-            each.kill()
-            each.communicate()
+        for holder in holders:
+            holder.kill()
+            holder.communicate()
 
 
 @pytest.mark.containers

@@ -132,7 +132,7 @@ def test_a_misspelt_field_changes_nothing(cluster: SimulatedCluster) -> None:
 
     said, found = cluster.call(story)
 
-    assert all('unknown field "spec.replica"' in each for each in said), said
+    assert all('unknown field "spec.replica"' in warning for warning in said), said
     assert found["spec"]["replicas"] == 4
 
 

@@ -21,21 +21,21 @@ def read(directory: Path, text: str, namespace: str = "") -> list[Manifest]:
 def test_many_documents(tmp_path: Path) -> None:
     """Each with the line in which it begins; empty ones hold nothing."""
     found = read(tmp_path, f"---\n{MAP % 'a'}\n---\n---\n# b\n{MAP % 'b'}\n")
-    assert [(name_of(each.obj), each.place.rpartition(":")[2]) for each in found] == [
+    assert [(name_of(manifest.obj), manifest.place.rpartition(":")[2]) for manifest in found] == [
         ("a", "2"),
         ("b", "6"),
     ]
-    assert [each.label for each in found] == ["configmap/a", "configmap/b"]
+    assert [manifest.label for manifest in found] == ["configmap/a", "configmap/b"]
 
 
 def test_lists(tmp_path: Path) -> None:
     text = f"{{apiVersion: v1, kind: List, items: [{MAP % 'a'}, {MAP % 'b'}]}}"
-    assert [name_of(each.obj) for each in read(tmp_path, text)] == ["a", "b"]
+    assert [name_of(manifest.obj) for manifest in read(tmp_path, text)] == ["a", "b"]
 
 
 def test_json_is_yaml(tmp_path: Path) -> None:
     text = '{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}}'
-    assert [each.label for each in read(tmp_path, text)] == ["deployment.apps/web"]
+    assert [manifest.label for manifest in read(tmp_path, text)] == ["deployment.apps/web"]
 
 
 def test_directories_and_standard_input(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -45,7 +45,7 @@ def test_directories_and_standard_input(tmp_path: Path, monkeypatch: pytest.Monk
         '{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}}'
     )
     (tmp_path / "README").write_text("read me")
-    assert [name_of(each.obj) for each in read_manifests(str(tmp_path), "")] == ["a", "b"]
+    assert [name_of(manifest.obj) for manifest in read_manifests(str(tmp_path), "")] == ["a", "b"]
 
     monkeypatch.setattr("sys.stdin", io.StringIO(MAP % "c"))
     (only,) = read_manifests("-", "")
