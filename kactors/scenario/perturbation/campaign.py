@@ -1,6 +1,7 @@
 """A perturbation campaign: runs without faults, the fault plans that follow, and their results."""
 
 import os
+import re
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing
@@ -36,6 +37,7 @@ from kactors.scenario.scenario import Scenario
 
 _WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
 _LAST_LINES: Final = 5
+_REFUSAL: Final = re.compile(r"^Patch.*? is refused: (.*): make it fit the cluster$")
 
 
 @attrs.frozen
@@ -283,7 +285,11 @@ class _Campaign:
             with closing(in_copies(functions, self.processes)) as runs:
                 trial, *varied = (result for _, result in sorted(runs, key=lambda run: run[0]))
         except InvalidScenario as problem:
-            raise InvalidScenario(f"{name}: {problem}", literal=problem.literal) from problem
+            text = str(problem)
+            # A derived change is not the user's, who therefore has nothing to correct.
+            if workload.since_s and (refusal := _REFUSAL.search(text)):
+                text = f"left out, because its change is refused: {refusal[1]}"
+            raise InvalidScenario(f"{name}: {text}", literal=problem.literal) from problem
         if isinstance(trial, Death):
             raise InvalidScenario(f"the process of {name} without faults {trial.why}")
         if trial.outcome.signature not in {"", "program: panics"}:

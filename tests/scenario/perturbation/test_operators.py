@@ -133,6 +133,19 @@ def test_an_error_that_lasts_without_faults_is_named() -> None:
     assert warning in done.stdout
 
 
+def test_a_change_that_the_definition_forbids_is_left_out(deploy: Path) -> None:
+    spec = "{type: object, properties: {size: {type: integer, maximum: 1}}}"
+    schema = f"{{type: object, properties: {{spec: {spec}}}}}"
+    definition = (deploy / "crd.yaml").read_text().partition("{type: object")[0]
+    (deploy / "crd.yaml").write_text(f"{definition}{schema}}}")
+    sample = "{apiVersion: example.com/v1, kind: Database, metadata: {name: db}, spec: {size: 1}}"
+    (deploy / "sample.yaml").write_text(sample)
+    _, result = perturbed("", "--workload=up-and-down")
+
+    (skipped,) = result["skipped"]
+    assert skipped.startswith("db-size-up-and-down: left out, because its change is refused: Data")
+
+
 def test_missing_rights_are_named(deploy: Path) -> None:
     binding = {
         "apiVersion": "rbac.authorization.k8s.io/v1",
