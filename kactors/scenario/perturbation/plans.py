@@ -151,6 +151,8 @@ class Planner:
     def plans(self) -> list[Perturbed]:
         """Return the plans for one replica, the likeliest first."""
         moments = self._moments()
+        if self.scenario.setup and not moments:  # many fields are read by the pods alone
+            return []
         firsts = [moment for moment in moments if not moment.repeated]
         deletions = [moment for moment in firsts if moment.event.effect in _DELETIONS]
         updated = dict.fromkeys(
