@@ -1,4 +1,4 @@
-"""Docstrings of modules name their subject first, and refer only to what exists."""
+"""Docstrings name their subject first and refer only to what exists; variables have nouns."""
 
 import ast
 import re
@@ -10,6 +10,8 @@ FOLDERS = ("kactors", "tests", "benchmarks", "docs", "scenarios", "tools")
 OPENING = re.compile(r"(What|How|Which|Who|Whom|Whose|Where|When|Whether|Why)\b")
 REFERENCE = re.compile(r"(?<!`)`(kactors(?:\.\w+)+)`(?!`)")
 LISTED = re.compile(r"(?<!`)`([a-z]\w+)`(?!`)")
+#: Most modules lack this pattern, and need not be parsed.
+EACH = re.compile(r"\beach\s*(?:in\b|[=:,)])|\bas each\b")
 
 
 def objections(name: str, source: str) -> Iterator[str]:
@@ -54,7 +56,7 @@ def missing(modules: dict[str, str]) -> Iterator[str]:
         references = REFERENCE.findall(source)
         if home != name:  # a package's docstring introduces its modules
             docstring = ast.get_docstring(ast.parse(source)) or ""
-            references += [f"{home}.{each}" for each in LISTED.findall(docstring)]
+            references += [f"{home}.{listed}" for listed in LISTED.findall(docstring)]
         for reference in references:
             place, rest = reference, ""
             while place not in code:
@@ -85,3 +87,24 @@ def test_docstrings_refer_to_what_exists() -> None:
         ".".join(path.relative_to(ROOT).with_suffix("").parts): path.read_text() for path in paths
     }
     assert list(missing(sources)) == []
+
+
+def vague_names(name: str, source: str) -> list[str]:
+    """Return the lines of a module in which a variable or a parameter is called ``each``."""
+    nodes = ast.walk(ast.parse(source)) if EACH.search(source) else ()
+    return [
+        f"{name}:{node.lineno}: replace `each` with the noun, as in `for pod in pods`"
+        for node in nodes
+        if (isinstance(node, ast.Name) and node.id == "each" and type(node.ctx) is ast.Store)
+        or (isinstance(node, ast.arg) and node.arg == "each")
+    ]
+
+
+def test_a_variable_called_each_is_objected_to() -> None:
+    assert len(vague_names("a.py", "for each in pods: ...\nkey = lambda each: each")) == 2
+    assert vague_names("a.py", "for pod in pods: ...  # each of them") == []
+
+
+def test_no_variable_is_called_each() -> None:
+    files = [path for folder in FOLDERS for path in sorted((ROOT / folder).rglob("*.py"))]
+    assert [line for path in files for line in vague_names(str(path), path.read_text())] == []

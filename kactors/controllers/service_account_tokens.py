@@ -43,7 +43,7 @@ class TokensController(ObjectController):
     max_retries: ClassVar[int | None] = 10
 
     def setup(self) -> None:
-        """Watch such Secrets, and service accounts."""
+        """Watch token Secrets and service accounts."""
         secrets = self.observes(
             "secrets", _keys_if_token, indexes={ACCOUNT_NAME: _account_keys_of}
         )  # fmt: skip

@@ -62,7 +62,7 @@ def said(kind: str, patch: Object, operation: str) -> tuple[list[str], list[str]
         return [], answer(kind, patch, operation)
     except Invalid as refusal:
         causes = refusal.status()["details"]["causes"]
-        return [f"{each['field']}: {each['message']}" for each in causes], list(refusal.warnings)
+        return [f"{cause['field']}: {cause['message']}" for cause in causes], list(refusal.warnings)
 
 
 def agree(found: list[str], expected: list[str]) -> bool:

@@ -219,7 +219,7 @@ PODS = [
 ]  # fmt: skip
 
 
-@pytest.mark.parametrize(("changes", "message"), PODS, ids=[each[1][:60] for each in PODS])
+@pytest.mark.parametrize(("changes", "message"), PODS, ids=[row[1][:60] for row in PODS])
 def test_pods(changes: list[tuple[str, Any]], message: str) -> None:
     with pytest.raises(Invalid) as caught:
         created("Pod", *changes)
@@ -480,7 +480,7 @@ OTHERS = [
 
 
 @pytest.mark.parametrize(
-    ("kind", "changes", "message"), OTHERS, ids=[f"{each[0]}-{each[2][:50]}" for each in OTHERS]
+    ("kind", "changes", "message"), OTHERS, ids=[f"{row[0]}-{row[2][:50]}" for row in OTHERS]
 )
 def test_kinds(kind: str, changes: list[tuple[str, Any]], message: str) -> None:
     with pytest.raises(Invalid) as caught:

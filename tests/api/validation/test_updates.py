@@ -95,7 +95,7 @@ REFUSED = [
 @pytest.mark.parametrize(
     ("kind", "changes", "before", "message"),
     REFUSED,
-    ids=[f"{each[0]}-{each[3][:50]}" for each in REFUSED],
+    ids=[f"{row[0]}-{row[3][:50]}" for row in REFUSED],
 )
 def test_refused(
     kind: str, changes: list[tuple[str, Any]], before: list[tuple[str, Any]], message: str

@@ -79,7 +79,7 @@ class RaftServer:
 
     def __init__(self, serverId, servers, network, storage):
         self.serverId, self.network, self.storage = serverId, network, storage
-        self.others = [each for each in servers if each != serverId]
+        self.others = [server for server in servers if server != serverId]
         self.currentTerm, self.votedFor, self.log = storage.load() or (0, None, [])
         self.state, self.commitIndex = ServerState.FOLLOWER, 0
         self.votes, self.nextIndex, self.matchIndex = set(), {}, {}
