@@ -268,7 +268,7 @@ class _Campaign:
     def _without_faults(
         self, workload: Workload, *, replicas: bool
     ) -> tuple[Trial, list[EndState | None]]:
-        """Return the run without faults, whose only violation may be a panic, and the known ends.
+        """Return the run without faults, which may have a panic or a denial, and the known ends.
 
         Raises:
             InvalidScenario: the run is no standard for others.
@@ -292,7 +292,9 @@ class _Campaign:
             raise InvalidScenario(f"{name}: {text}", literal=problem.literal) from problem
         if isinstance(trial, Death):
             raise InvalidScenario(f"the process of {name} without faults {trial.why}")
-        if trial.outcome.signature not in {"", "program: panics"}:
+        # A sample that was accepted before may be denied when it is created again.
+        denied = "liveness: step Apply" if 0 < workload.since_s < inf else ""
+        if trial.outcome.signature not in {"", "program: panics", denied}:
             text = f"{name} does not hold even without faults: {trial.outcome.violations[0].text}"
             raise InvalidScenario(text + _log_tail(trial))
         if workload.needs_writes and not (trial.observed.writes or trial.outcome.violations):

@@ -55,6 +55,8 @@ _ALIKE: Final = ("script", "calls", "clients", "api_clients", "load", "budget", 
 _HELD_S = 10
 #: Maximum pods that an outcome explains.
 _PODS_MAX = 50
+#: A step with a longer text is named by its summary.
+_STEP_MAX = 200
 #: In the last run without faults, the user's programs are slower, and steps begin later.
 _SLOWER: Final = Uniform(0.02, 0.1)
 _LATER_S: Final = 3.0
@@ -309,6 +311,7 @@ class Course:
         environment.timeline.phases["chaos"] = self.clock.now_s
         self._start_clients()
         self.injector.start(until_s=0.0)
+        environment.admin.has_faults = bool(self.scenario.plan)
         # A program's webhook holds steps up while it is down; their retries would race afterwards.
         environment.admin.start(self.scenario.script, in_order=bool(self.scenario.programs))
         self.goal_checker.look(environment.view())
@@ -381,7 +384,8 @@ class Course:
             return
         for step in environment.timeline.steps:
             if not step.done and not step.may_fail:
-                text = f"{step.step} was not carried out in {step.tries} tries: {step.problem}"
+                shown = step.step if len(step.step) <= _STEP_MAX else step.summary
+                text = f"{shown} was not carried out in {step.tries} tries: {step.problem}"
                 signature = f"liveness: step {step.step.partition('(')[0]}"
                 self.violations.append(Violation("liveness", signature, text, step.ended_s))
 

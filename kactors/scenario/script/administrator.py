@@ -60,6 +60,7 @@ class Administrator:
     Attributes:
         pending: the number of unfinished steps.
         problems: the last error of each step that is still repeated, by its summary.
+        has_faults: whether the run has faults.
         refused: the error of a step that apiservers always refuse, which ends the run.
     """
 
@@ -71,10 +72,12 @@ class Administrator:
     ) -> None:
         self.pending = 0
         self.problems: dict[str, str] = {}
+        self.has_faults = False
         self.refused: InvalidScenario | None = None
         self._cluster = cluster
         self._clock = clock
         self._note = note
+        self._accepted: list[Object] = []
 
     def apply(self, manifests: tuple[Object, ...], *, patience_s: float) -> None:
         """Start to apply objects in the background.
@@ -122,7 +125,9 @@ class Administrator:
                 try:
                     done, problem = await self._try(attempt)
                 except _WRONG as refusal:
-                    if _may_be_early(step, refusal, tries):
+                    if _may_be_early(step, refusal, tries) or self._is_webhooks_fault(
+                        step, refusal
+                    ):
                         problem = str(refusal)
                         await sleep(_PAUSE_S)
                         continue
@@ -139,6 +144,8 @@ class Administrator:
         if self.refused is not None:
             return
         self.pending -= 1
+        if done and isinstance(step, Apply):
+            self._accepted += step.manifests
         self._note(
             Performed(
                 step=repr(step),
@@ -151,6 +158,18 @@ class Administrator:
                 summary=step.summary,
             )
         )
+
+    def _is_webhooks_fault(self, step: AnyStep, refusal: Exception) -> bool:
+        """Return whether a webhook's denial says more about the webhook than about the step.
+
+        That is so if faults may have misled it, or if it has accepted the same objects before.
+        """
+        if step.may_fail or not str(refusal).startswith("admission webhook"):
+            return False
+        is_repeated = isinstance(step, Apply) and all(
+            map(self._accepted.__contains__, step.manifests)
+        )
+        return self.has_faults or is_repeated
 
     def _attempt_of(self, step: AnyStep) -> Callable[[], Awaitable[None]]:
         """Return a function that tries a step once, always with the same client."""

@@ -3,12 +3,13 @@
 import asyncio
 from pathlib import Path
 
+import attrs
 import pytest
 
 from kactors.api.meta import name_of
 from kactors.client.resources import MERGE_PATCH
 from kactors.programs.native import NativeUnavailable, check_available
-from kactors.scenario import Apply, Patch, Scenario, Topology, manifests, service
+from kactors.scenario import Apply, Delete, Patch, Scenario, Topology, manifests, service
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.perturbation.installation import Installation
 from kactors.scenario.perturbation.samples import changes_of
@@ -79,9 +80,10 @@ import http.server, json, ssl
 class Refuser(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        status = {"message": "no databases today"}
+        status = {"message": "one database is enough"}
         uid = review.pop("request")["uid"]
-        review["response"] = {"uid": uid, "allowed": False, "status": status}
+        review["response"] = {"uid": uid, "allowed": not seen, "status": status}
+        seen.append(uid)
         body = json.dumps(review).encode()
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
@@ -89,6 +91,7 @@ class Refuser(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
+seen = []
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain("/tmp/certs/tls.crt", "/tmp/certs/tls.key")
 server = http.server.HTTPServer(("", 9443), Refuser)
@@ -123,12 +126,19 @@ def test_a_webhook_is_served_with_the_certificate_of_the_stand_in(deploy: Path) 
         workload=operator.objects,
         controllers=operator.controllers,
         programs=(operator.program(),),
-        script=(Apply(operator.samples, at_s=1, patience_s=5),),
-        chaos_s=2,
+        chaos_s=4,
     )
+    (sample,) = operator.samples
+    steps = (
+        Apply(sample, at_s=1),
+        Delete("db", kind="databases.example.com", namespace="system", at_s=2),
+    )
+    other = {**sample, "spec": {}}
 
-    with pytest.raises(InvalidScenario, match="no databases today"):
-        scenario.run()
+    with pytest.raises(InvalidScenario, match="one database is enough"):
+        attrs.evolve(scenario, script=(*steps, Apply(other, at_s=3))).run()
+    outcome = attrs.evolve(scenario, script=(*steps, Apply(sample, at_s=3, patience_s=2))).run()
+    assert outcome.signature == "liveness: step Apply"  # the same object was accepted before
 
 
 OTHER_DEPLOYMENT = """
