@@ -133,7 +133,7 @@ class Installation:
         return built_in.plural if built_in else f"{kind_of(sample).lower()}.{_api_group_of(sample)}"
 
     def with_named(self, sample: Object) -> tuple[Object, ...]:
-        """Return a sample, after those that it names or that define its kind, directly or not."""
+        """Return a sample, after its parts and those that it names or that define its kind."""
         chosen = [sample]
         for obj in chosen:
             named = set(
@@ -142,9 +142,23 @@ class Installation:
             names = set(map(name_of, chosen))
             others = (other for other in self.samples if name_of(other) not in names)
             chosen += _first_of_each_name(
-                *(other for other in others if name_of(other) in named or self._defines(other, obj))
+                *(
+                    other
+                    for other in others
+                    if name_of(other) in named
+                    or self._defines(other, obj)
+                    or self._is_part(other, obj)
+                )
             )
         return tuple(reversed(chosen))
+
+    def _is_part(self, sample: Object, obj: Object) -> bool:
+        """Return whether a custom resource names another in a label of the operator's domain."""
+        group = f".{_api_group_of(obj)}"
+        return self.definition_of(sample) is not None and any(
+            value == name_of(obj) and "/" in key and group.endswith(f".{key.partition('/')[0]}")
+            for key, value in labels_of(sample).items()
+        )
 
     def _defines(self, sample: Object, obj: Object) -> bool:
         """Return whether the operator makes a definition for an object's kind from a sample."""

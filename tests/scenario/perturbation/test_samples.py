@@ -176,6 +176,23 @@ def test_one_of_several_deployments_is_chosen_with_its_webhooks(
         Installation(command, [str(deploy)], f"{file}:other")
 
 
+def test_a_sample_comes_with_the_parts_that_name_it_in_a_label(deploy: Path) -> None:
+    part = """---
+{apiVersion: example.com/v1, kind: Database, metadata: {name: %s, labels: {%s: db}}}
+"""
+    labels = {"a": "example.com/cluster", "b": "example.com/cluster", "c": "app.kubernetes.io/name"}
+    (deploy / "parts.yaml").write_text("".join(part % pair for pair in labels.items()))
+    installation = Installation("./manager", [str(deploy)])
+    applied = {
+        sample["metadata"]["name"]: [
+            obj["metadata"]["name"] for obj in installation.with_named(sample)
+        ]
+        for sample in installation.samples
+    }
+
+    assert (applied["db"], applied["a"]) == (["b", "a", "db"], ["b", "db", "a"])
+
+
 FURTHER_SAMPLES = """
 {apiVersion: example.com/v1, kind: Database, metadata: {name: maker}, spec: {defines: Shop}}
 ---
