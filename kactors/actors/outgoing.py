@@ -293,6 +293,7 @@ class _ReplyCallback:
         self._fetch = fetch
 
     def wake(self, answer: Envelope | None, /) -> bool:
+        """Pass the reply to the callback; return whether it was still expected."""
         if answer is None or self._pending.pop(self._number, None) is None:
             return False
         try:

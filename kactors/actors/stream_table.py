@@ -248,7 +248,7 @@ class StreamTable:
             await timer.wait_for(max(0.0, min(self._retry_at, self._round_at) - self.now()), None)
             now = self.now()
             if now >= self._retry_at - _MOMENT:
-                self._look_after_busy()
+                self._maintain_busy_streams()
                 self._retry_at = now + self.timing.retry if self._busy else math.inf
             if now >= self._round_at - _MOMENT:
                 self._round(now)
@@ -297,7 +297,7 @@ class StreamTable:
         payload = payload_of([writer.announced() for writer in writers])
         self.emit(_HEARTBEAT, source, reader, incarnation, SEVERAL, 0, payload)
 
-    def _look_after_busy(self) -> None:
+    def _maintain_busy_streams(self) -> None:
         for end in tuple(self._busy):
             if end.unconfirmed:
                 end.on_retry()

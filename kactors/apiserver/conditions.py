@@ -127,6 +127,7 @@ class ConditionKeeper:
         write = Write(LOOPBACK, resource, "", name_of(obj), "status", is_patch=True)
 
         def change(old: Object | None) -> Object:
+            """Return the object with the new condition."""
             if old is None:
                 raise write.not_found()
             conditions = field(old, "status", "conditions", default=())

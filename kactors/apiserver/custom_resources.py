@@ -169,6 +169,7 @@ class CustomResources:
             return
 
         def change(old: Object | None) -> Object:
+            """Return the definition with its new status."""
             if old is None:
                 raise write.not_found()
             new: Object = deep_copy(old)

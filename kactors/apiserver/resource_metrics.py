@@ -93,6 +93,7 @@ class ResourceMetrics:
         answers: dict[str, Sequence[ContainerUsage]] = {}
 
         async def ask(node: str) -> None:
+            """Request the usage of one node."""
             try:
                 kubelet = Address(node, _KUBELET)
                 answer = await self.requester.request(kubelet, GetUsage(), timeout=_SECONDS)

@@ -165,7 +165,7 @@ def _load_template(part: Part, *, check: bool = True) -> Template:
     )
 
 
-def _create_nodes(op: Part, index: int, params: Params, _: Template | None) -> CreateNodes:
+def _read_create_nodes(op: Part, index: int, params: Params, _: Template | None) -> CreateNodes:
     storage = op.part("nodeAllocatableStrategy")
     more: dict[str, Any] = {}
     if storage is not None:
@@ -203,7 +203,7 @@ def _read_node_label(op: Part) -> NodeLabel | None:
     return NodeLabel(turns.text("labelKey"), values)
 
 
-def _create_namespaces(
+def _read_create_namespaces(
     op: Part, index: int, params: Params, _: Template | None
 ) -> CreateNamespaces:
     return CreateNamespaces(
@@ -265,7 +265,7 @@ def _selector(op: Part) -> LabelSelector | None:
     return LabelSelector.from_labels({name: str(value) for name, value in part.value.items()})
 
 
-def _create_any(op: Part, index: int, params: Params, _: Template | None) -> CreateAny:
+def _read_create_any(op: Part, index: int, params: Params, _: Template | None) -> CreateAny:
     return CreateAny(
         index=index,
         template=_filled(op, "templatePath", params),
@@ -274,7 +274,7 @@ def _create_any(op: Part, index: int, params: Params, _: Template | None) -> Cre
     )
 
 
-def _update_any(op: Part, index: int, params: Params, _: Template | None) -> UpdateAny:
+def _read_update_any(op: Part, index: int, params: Params, _: Template | None) -> UpdateAny:
     return UpdateAny(
         index=index,
         template=_filled(op, "templatePath", params),
@@ -285,7 +285,7 @@ def _update_any(op: Part, index: int, params: Params, _: Template | None) -> Upd
     )
 
 
-def _delete_pods(op: Part, index: int, _: Params, __: Template | None) -> DeletePods:
+def _read_delete_pods(op: Part, index: int, _: Params, __: Template | None) -> DeletePods:
     return DeletePods(
         index=index,
         namespace=op.text("namespace"),
@@ -307,7 +307,7 @@ def _read_stop(_op: Part, index: int, _: Params, __: Template | None) -> StopCol
     return StopCollecting(index=index)
 
 
-def _create_driver(op: Part, index: int, params: Params, _: Template | None) -> CreateDriver:
+def _read_create_driver(op: Part, index: int, params: Params, _: Template | None) -> CreateDriver:
     return CreateDriver(
         index=index,
         driver=op.text("driverName"),
@@ -388,14 +388,14 @@ _READERS: Final[Mapping[str, tuple[_Reader, frozenset[str]]]] = {
         _read_churn,
         frozenset({"mode", "number", "intervalMilliseconds", "namespace", "templatePaths"}),
     ),
-    "createAny": (_create_any, _ANY),
-    "createCompositePodGroups": (_create_any, _ANY),
+    "createAny": (_read_create_any, _ANY),
+    "createCompositePodGroups": (_read_create_any, _ANY),
     "createNamespaces": (
-        _create_namespaces,
+        _read_create_namespaces,
         frozenset({"prefix", "count", "countParam", "namespaceTemplatePath"}),
     ),
     "createNodes": (
-        _create_nodes,
+        _read_create_nodes,
         frozenset(
             {
                 "count",
@@ -407,23 +407,23 @@ _READERS: Final[Mapping[str, tuple[_Reader, frozenset[str]]]] = {
             }
         ),
     ),
-    "createPodGroups": (_create_any, _ANY),
+    "createPodGroups": (_read_create_any, _ANY),
     "createPodSets": (
         _create_pod_sets,
         frozenset({"count", "countParam", "namespacePrefix", "createPodsOp"}),
     ),
     "createPods": (_create_pods, _PODS),
-    "createResourceClaims": (_create_any, _ANY),
+    "createResourceClaims": (_read_create_any, _ANY),
     "createResourceDriver": (
-        _create_driver,
+        _read_create_driver,
         frozenset({"driverName", "nodes", "maxClaimsPerNode", "maxClaimsPerNodeParam"}),
     ),
     "deletePods": (
-        _delete_pods,
+        _read_delete_pods,
         frozenset({"namespace", "labelSelector", "deletePodsPerSecond", "skipWaitToCompletion"}),
     ),
     "sleep": (_read_sleep, frozenset({"duration", "durationParam"})),
     "startCollectingMetrics": (_read_start, frozenset({"name", "namespaces", "labelSelector"})),
     "stopCollectingMetrics": (_read_stop, frozenset()),
-    "updateAny": (_update_any, _ANY | {"updatePerSecond", "subresources"}),
+    "updateAny": (_read_update_any, _ANY | {"updatePerSecond", "subresources"}),
 }

@@ -27,7 +27,7 @@ def _run_algorithm(
     AlgorithmRun(record, progress, seed=seed, settings=settings).run()
 
 
-def _end_to_end(
+def _run_end_to_end(
     record: Record, progress: Progress, seed: int, masters: int, settings: Settings
 ) -> None:
     EndToEndRun(record, progress, seed=seed, masters=masters, settings=settings).run()
@@ -35,7 +35,7 @@ def _end_to_end(
 
 METERS: Final[Mapping[str, Callable[[Record, Progress, int, int, Settings], None]]] = {
     "algorithm": _run_algorithm,
-    "end-to-end": _end_to_end,
+    "end-to-end": _run_end_to_end,
 }
 
 

@@ -190,7 +190,7 @@ class _Truth:
         yield from _check_unique(watch)
         yield from _check_atomic(watch)
         yield from self._contents(watch)
-        yield from self._reliable_and_resumable(watch)
+        yield from self._check_reliable_and_resumable(watch)
         yield from self._check_bookmarkable(watch)
 
     def _wanted(self, watch: Watch, first: int, last: int) -> Iterator[Event]:
@@ -220,7 +220,7 @@ class _Truth:
                 text = f"{event} replaced {true.previous!r}, but it says {event.previous!r}"
                 yield _broken_guarantee(Guarantee.PREV_KV, watch, number, text)
 
-    def _reliable_and_resumable(self, watch: Watch) -> Iterator[Broken]:
+    def _check_reliable_and_resumable(self, watch: Watch) -> Iterator[Broken]:
         delivered = list(_delivered_events(watch))
         if not delivered:
             return

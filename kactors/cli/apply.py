@@ -61,7 +61,7 @@ def apply(
     from kactors.cluster.live.kubectl.apply import apply_manifest
     from kactors.cluster.live.kubectl.manifests import read_manifests
 
-    async def story(client: Client) -> bool:
+    async def send_requests(client: Client) -> bool:
         unknown: list[BadManifest] = []
         manifests = [
             manifest
@@ -83,4 +83,4 @@ def apply(
                 click.echo(f"{manifest.label} {done}")
         return succeeded
 
-    run(data, timeout, story)
+    run(data, timeout, send_requests)

@@ -89,6 +89,7 @@ def compare(
         with interrupts() as interrupted, StatusLine() as line:
 
             def look(environment: RunEnvironment) -> bool:
+                """Display the progress; return whether the run was interrupted."""
                 programs = environment.scenario.topology.replaced.values()
                 variant = (
                     f"with {' and '.join(programs)}" if programs else "with built-in components"

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 EXIT_UNKNOWN: Final = 3
 EXIT_UNAVAILABLE: Final = 4
 
-Story = Callable[["EtcdClient"], Awaitable[None]]
+RequestSender = Callable[["EtcdClient"], Awaitable[None]]
 
 
 @attrs.frozen
@@ -44,8 +44,8 @@ class Control:
 
         return [Address(host, "etcd") for host in self.endpoints]
 
-    def run(self, story: Story) -> None:
-        """Connect to the cluster, and run ``story`` with the connection.
+    def run(self, send_requests: RequestSender) -> None:
+        """Connect to the cluster, and run ``send_requests`` with the connection.
 
         Raises:
             ClickException: the cluster refused.
@@ -61,7 +61,7 @@ class Control:
             async with connect(
                 self.endpoints, host=self._host, tls=self._tls, timeout=self._timeout
             ) as client:
-                await story(client)
+                await send_requests(client)
 
         try:
             trio.run(play)

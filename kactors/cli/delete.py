@@ -90,7 +90,7 @@ def delete(
     from kactors.cluster.live.kubectl.apply import client_of, delete_object, until_gone
     from kactors.cluster.live.kubectl.manifests import label_of
 
-    async def story(client: Client) -> bool:
+    async def send_requests(client: Client) -> bool:
         succeeded = True
         going = []
         for resource, name, scope in targets_of(files, words, namespace):
@@ -110,4 +110,4 @@ def delete(
                 await until_gone(*deletion)
         return succeeded
 
-    run(data, timeout, story)
+    run(data, timeout, send_requests)

@@ -47,11 +47,11 @@ def member() -> None:
 def member_list(control: Control) -> None:
     """List the members of the cluster."""
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         members = await client.members()
         control.show(members, "\n".join(map(_member_line, members)))
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @member.command("add")
@@ -65,11 +65,11 @@ def member_add(control: Control, name: str, endpoint: str) -> None:
     """
     from kactors.etcd.member_url import MemberUrl
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.member_add(str(MemberUrl(host=name, endpoint=endpoint)))
         control.show(answer, _member_line(answer.member))
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @member.command("promote")
@@ -81,7 +81,7 @@ def member_promote(control: Control, text: str, wait: bool) -> None:
     from kactors.etcd.errors import LearnerNotReady
     from kactors.runtime import sleep
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         member = await find_member(client, text)
         while True:
             try:
@@ -94,7 +94,7 @@ def member_promote(control: Control, text: str, wait: bool) -> None:
                 break
         control.show(answer, "\n".join(map(_member_line, answer.members)))
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @member.command("remove")
@@ -103,12 +103,12 @@ def member_promote(control: Control, text: str, wait: bool) -> None:
 def member_remove(control: Control, text: str) -> None:
     """Remove MEMBER from the cluster permanently."""
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         member = await find_member(client, text)
         answer = await client.member_remove(member.id)
         control.show(answer, "\n".join(map(_member_line, answer.members)))
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @member.command("update")
@@ -119,13 +119,13 @@ def member_update(control: Control, text: str, endpoint: str) -> None:
     """Change the address of MEMBER."""
     from kactors.etcd.member_url import MemberUrl
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         member = await find_member(client, text)
         url = str(MemberUrl(host=member.name, endpoint=endpoint))
         answer = await client.member_update(member.id, url)
         control.show(answer, "\n".join(map(_member_line, answer.members)))
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @click.command("move-leader")
@@ -134,11 +134,11 @@ def member_update(control: Control, text: str, endpoint: str) -> None:
 def move_leader(control: Control, text: str) -> None:
     """Transfer leadership to MEMBER."""
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         member = await find_member(client, text)
         control.show(await client.move_leader(member.id), f"{member.name} is the leader")
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @click.command()
@@ -152,7 +152,7 @@ def status(control: Control) -> None:
     from kactors.actors.errors import RequestError
     from kactors.etcd.errors import EtcdError
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         silent = 0
         for address in control.addresses:
             try:
@@ -165,7 +165,7 @@ def status(control: Control) -> None:
         if silent:
             raise click.exceptions.Exit(4)
 
-    control.run(story)
+    control.run(send_requests)
 
 
 def _status_line(host: str, answer: StatusResponse) -> str:
@@ -187,11 +187,11 @@ def _status_line(host: str, answer: StatusResponse) -> str:
 def compact(control: Control, revision: int, physical: bool) -> None:
     """Compact the history before REVISION."""
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.compact(revision, physical=physical)
         control.show(answer, f"compacted revision {revision}")
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @click.command()
@@ -200,12 +200,12 @@ def defrag(control: Control) -> None:
     """Defragment the database of every endpoint."""
     from kactors.etcd.messages import Defragment
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         for address in control.addresses:
             answer = await client.session.ask_one(address, Defragment())
             control.show(answer, f"{address.host}: OK")
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @click.group()
@@ -219,12 +219,12 @@ def alarm_list(control: Control) -> None:
     """List the active alarms."""
     from kactors.etcd.messages import Alarm, AlarmAction
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.session.read(Alarm(AlarmAction.GET))
         lines = [f"{alarm.member_id:x} {alarm.alarm.name}" for alarm in answer.alarms]
         control.show(answer, "\n".join(lines))
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @alarm.command("disarm")
@@ -233,12 +233,12 @@ def alarm_disarm(control: Control) -> None:
     """Disarm all alarms."""
     from kactors.etcd.messages import Alarm, AlarmAction
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.session.write(Alarm(AlarmAction.DEACTIVATE))
         lines = [f"{alarm.member_id:x} {alarm.alarm.name}" for alarm in answer.alarms]
         control.show(answer, "\n".join(lines))
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @click.group()
@@ -255,7 +255,7 @@ def snapshot_save(control: Control, file: Path) -> None:
 
     from kactors.etcd.server.snapshot import load
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         data = b"".join([piece async for piece in client.snapshot(control.addresses[0])])
         revision = load([data]).mvcc.revision  # it is whole, or this raises
         new = file.with_name(f"{file.name}.new")
@@ -264,7 +264,7 @@ def snapshot_save(control: Control, file: Path) -> None:
         saved = {"file": str(file), "bytes": len(data), "revision": revision}
         control.show(saved, f"{file}: {len(data)} bytes, revision {revision}")
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @snapshot.command("restore")

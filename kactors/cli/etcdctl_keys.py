@@ -51,12 +51,12 @@ def _key_value_lines(kvs: tuple[KeyValue, ...], *, values: bool = True) -> str:
 def put(control: Control, key: str, value: str, lease: int, prev_kv: bool) -> None:
     """Store VALUE under KEY."""
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.put(key.encode(), value.encode(), lease=lease, prev_kv=prev_kv)
         before = _key_value_lines((answer.prev_kv,)) if answer.prev_kv is not None else ""
         control.show(answer, f"OK\n{before}".rstrip())
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @click.command()
@@ -101,11 +101,11 @@ def get(
         keys_only=keys_only,
     )
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.range(request)
         control.show(answer, _key_value_lines(answer.kvs, values=not keys_only))
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @click.command("del")
@@ -118,11 +118,11 @@ def delete(control: Control, key: str, end: str | None, prefix: bool, prev_kv: b
     """Delete KEY, or the keys from KEY up to, but not including, END."""
     first, last = _key_range(key, end, prefix=prefix)
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.delete(first, last, prev_kv=prev_kv)
         control.show(answer, f"{answer.deleted}\n{_key_value_lines(answer.prev_kvs)}".rstrip())
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @click.command()
@@ -160,7 +160,7 @@ def watch(
     first, last = _key_range(key, end, prefix=prefix)
     request = Watch(first, last, rev, progress_notify, prev_kv=prev_kv, fragment=True)
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         seen = 0
         async with client.watch(request) as responses:
             async for response in responses:
@@ -175,7 +175,7 @@ def watch(
                 if 0 < count <= seen:
                     return
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @click.command()
@@ -240,7 +240,7 @@ def txn(
         _txn_operations(else_puts, else_deletes, else_gets),
     )
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.txn(request)
         lines = ["SUCCESS" if answer.succeeded else "FAILURE"]
         for response in answer.responses:
@@ -248,7 +248,7 @@ def txn(
             lines.append("OK" if kvs is None else _key_value_lines(kvs))
         control.show(answer, "\n".join(line for line in lines if line))
 
-    control.run(story)
+    control.run(send_requests)
 
 
 def condition(words: tuple[str, str, str, str]) -> Compare:
@@ -304,11 +304,11 @@ def lease() -> None:
 def lease_grant(control: Control, ttl: int, name: int) -> None:
     """Grant a lease with a time to live of TTL seconds."""
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.grant(ttl, name)
         control.show(answer, f"{answer.id} {answer.ttl} s")
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @lease.command("revoke")
@@ -317,10 +317,10 @@ def lease_grant(control: Control, ttl: int, name: int) -> None:
 def lease_revoke(control: Control, name: int) -> None:
     """Revoke a lease and delete its keys."""
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         control.show(await client.revoke(name), "OK")
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @lease.command("keep-alive")
@@ -330,13 +330,13 @@ def lease_revoke(control: Control, name: int) -> None:
 def lease_keep_alive(control: Control, name: int, once: bool) -> None:
     """Renew a lease until Ctrl-C."""
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         async for answer in client.keep_alive(name):
             control.show(answer, f"{answer.id} {answer.ttl} s")
             if once:
                 return
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @lease.command("timetolive")
@@ -345,12 +345,12 @@ def lease_keep_alive(control: Control, name: int, once: bool) -> None:
 def lease_time_to_live(control: Control, name: int) -> None:
     """Print the remaining time and the keys of a lease."""
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.time_to_live(name, keys=True)
         keys = " ".join(map(text_of, answer.keys))
         control.show(answer, f"{answer.ttl} of {answer.granted_ttl} s {keys}".rstrip())
 
-    control.run(story)
+    control.run(send_requests)
 
 
 @lease.command("list")
@@ -359,8 +359,8 @@ def lease_list(control: Control) -> None:
     """List the IDs of all leases."""
     from kactors.etcd.messages import LeaseLeases
 
-    async def story(client: EtcdClient) -> None:
+    async def send_requests(client: EtcdClient) -> None:
         answer = await client.session.read(LeaseLeases())
         control.show(answer, "\n".join(map(str, answer.ids)))
 
-    control.run(story)
+    control.run(send_requests)

@@ -205,7 +205,7 @@ def get(
         form=OutputFormat(form),
     )
 
-    async def story(client: Client) -> bool:
+    async def send_requests(client: Client) -> bool:
         asked = parse_names(words)
         named = any(arguments.names for arguments in asked)
         if named and all_namespaces:
@@ -225,4 +225,4 @@ def get(
         show(query, listings, single=single)
         return complete
 
-    run(data, timeout, story)
+    run(data, timeout, send_requests)

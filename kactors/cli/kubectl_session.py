@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 
 DEFAULT_DATA = "kactors-data"
 
-Story = Callable[["Client"], Awaitable[bool]]
+RequestSender = Callable[["Client"], Awaitable[bool]]
 
 
-def run(data: Path, timeout: float, story: Story) -> None:
-    """Connect to the cluster, and run ``story``; exit with 1 if it returns False.
+def run(data: Path, timeout: float, send_requests: RequestSender) -> None:
+    """Connect to the cluster, and run ``send_requests``; exit with 1 if it returns False.
 
     Raises:
         UsageError: the arguments are invalid.
@@ -40,7 +40,7 @@ def run(data: Path, timeout: float, story: Story) -> None:
 
     async def play(host: str) -> bool:
         async with connect(directory, host, timeout=timeout, on_warning=_warn) as (_, client):
-            return await story(client)
+            return await send_requests(client)
 
     try:
         directory.settings()  # says best what is wrong if there is no cluster

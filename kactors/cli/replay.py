@@ -101,6 +101,7 @@ def replay(
         ):
 
             def look(environment: RunEnvironment) -> bool:
+                """Display the progress; return whether the run was interrupted."""
                 line.show(f"{loaded.scenario.name}, seed {seed}: {environment.progress}")
                 return interrupted()
 

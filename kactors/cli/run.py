@@ -215,6 +215,7 @@ def _run(
     with located(loaded.path, loaded.source), interrupts() as interrupted, StatusLine() as line:
 
         def look(environment: RunEnvironment) -> bool:
+            """Display the progress; return whether the run was interrupted."""
             if options.keep_going and environment.violations and not files.found:
                 line.clear()
                 _save_first(loaded, environment, files)
@@ -237,6 +238,7 @@ def _run_live(loaded: LoadedScenario, seed: int, runtime: str, *, keep_going: bo
     with interrupts() as interrupted, StatusLine() as line, TemporaryDirectory() as directory:
 
         def look(progress: str) -> bool:
+            """Display the progress; return whether the run was interrupted."""
             line.show(f"{loaded.scenario.name}, live: {progress}")
             return interrupted()
 

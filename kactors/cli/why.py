@@ -71,6 +71,7 @@ def why(
         ):
 
             def look(environment: RunEnvironment) -> bool:
+                """Display the progress; return whether the run was interrupted."""
                 line.show(f"{loaded.scenario.name}, seed {chosen}: {environment.progress}")
                 return interrupted()
 

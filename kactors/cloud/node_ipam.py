@@ -74,7 +74,7 @@ class NodeIpamController(Controller):
 
     def setup(self) -> None:
         """Watch Nodes without a pod CIDR."""
-        self._nodes = self.observes("nodes", _if_without_range).lister
+        self._nodes = self.observes("nodes", _keys_if_without_range).lister
 
     def on_leading(self) -> None:
         """Discard the ranges allocated in an earlier term, which the Nodes contain by now."""
@@ -83,7 +83,7 @@ class NodeIpamController(Controller):
     async def reconcile(self, key: str) -> float | None:
         """Allocate a range to a Node, unless it has one."""
         node = self._nodes.get_by_key(key)
-        if node is None or not _if_without_range(node):
+        if node is None or not _keys_if_without_range(node):
             self._assigned.pop(key, None)
             return None
         cidrs = self._assigned.get(key) or self._free_ranges()
@@ -110,5 +110,5 @@ class NodeIpamController(Controller):
         return ranges if len(ranges) == len(candidates) else []
 
 
-def _if_without_range(node: Object) -> tuple[str, ...]:
+def _keys_if_without_range(node: Object) -> tuple[str, ...]:
     return () if field(node, "spec", "podCIDR", default="") else (name_of(node),)

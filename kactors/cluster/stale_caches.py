@@ -106,11 +106,13 @@ class OldCaches:
             elif accepts_any_age(request):
                 self._felt.add(owner)
                 cache.listed.add(request.resource)
-                self._ask_for_the_past(envelope, request, cache.revision)
+                self._redeliver_at_old_revision(envelope, request, cache.revision)
                 return Verdict.DROP
         return Verdict.PASS
 
-    def _ask_for_the_past(self, envelope: Envelope, request: ApiRequest, revision: int) -> None:
+    def _redeliver_at_old_revision(
+        self, envelope: Envelope, request: ApiRequest, revision: int
+    ) -> None:
         query = {**request.query, "resourceVersion": str(revision), "resourceVersionMatch": EXACT}
         query.pop("limit", None)  # caches ignore it
         deliver = self._world.network.port(envelope.target.host).deliver

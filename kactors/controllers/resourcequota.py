@@ -209,7 +209,7 @@ def _merged(quota: Object, usage: Usage) -> tuple[dict[str, str], list[str]]:
 # -- what gives something back without being deleted ----------------------------------------------
 
 
-def _pod_gives_back(old: Object, new: Object) -> bool:
+def _pod_releases_quota(old: Object, new: Object) -> bool:
     if is_terminating(old) != is_terminating(new) or _resources_of(old) != _resources_of(new):
         return True
     return counts_until(new) == -1 != counts_until(old)
@@ -224,12 +224,12 @@ def _resources_of(pod: Object) -> dict[str, Object]:
     }
 
 
-def _service_gives_back(old: Object, new: Object) -> bool:
+def _service_releases_quota(old: Object, new: Object) -> bool:
     return bool(field(old, "spec", "type") != field(new, "spec", "type"))
 
 
 _GIVES_BACK: Final[Mapping[GroupResource, Callable[[Object, Object], bool]]] = {
-    _PODS: _pod_gives_back,
-    ("", "services"): _service_gives_back,
+    _PODS: _pod_releases_quota,
+    ("", "services"): _service_releases_quota,
     ("", "persistentvolumeclaims"): lambda old, new: old != new,
 }

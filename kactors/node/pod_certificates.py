@@ -81,7 +81,7 @@ def make_key(key_type: str, chance: Random | None) -> PrivateKey:
     if chance is None:
         return rsa.generate_private_key(_EXPONENT, bits)
     # OpenSSL takes no seed, so the primes are searched here, which takes a few seconds.
-    p, q = _prime(bits // 2, chance), _prime(bits // 2, chance)
+    p, q = _random_prime(bits // 2, chance), _random_prime(bits // 2, chance)
     d = pow(_EXPONENT, -1, (p - 1) * (q - 1))
     public = rsa.RSAPublicNumbers(_EXPONENT, p * q)
     return rsa.RSAPrivateNumbers(
@@ -89,7 +89,7 @@ def make_key(key_type: str, chance: Random | None) -> PrivateKey:
     ).private_key()
 
 
-def _prime(bits: int, chance: Random) -> int:
+def _random_prime(bits: int, chance: Random) -> int:
     while True:
         number = chance.getrandbits(bits) | (3 << (bits - 2)) | 1
         is_plausible = number % _EXPONENT != 1 and all(number % odd for odd in range(3, 5000, 2))

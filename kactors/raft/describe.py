@@ -67,11 +67,11 @@ def _describe_request_vote(message: RequestVote) -> str:
     return _describe_log_end(message) + (" transfer" if message.transfer else "")
 
 
-def _request_vote_reply(message: RequestVoteReply) -> str:
+def _describe_request_vote_reply(message: RequestVoteReply) -> str:
     return _describe_vote_reply(message)
 
 
-def _pre_vote_reply(message: PreVoteReply) -> str:
+def _describe_pre_vote_reply(message: PreVoteReply) -> str:
     return f"for={message.campaign_term} {_describe_vote_reply(message)}"
 
 
@@ -80,13 +80,13 @@ def _describe_vote_reply(message: RequestVoteReply | PreVoteReply) -> str:
     return f"{verdict} commit={message.commit_index}/{message.commit_term}"
 
 
-def _append_entries(message: AppendEntries) -> str:
+def _describe_append(message: AppendEntries) -> str:
     entries = ", ".join(map(describe_entry, message.entries))
     position = f"prev={message.prev_log_index}/{message.prev_log_term}"
     return f"{position} commit={message.leader_commit} [{entries}]"
 
 
-def _append_entries_reply(message: AppendEntriesReply) -> str:
+def _describe_append_reply(message: AppendEntriesReply) -> str:
     if message.success:
         return f"match={message.index}" + _recovering_suffix(message.disk)
     hint = f"refused={message.index} hint={message.hint_index}/{message.hint_term}"
@@ -107,7 +107,7 @@ def _describe_install_snapshot(message: InstallSnapshot) -> str:
     return text + (" done" if message.done else "")
 
 
-def _install_snapshot_reply(message: InstallSnapshotReply) -> str:
+def _describe_snapshot_reply(message: InstallSnapshotReply) -> str:
     verdict = "accepted" if message.accepted else "refused"
     return f"snapshot={message.index} chunk={message.chunk_offset} {verdict} want={message.offset}"
 
@@ -118,15 +118,15 @@ def _recovering_suffix(disk: int) -> str:
 
 _DETAILS: Final[dict[type[Message], Callable[[Any], str]]] = {
     RequestVote: _describe_request_vote,
-    RequestVoteReply: _request_vote_reply,
+    RequestVoteReply: _describe_request_vote_reply,
     PreVote: _describe_log_end,
-    PreVoteReply: _pre_vote_reply,
-    AppendEntries: _append_entries,
-    AppendEntriesReply: _append_entries_reply,
+    PreVoteReply: _describe_pre_vote_reply,
+    AppendEntries: _describe_append,
+    AppendEntriesReply: _describe_append_reply,
     Heartbeat: _describe_heartbeat,
     HeartbeatReply: _describe_heartbeat_reply,
     InstallSnapshot: _describe_install_snapshot,
-    InstallSnapshotReply: _install_snapshot_reply,
+    InstallSnapshotReply: _describe_snapshot_reply,
     TimeoutNow: lambda _: "",
     TransferLeadership: lambda message: f"to={message.to}",
     Propose: lambda message: f"count={len(message.proposals)}",

@@ -145,7 +145,7 @@ class Cache:
         self._assumed.pop(pod.uid, None)
         known = self._pods.get(pod.uid)
         if known is not None:
-            if known.node_name == pod.node_name and _counts_the_same(known, pod):
+            if known.node_name == pod.node_name and _same_pod_usage(known, pod):
                 self._swap(known, pod)
                 return
             self._take(pod.uid)
@@ -188,7 +188,7 @@ class Cache:
         if old.images != facts.images:
             self._count_images(old, -1)
             self._count_images(facts, 1)
-        if not _says_the_same(old, facts):
+        if not _same_node_facts(old, facts):
             self.changes.append(CacheChange(node))
 
     def remove_node(self, name: str) -> None:
@@ -296,7 +296,7 @@ class Cache:
                 del self.images[image]
 
 
-def _says_the_same(old: NodeFacts, new: NodeFacts) -> bool:
+def _same_node_facts(old: NodeFacts, new: NodeFacts) -> bool:
     return (
         old.labels == new.labels
         and old.taints == new.taints
@@ -306,7 +306,7 @@ def _says_the_same(old: NodeFacts, new: NodeFacts) -> bool:
     )
 
 
-def _counts_the_same(known: PodInfo, pod: PodInfo) -> bool:
+def _same_pod_usage(known: PodInfo, pod: PodInfo) -> bool:
     return (
         known.needs is pod.needs
         and known.volumes == pod.volumes

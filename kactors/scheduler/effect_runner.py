@@ -220,7 +220,7 @@ class EffectRunner:
         status: Object = {}
         if effect.reason:
             condition = _condition(known, "PodScheduled", "False", effect.reason, effect.message)
-            if _is_news(get_condition(known, "PodScheduled"), condition):
+            if _condition_differs(get_condition(known, "PodScheduled"), condition):
                 status["conditions"] = [condition]
         nominated = effect.nominated_node
         before = (known.get("status") or {}).get("nominatedNodeName") or ""
@@ -269,7 +269,7 @@ def _condition(pod: Object, kind: str, status: str, reason: str, text: str) -> O
     }
 
 
-def _is_news(known: Mapping[str, object] | None, condition: Mapping[str, object]) -> bool:
+def _condition_differs(known: Mapping[str, object] | None, condition: Mapping[str, object]) -> bool:
     return known is None or any(
         known.get(name) != condition[name] for name in ("status", "reason", "message")
     )

@@ -128,13 +128,13 @@ class ScheduleOne:
             chosen = yield from self._extended.schedule(framework, state, pod, snapshot)
             return self._keep(framework, state, queued, chosen.node, now_ns)
         except FitError as error:
-            failure = _of_fit_error(error, PostFilterResult(None))
+            failure = _failure_of_fit_error(error, PostFilterResult(None))
             if _may_preempt(error):
                 try:
                     result = yield from self._extended.make_room(
                         framework, state, pod, error.statuses
                     )
-                    failure = _of_fit_error(error, result)
+                    failure = _failure_of_fit_error(error, result)
                 except CycleError as problem:
                     failure = _Failure(reason="SchedulerError", message=str(problem))
         except CycleError as error:
@@ -326,7 +326,7 @@ class ScheduleOne:
                 result = framework.run_post_filters(state, pod, error.statuses)
             except CycleError as problem:
                 return _Failure(reason="SchedulerError", message=str(problem))
-        return _of_fit_error(error, result)
+        return _failure_of_fit_error(error, result)
 
     def _skip(self, pod: PodInfo) -> SchedulingAttempt:
         """Skip a pod that is being deleted; source: ``skipPodSchedule``."""
@@ -359,7 +359,7 @@ def _may_preempt(error: FitError) -> bool:
     return filtered and bool(error.node_count)
 
 
-def _of_fit_error(error: FitError, result: PostFilterResult) -> _Failure:
+def _failure_of_fit_error(error: FitError, result: PostFilterResult) -> _Failure:
     return _Failure(
         reason="Unschedulable",
         message=f"{error} {result.message}".rstrip(),

@@ -198,7 +198,7 @@ class SimDisk:
         self._check_directory(name)
         number = self._names.last_number
         await self._take_time(DiskOperation.SYNC_DIRECTORY, 0)
-        self._fail_at_times("sync_error", self.faults.sync_error_per_million, name)
+        self._maybe_fail("sync_error", self.faults.sync_error_per_million, name)
         self._names.settle(name, number)
 
     async def _metadata(self, operation: DiskOperation, name: str, kind: str) -> None:
@@ -206,7 +206,7 @@ class SimDisk:
         await self._begin(operation, name)
         await self._take_time(operation, 0)
         rate: int = getattr(self.faults, f"{kind}_per_million")
-        self._fail_at_times(kind, rate, name)
+        self._maybe_fail(kind, rate, name)
 
     def _check_room(self, name: str) -> None:
         """Raise ``ENOSPC`` if the disk is full to the last byte: no name can be made."""
@@ -269,7 +269,7 @@ class SimDisk:
         self.felt[kind] += 1
         return True
 
-    def _fail_at_times(self, kind: str, per_million: int, name: str) -> None:
+    def _maybe_fail(self, kind: str, per_million: int, name: str) -> None:
         if self._strikes(kind, per_million):
             raise _os_error(errno.EIO, name)
 
@@ -334,7 +334,7 @@ class SimFile:
         await self._begin(DiskOperation.READ)
         disk, faults = self._disk, self._disk.faults
         await disk._take_time(DiskOperation.READ, size)
-        disk._fail_at_times("read_error", faults.read_error_per_million, self.name)
+        disk._maybe_fail("read_error", faults.read_error_per_million, self.name)
         span = min(offset + size, self.size) - offset
         if span > 0 and disk._strikes("bit_rot", faults.bit_rot_per_million):
             chance = disk._random_for("bit_rot")
@@ -367,7 +367,7 @@ class SimFile:
         """Cut the file to ``size`` bytes, or extend it with zeros."""
         await self._begin(DiskOperation.TRUNCATE)
         disk = self._disk
-        disk._fail_at_times("write_error", disk.faults.write_error_per_million, self.name)
+        disk._maybe_fail("write_error", disk.faults.write_error_per_million, self.name)
         self._check_space(size, size)
         self._content.resize(size)
         await disk._take_time(DiskOperation.TRUNCATE, 0)

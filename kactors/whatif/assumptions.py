@@ -56,13 +56,13 @@ class Assumptions:
             "persistentVolumeClaim" in volume or "ephemeral" in volume for volume in volumes
         ):
             return pod
-        present = [volume for volume in volumes if self._is_there(pod, volume)]
+        present = [volume for volume in volumes if self._volume_exists(pod, volume)]
         if len(present) == len(volumes):
             return pod
         self._missing["persistentvolumeclaims, taken as reachable from all nodes"] += 1
         return replaced(pod, present, "spec", "volumes")
 
-    def _is_there(self, pod: Object, volume: Object) -> bool:
+    def _volume_exists(self, pod: Object, volume: Object) -> bool:
         claim = field(volume, "persistentVolumeClaim", "claimName")
         if volume.get("ephemeral") is not None:
             claim = f"{name_of(pod)}-{volume.get('name')}"

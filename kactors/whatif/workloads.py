@@ -62,10 +62,10 @@ def _pods_of_deployment(deployment: Object, nodes: Iterable[Object]) -> Iterator
     replicas = _spec_count(deployment, "replicas")
     replica_set = new_replica_set(deployment, 1, limits_of(deployment), replicas)
     replica_set["metadata"]["uid"] = f"ReplicaSet/{namespace_of(deployment)}/{name_of(replica_set)}"
-    yield from _of_replica_set(replica_set, nodes, name_of(deployment))
+    yield from _pods_of_replica_set(replica_set, nodes, name_of(deployment))
 
 
-def _of_replica_set(
+def _pods_of_replica_set(
     replica_set: Object, _nodes: Iterable[Object], name: str = ""
 ) -> Iterator[Object]:
     yield replica_set
@@ -74,7 +74,7 @@ def _of_replica_set(
         yield _with_name(pod, f"{name or name_of(replica_set)}-{number}")
 
 
-def _of_stateful_set(stateful_set: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
+def _pods_of_stateful_set(stateful_set: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
     yield stateful_set
     revision = new_revision(stateful_set, 1)
     first = first_ordinal(stateful_set)
@@ -83,7 +83,7 @@ def _of_stateful_set(stateful_set: Object, _nodes: Iterable[Object]) -> Iterator
         yield {"apiVersion": "v1", "kind": "Pod", **new_pod(stateful_set, revision, ordinal)}
 
 
-def _of_daemon_set(daemon_set: Object, nodes: Iterable[Object]) -> Iterator[Object]:
+def _pods_of_daemon_set(daemon_set: Object, nodes: Iterable[Object]) -> Iterator[Object]:
     for node in nodes:
         if fitness(daemon_set, node).should_run:
             template = pod_template_for(daemon_set, name_of(node), {})
@@ -102,7 +102,7 @@ def _pods_of_job(job: Object, _nodes: Iterable[Object]) -> Iterator[Object]:
         yield _with_name(pod_from_template(template, job), f"{name_of(job)}-{number}")
 
 
-def _of_cron_job(cron_job: Object, nodes: Iterable[Object]) -> Iterator[Object]:
+def _pods_of_cron_job(cron_job: Object, nodes: Iterable[Object]) -> Iterator[Object]:
     template = field(cron_job, "spec", "jobTemplate", default={})
     job: Object = {
         "apiVersion": "batch/v1",
@@ -129,12 +129,12 @@ def _with_name(pod: Object, name: str) -> Object:
 
 
 _EXPANSIONS: Final = {
-    "CronJob": _of_cron_job,
-    "DaemonSet": _of_daemon_set,
+    "CronJob": _pods_of_cron_job,
+    "DaemonSet": _pods_of_daemon_set,
     "Deployment": _pods_of_deployment,
     "Job": _pods_of_job,
     "Pod": _pods_of_pod,
-    "ReplicaSet": _of_replica_set,
-    "ReplicationController": _of_replica_set,
-    "StatefulSet": _of_stateful_set,
+    "ReplicaSet": _pods_of_replica_set,
+    "ReplicationController": _pods_of_replica_set,
+    "StatefulSet": _pods_of_stateful_set,
 }

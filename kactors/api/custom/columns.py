@@ -31,6 +31,7 @@ def _compile_column(column: Object) -> Column:
     path, kind = compile_path(column["jsonPath"]), column["type"]
 
     def cell(obj: Object, now_ns: int) -> Value:
+        """Return the cell of an object in this column."""
         matches = path.find(obj)
         return _cell(matches[0], kind, now_ns) if matches else None
 

@@ -86,6 +86,7 @@ def _bound_check(limit: float, exclusive: bool, *, upper: bool) -> Callable[[Any
     relation += "" if exclusive else " or equal to"
 
     def compare(value: Any, whole: bool) -> str:
+        """Return the error message if the value violates the bound."""
         other = math.trunc(limit) if whole else float(limit)
         beyond = value > other if upper else value < other
         if beyond or (exclusive and value == other):
@@ -97,6 +98,7 @@ def _bound_check(limit: float, exclusive: bool, *, upper: bool) -> Callable[[Any
 
 def _multiple_of_check(factor: float) -> Callable[[Any, bool], str]:
     def compare(value: Any, whole: bool) -> str:
+        """Return the error message unless the value is a multiple of the factor."""
         step = math.trunc(factor) if whole else float(factor)
         if step <= 0:
             return f"factor MultipleOf declared for {{}} must be positive: {printed(step)}"

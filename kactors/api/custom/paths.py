@@ -79,6 +79,7 @@ class _JsonPathParser:
         self._at = 0
 
     def steps(self) -> list[Step]:
+        """Parse the path into its steps."""
         steps: list[Step] = []
         text = self._text
         while self._at < len(text):
@@ -221,6 +222,7 @@ def _union_step(parts: list[list[Step]]) -> Step:
 
 def _slice_step(start: int | None, stop: int | None, step: int | None, *, single: bool) -> Step:
     def items(values: list[Any]) -> list[Any]:
+        """Return the slice of each list."""
         selected: list[Any] = []
         for value in values:
             if value is None:
@@ -249,6 +251,7 @@ def _flatten_lists(values: list[Any]) -> list[Any]:
 
 def _existence_filter(steps: list[Step]) -> Step:
     def chosen(values: list[Any]) -> list[Any]:
+        """Return the items in which the path exists."""
         return [item for item in _flatten_lists(values) if JsonPath(steps).find(item)]
 
     return chosen
@@ -258,6 +261,7 @@ def _comparison_filter(
     left: list[Step], holds: Callable[[Any, Any], bool], right: list[Step]
 ) -> Step:
     def chosen(values: list[Any]) -> list[Any]:
+        """Return the items for which the comparison holds."""
         selected = []
         for item in _flatten_lists(values):
             sides = [_apply_steps(steps, [item]) for steps in (left, right)]

@@ -130,7 +130,7 @@ def _has_value(optional: Any) -> bool:
     return optional.present
 
 
-def _of_non_zero(value: Any) -> Optional:
+def _optional_of_non_zero(value: Any) -> Optional:
     zero = value == Duration(0) or (not value and value is not None) or value is None
     return NONE if zero else Optional(value)
 
@@ -160,7 +160,7 @@ LIST_FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "cel.@mapInsert": _insert_entries,
     "optional.of": Optional,
     "optional.none": lambda: NONE,
-    "optional.ofNonZeroValue": _of_non_zero,
+    "optional.ofNonZeroValue": _optional_of_non_zero,
     "optional.unwrap": _present_values,
     "unwrapOpt": _present_values,
     "value": _optional_value,
@@ -177,13 +177,13 @@ _QUOTED: Final = str.maketrans(
 )  # fmt: skip
 
 
-def _out_of_range(index: int) -> ExpressionError:
+def _out_of_range_error(index: int) -> ExpressionError:
     return ExpressionError(f"index out of range: {index}")
 
 
 def _char_at(text: str, index: int) -> str:
     if not 0 <= index <= len(text):
-        raise _out_of_range(index)
+        raise _out_of_range_error(index)
     return text[index : index + 1]
 
 
@@ -191,7 +191,7 @@ def _index_of(value: Any, wanted: Any, offset: int = 0) -> int:
     if isinstance(value, list):
         return next((at for at, item in enumerate(value) if equal(item, wanted)), -1)
     if wanted and offset < 0:
-        raise _out_of_range(offset)
+        raise _out_of_range_error(offset)
     return int(value.find(wanted, offset)) if wanted else offset
 
 
@@ -204,7 +204,7 @@ def _last_index_of(value: Any, wanted: Any, offset: int | None = None) -> int:
     if not wanted:
         return offset
     if offset < 0:
-        raise _out_of_range(offset)
+        raise _out_of_range_error(offset)
     return -1 if offset >= len(value) else int(value.rfind(wanted, 0, offset + len(wanted)))
 
 
@@ -213,7 +213,7 @@ def _substring(text: str, start: int, end: int | None = None) -> str:
         raise ExpressionError(f"invalid substring range. start: {start}, end: {end}")
     for index in (start, len(text) if end is None else end):
         if not 0 <= index <= len(text):
-            raise _out_of_range(index)
+            raise _out_of_range_error(index)
     return text[start:end]
 
 
@@ -243,6 +243,7 @@ def _format_string(text: str, values: list[Any]) -> str:
     used = 0
 
     def write(match: re.Match[str]) -> str:
+        """Format the next argument for a clause."""
         nonlocal used
         if match.group() == "%%":
             return "%"

@@ -155,18 +155,18 @@ class DeviceTaintRuleStrategy(Strategy):
     def prepare_for_create(self, obj: Object) -> None:
         """Set the time at which the taint was added."""
         super().prepare_for_create(obj)
-        fill(_taint_of(obj), timeAdded=obj["metadata"]["creationTimestamp"])
+        fill(_taint_of_rule(obj), timeAdded=obj["metadata"]["creationTimestamp"])
 
     def set_times(self, new: Object, old: Object, now: str) -> None:
         """Set that time again for another effect, because tolerations count from it."""
-        taint, before = _taint_of(new), old["spec"]["taint"]
+        taint, before = _taint_of_rule(new), old["spec"]["taint"]
         fill(taint, timeAdded=now)
         if taint.get("effect") != before["effect"] and taint["timeAdded"] == before["timeAdded"]:
             taint["timeAdded"] = now
         self.count_generation(new, old)
 
 
-def _taint_of(rule: Object) -> Object:
+def _taint_of_rule(rule: Object) -> Object:
     return part(part(rule, "spec"), "taint")
 
 

@@ -15,7 +15,7 @@ from kactors.api.strategy import Rules, Strategy
 from kactors.api.validation.metadata import CONDITIONS
 
 
-def _validate(migration: Object) -> list[FieldError]:
+def _validate_migration(migration: Object) -> list[FieldError]:
     target: Object = migration["spec"]["resource"]
     errors = []
     if not target["resource"]:
@@ -27,7 +27,7 @@ def _validate(migration: Object) -> list[FieldError]:
 
 
 def _validate_update(new: Object, old: Object) -> list[FieldError]:
-    errors = _validate(new)
+    errors = _validate_migration(new)
     if new["spec"] != old["spec"]:
         shown = {"Resource": dict(sorted(new["spec"]["resource"].items()))}
         errors.append(invalid("spec", shown, "field is immutable"))
@@ -56,7 +56,9 @@ def _validate_status(new: Object, old: Object) -> list[FieldError]:
 class StorageVersionMigrationStrategy(Strategy):
     """The rules of StorageVersionMigrations, which have all objects of a resource written again."""
 
-    rules = Rules(_validate, _validate_update, _validate_status, rechecked=("metadata", "change"))
+    rules = Rules(
+        _validate_migration, _validate_update, _validate_status, rechecked=("metadata", "change")
+    )
     namespaced = False
     allow_unconditional_update = False
     status_leaves_metadata = True

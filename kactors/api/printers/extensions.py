@@ -304,7 +304,7 @@ RESOURCE_QUOTA: Table = (
 )
 
 
-def _served_versions(definition: Object, now_ns: int) -> str:
+def _served_versions_cell(definition: Object, now_ns: int) -> str:
     del now_ns
     versions = field(definition, "spec", "versions", default=())
     names = [
@@ -315,14 +315,14 @@ def _served_versions(definition: Object, now_ns: int) -> str:
     return ",".join(sorted(names))
 
 
-def _device_taint(rule: Object, now_ns: int) -> str:
+def _device_taint_cell(rule: Object, now_ns: int) -> str:
     del now_ns
     taint = field(rule, "spec", "taint", default={})
     value = f"={taint['value']}" if taint.get("value") else ""
     return f"{taint.get('key')}{value}:{taint.get('effect')}"
 
 
-def _migrated_resource(migration: Object, now_ns: int) -> str:
+def _migrated_resource_cell(migration: Object, now_ns: int) -> str:
     del now_ns
     target = field(migration, "spec", "resource", default={})
     return qualified(target.get("resource", ""), target.get("group", ""))
@@ -331,7 +331,7 @@ def _migrated_resource(migration: Object, now_ns: int) -> str:
 CUSTOM_RESOURCE_DEFINITION: Table = (
     NAME,
     Column("Scope", at("spec", "scope")),
-    Column("Versions", _served_versions),
+    Column("Versions", _served_versions_cell),
     CREATED_AT,
     wide("Group", at("spec", "group")),
     wide("Kind", at("spec", "names", "kind")),
@@ -355,10 +355,10 @@ POD_CERTIFICATE_REQUEST: Table = (
 )
 DEVICE_TAINT_RULE: Table = (
     NAME,
-    Column("Taint", _device_taint),
+    Column("Taint", _device_taint_cell),
     Column(
         "TimeAdded", lambda obj, now_ns: since(field(obj, "spec", "taint", "timeAdded"), now_ns)
     ),
     AGE,
 )
-STORAGE_VERSION_MIGRATION: Table = (NAME, Column("Resource", _migrated_resource))
+STORAGE_VERSION_MIGRATION: Table = (NAME, Column("Resource", _migrated_resource_cell))

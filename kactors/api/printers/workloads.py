@@ -279,7 +279,7 @@ def _summarize_pod(pod: Object) -> _Summary:
     if not initializing or is_true(pod, "Initialized"):
         if initializing:
             summary.restarts, summary.restarted = 0, ""
-        _look_at_containers(summary, pod)
+        _summarize_containers(summary, pod)
     if is_being_deleted(pod):
         if status.get("reason") == "NodeLost":
             summary.reason = "Unknown"
@@ -314,7 +314,7 @@ def _look_at_init_containers(summary: _Summary, pod: Object, sidecars: Sequence[
     return False
 
 
-def _look_at_containers(summary: _Summary, pod: Object) -> None:
+def _summarize_containers(summary: _Summary, pod: Object) -> None:
     runs, failure = False, ""
     for status in reversed(field(pod, "status", "containerStatuses", default=[])):
         summary.count(status)

@@ -334,7 +334,7 @@ _DISABLED: Final = {
 
 
 def _dropped(_value: Any, _place: Place | None, _: list[str]) -> None:
-    return None
+    """Discard the value of a field."""
 
 
 def _struct_checker(name: str, minor: int) -> Checker:

@@ -356,10 +356,10 @@ def _name_in(request: AdmissionRequest) -> str:
 
 def _forbidden_labels(new: dict[str, str], old: dict[str, str]) -> list[str]:
     changed = [key for key in {**old, **new} if old.get(key) != new.get(key)]
-    return sorted(key for key in changed if _is_forbidden(key))
+    return sorted(key for key in changed if _is_forbidden_label(key))
 
 
-def _is_forbidden(key: str) -> bool:
+def _is_forbidden_label(key: str) -> bool:
     owner = key.rpartition("/")[0]
     if _is_within_domain(owner, _RESTRICTED):
         return True

@@ -149,6 +149,7 @@ def read_policy(text: bytes, where: str = "the audit policy") -> Policy:
     """
 
     def bad(why: str) -> BadAuditPolicy:
+        """Return the error for an invalid policy."""
         return BadAuditPolicy(f"{where}: {why}")
 
     try:

@@ -133,6 +133,7 @@ class Containers:
                 raise BadRequest(first.problem)
 
             async def produce(send: Send) -> None:
+                """Send the log as the response's body."""
                 event = first
                 try:
                     while True:

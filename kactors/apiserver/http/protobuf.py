@@ -310,7 +310,7 @@ def _schema_or_list(value: Wire, depth: int) -> Any:
     return schemas[0] if parts and parts[0][0] == 1 else schemas
 
 
-def _schema_or_truth(value: Wire, depth: int) -> Any:
+def _schema_or_bool(value: Wire, depth: int) -> Any:
     parts = _fields_by_number(value)
     return (
         _message(_SCHEMA)(parts[2], depth + 1) if 2 in parts else _read_bool(parts.get(1, 0), depth)
@@ -327,6 +327,6 @@ def _schema_or_texts(value: Wire, depth: int) -> Any:
 #: Fields that JSON writes in several ways.
 _SPECIAL: Final[dict[str, Read]] = {
     "apiextensions.v1.JSONSchemaPropsOrArray": _schema_or_list,
-    "apiextensions.v1.JSONSchemaPropsOrBool": _schema_or_truth,
+    "apiextensions.v1.JSONSchemaPropsOrBool": _schema_or_bool,
     "apiextensions.v1.JSONSchemaPropsOrStringArray": _schema_or_texts,
 }

@@ -212,7 +212,7 @@ def _schemas(value: Any) -> bytes:
     return _encode_field(1, _BYTES, _message(_SCHEMA)(value))
 
 
-def _schema_or_truth(value: Any) -> bytes:
+def _schema_or_bool(value: Any) -> bytes:
     if isinstance(value, bool):
         return _encode_field(1, _VARINT, _encode_varint(value))
     return _encode_field(1, _VARINT, _encode_varint(1)) + _encode_field(
@@ -229,6 +229,6 @@ def _schema_or_texts(value: Any) -> bytes:
 #: Fields that JSON writes in several ways.
 _SPECIAL: Final[dict[str, Write]] = {
     "apiextensions.v1.JSONSchemaPropsOrArray": _schemas,
-    "apiextensions.v1.JSONSchemaPropsOrBool": _schema_or_truth,
+    "apiextensions.v1.JSONSchemaPropsOrBool": _schema_or_bool,
     "apiextensions.v1.JSONSchemaPropsOrStringArray": _schema_or_texts,
 }

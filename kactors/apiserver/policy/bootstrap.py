@@ -138,7 +138,7 @@ class Bootstrap:
             missing = [
                 item for item in obj.get(part) or () if item not in (existing.get(part) or ())
             ]
-            if missing and _is_ours(existing):
+            if missing and _is_auto_updated(existing):
                 try:
                     await self._add_missing_items(write, part, missing)
                 except Conflict:
@@ -156,5 +156,5 @@ class Bootstrap:
         await self._store.update(write, change)
 
 
-def _is_ours(stored: Object) -> bool:
+def _is_auto_updated(stored: Object) -> bool:
     return annotations_of(stored).get(_AUTOUPDATE) == "true"

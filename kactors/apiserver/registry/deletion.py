@@ -87,6 +87,7 @@ async def _delete_once(
     store: ObjectStore, write: Write, options: DeleteOptions, now_ns: int
 ) -> Written:
     async def attempt(current: Stored | None) -> WriteDecision:
+        """Decide the deletion for the current stored object."""
         if current is None:
             raise write.not_found()
         old = decode(current.body, current.revision)

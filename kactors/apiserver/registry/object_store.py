@@ -315,6 +315,7 @@ class ObjectStore:
         """
 
         async def attempt(current: Stored | None) -> WriteDecision:
+            """Decide the update for the current stored object."""
             if current is None:
                 may_create = write.is_apply or write.resource.strategy.allow_create_on_update
                 if check_create is None or not may_create:

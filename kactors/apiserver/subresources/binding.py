@@ -55,6 +55,7 @@ async def _admitted(store: ObjectStore, write: Write, binding: Object) -> Attemp
     await store.admission.validate(request)
 
     async def attempt(current: Stored | None) -> WriteDecision:
+        """Decide the binding for the current stored pod."""
         if current is None:
             raise write.not_found()
         pod = decode(current.body, current.revision)

@@ -25,6 +25,7 @@ async def finalize(store: ObjectStore, write: Write, namespace: Object) -> Writt
     """
 
     async def attempt(current: Stored | None) -> WriteDecision:
+        """Decide the update of the finalizers for the current stored object."""
         if current is None:
             raise write.not_found()
         old = decode(current.body, current.revision)

@@ -53,7 +53,7 @@ def _sorted_tuple(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted(names))
 
 
-def _as_given(names: Iterable[str]) -> tuple[str, ...]:
+def _name_tuple(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(names)
 
 
@@ -105,8 +105,8 @@ class LiveSettings:
     capacity: dict[str, str] = attrs.field(factory=dict)
     cri_socket: str = ""
     address: str = ""
-    peers: tuple[str, ...] = attrs.field(default=(), converter=_as_given)
-    here: tuple[str, ...] = attrs.field(default=(), converter=_as_given)
+    peers: tuple[str, ...] = attrs.field(default=(), converter=_name_tuple)
+    here: tuple[str, ...] = attrs.field(default=(), converter=_name_tuple)
     kubernetes: str = DEFAULT_RELEASE
 
     def __attrs_post_init__(self) -> None:

@@ -133,6 +133,7 @@ def plan(cron_job: Object, schedule: CronSchedule, jobs: Sequence[Object], now_n
         quiet = attrs.evolve(quiet, notes=(*quiet.notes, note))
 
     def because(kind: str, reason: str, message: str) -> Plan:
+        """Return a plan that only records an event."""
         return attrs.evolve(quiet, notes=(*quiet.notes, Note(kind, reason, message)))
 
     deadline = field(cron_job, "spec", "startingDeadlineSeconds")

@@ -120,7 +120,7 @@ class _Step:
                 self.create.append((ordinal, self._revision_for(ordinal)))
             elif is_terminal(pod) and not is_being_deleted(pod):
                 self.delete.append(pod)  # it will not run again under this name otherwise
-            elif not self.in_order or self._is_well(pod):
+            elif not self.in_order or self._is_healthy(pod):
                 continue
             if self.in_order:
                 return False
@@ -130,11 +130,11 @@ class _Step:
         """Delete surplus pods, highest ordinal first; return whether to continue."""
         condemned = [self.by_ordinal[ordinal] for ordinal in sorted(self.by_ordinal, reverse=True)
                      if not self.start <= ordinal < self.end]  # fmt: skip
-        unwell = [pod for pod in condemned if not self._is_well(pod)]
+        unwell = [pod for pod in condemned if not self._is_healthy(pod)]
         first_unwell = unwell[-1] if unwell else None
         for pod in condemned:
             if not is_being_deleted(pod):
-                if self.in_order and not self._is_well(pod) and pod is not first_unwell:
+                if self.in_order and not self._is_healthy(pod) and pod is not first_unwell:
                     return False
                 self.delete.append(pod)
             if self.in_order:
@@ -155,12 +155,12 @@ class _Step:
             return
         replicas = [self.by_ordinal.get(ordinal) for ordinal in range(self.start, self.end)]
         left = max(1, scaled_value(rolling["maxUnavailable"], len(replicas), round_up=False))
-        left -= sum(replica is None or not self._is_well(replica) for replica in replicas)
+        left -= sum(replica is None or not self._is_healthy(replica) for replica in replicas)
         old = [pod for pod in highest_first if pod is not None and not self._is_new(pod)
                and not is_being_deleted(pod)]  # fmt: skip
         if not self.in_order:
-            self._plan_replacement(pod for pod in old if not self._is_well(pod))
-        self._plan_replacement([pod for pod in old if self._is_well(pod)][: max(0, left)])
+            self._plan_replacement(pod for pod in old if not self._is_healthy(pod))
+        self._plan_replacement([pod for pod in old if self._is_healthy(pod)][: max(0, left)])
 
     def _replace_highest(self, highest_first: Sequence[Object | None]) -> None:
         """Delete the highest outdated pod, unless a higher one is unavailable."""
@@ -170,7 +170,7 @@ class _Step:
             if not self._is_new(pod) and not is_being_deleted(pod):
                 self._plan_replacement([pod])
                 return
-            if not self._is_well(pod):
+            if not self._is_healthy(pod):
                 return
 
     def _plan_replacement(self, pods: Iterable[Object]) -> None:
@@ -195,7 +195,7 @@ class _Step:
     def _is_new(self, pod: Object) -> bool:
         return is_made_of(pod, self.update)
 
-    def _is_well(self, pod: Object) -> bool:
+    def _is_healthy(self, pod: Object) -> bool:
         return (
             phase_of(pod) == "Running"
             and not is_being_deleted(pod)

@@ -83,6 +83,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
         return MemberList(message.linearizable)
 
     def members_as(name: str) -> "_Writer":
+        """Return an encoder for a response that lists the members."""
         return _Writer(name)
 
     service = "/etcdserverpb.Cluster"

@@ -33,13 +33,13 @@ def _encode_revoke(answer: LeaseRevokeResponse) -> Message:
     return MESSAGES["LeaseRevokeResponse"](header=header_of(answer.header))
 
 
-def _of_keep_alive(answer: LeaseKeepAliveResponse) -> Message:
+def _encode_keep_alive(answer: LeaseKeepAliveResponse) -> Message:
     return MESSAGES["LeaseKeepAliveResponse"](
         header=header_of(answer.header), ID=answer.id, TTL=answer.ttl
     )
 
 
-def _of_time_to_live(answer: LeaseTimeToLiveResponse) -> Message:
+def _encode_time_to_live(answer: LeaseTimeToLiveResponse) -> Message:
     return MESSAGES["LeaseTimeToLiveResponse"](
         header=header_of(answer.header),
         ID=answer.id,
@@ -64,7 +64,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
         while (data := await call.receive()) is not None:
             lease = parse(_KeepAliveRequest, data).ID
             answer = await backend.request(call, LeaseKeepAlive(lease), is_write=False)
-            await call.send(_of_keep_alive(answer).SerializeToString())
+            await call.send(_encode_keep_alive(answer).SerializeToString())
 
     service = "/etcdserverpb.Lease"
     yield (
@@ -87,7 +87,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
             backend,
             "LeaseTimeToLive",
             lambda request: LeaseTimeToLive(request.ID, request.keys),
-            _of_time_to_live,
+            _encode_time_to_live,
         ),
     )
     yield (

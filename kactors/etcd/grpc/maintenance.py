@@ -72,7 +72,7 @@ def _encode_hash(answer: HashResponse) -> Message:
     return MESSAGES["HashResponse"](header=header_of(answer.header), hash=answer.hash & _HASH_MASK)
 
 
-def _of_hash_kv(answer: HashKVResponse) -> Message:
+def _encode_hash_kv(answer: HashKVResponse) -> Message:
     return MESSAGES["HashKVResponse"](
         header=header_of(answer.header),
         hash=answer.hash & _HASH_MASK,
@@ -85,7 +85,7 @@ def _encode_defragment(answer: DefragmentResponse) -> Message:
     return MESSAGES["DefragmentResponse"](header=header_of(answer.header))
 
 
-def _of_move_leader(answer: MoveLeaderResponse) -> Message:
+def _encode_move_leader(answer: MoveLeaderResponse) -> Message:
     return MESSAGES["MoveLeaderResponse"](header=header_of(answer.header))
 
 
@@ -111,7 +111,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
     yield f"{service}/Hash", unary(backend, "Hash", lambda _: Hash(), _encode_hash)
     yield (
         f"{service}/HashKV",
-        unary(backend, "HashKV", lambda request: HashKV(request.revision), _of_hash_kv),
+        unary(backend, "HashKV", lambda request: HashKV(request.revision), _encode_hash_kv),
     )
     yield (
         f"{service}/Defragment",
@@ -123,7 +123,7 @@ def methods(backend: Backend) -> Iterable[tuple[str, Method]]:
             backend,
             "MoveLeader",
             lambda request: MoveLeader(request.targetID),
-            _of_move_leader,
+            _encode_move_leader,
             forward=False,
         ),
     )

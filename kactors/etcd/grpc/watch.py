@@ -314,7 +314,7 @@ class _OneWatch:
                 watch, self._in_hub = self._in_hub, None
                 if watch is None:
                     return
-                self._go_on_after(await self._watches.follow_hub(watch))
+                self._resume_after(await self._watches.follow_hub(watch))
 
     async def _take(self, response: WatchResponse) -> bool:
         """Deliver one response; return whether more can follow."""
@@ -322,9 +322,9 @@ class _OneWatch:
             if self._status is None:
                 return True  # it goes on
             if not self._request.start_revision:
-                self._go_on_after(response.header.revision)
+                self._resume_after(response.header.revision)
         elif not response.fragment:
-            self._go_on_after(response.header.revision)
+            self._resume_after(response.header.revision)
         if response.fragment and not self._fragment:
             self._earlier.append(encode_events(response.events))
             await checkpoint()
@@ -341,7 +341,7 @@ class _OneWatch:
             )
         return self._in_hub is None
 
-    def _go_on_after(self, revision: int) -> None:
+    def _resume_after(self, revision: int) -> None:
         if revision >= self._request.start_revision:
             self._request = evolve(self._request, start_revision=revision + 1)
 

@@ -209,6 +209,7 @@ async def _ask_all(
     """Ask all other members whether this one has run before."""
 
     async def ask(address: Address) -> None:
+        """Ask one member, and store its answer."""
         try:
             answer = await actor.request(address, HasStarted(me), timeout=_ASK_SECONDS / 2)
         except MemoryLost:

@@ -208,15 +208,15 @@ def holds(mvcc: Mvcc, compare: Compare) -> bool:
     A range without keys is treated like a single missing key.
     """
     if not compare.range_end:
-        return _holds_for(compare, mvcc.get(compare.key))
+        return _compare_holds(compare, mvcc.get(compare.key))
     keys = KeyRange.of(compare.key, compare.range_end)
     kvs = mvcc.range(keys)
     if not kvs:
-        return _holds_for(compare, None)
-    return all(_holds_for(compare, kv) for kv in kvs)
+        return _compare_holds(compare, None)
+    return all(_compare_holds(compare, kv) for kv in kvs)
 
 
-def _holds_for(compare: Compare, kv: KeyValue | None) -> bool:
+def _compare_holds(compare: Compare, kv: KeyValue | None) -> bool:
     if kv is None:
         if compare.target is CompareTarget.VALUE:
             return False

@@ -127,7 +127,7 @@ class Ready(Predicate):
             part = "status" if kind == "daemonsets" else "spec"
             wanted = int(field(workload, part, name, default=1))
         ready = (
-            self._ready_of_image(view, workload)
+            self._ready_count_of_image(view, workload)
             if self.image
             else self._ready_count(kind, workload)
         )
@@ -160,7 +160,7 @@ class Ready(Predicate):
         name = "numberReady" if kind == "daemonsets" else "readyReplicas"
         return int(field(workload, "status", name, default=0))
 
-    def _ready_of_image(self, view: View, workload: Object) -> int:
+    def _ready_count_of_image(self, view: View, workload: Object) -> int:
         wanted: dict[str, str] = field(workload, "spec", "selector", "matchLabels", default={})
         return sum(
             is_true(pod, "Ready")

@@ -185,6 +185,7 @@ class LiveObserver:
         by_node: dict[str, list[RunningContainer]] = {}
 
         async def ask(node: str) -> None:
+            """Query the running containers of one node."""
             kubelet = Address(node, "kubelet")
             try:
                 usage = await requester.request(kubelet, GetUsage(), timeout=_ASK_SECONDS)

@@ -234,7 +234,7 @@ def _draw_killed_process(draw: Draw) -> tuple[Fault, ...]:
     return (services.KillProcess(_draw_pod_query(draw), start=At(draw.start())),)
 
 
-def _out_of_memory(draw: Draw) -> tuple[Fault, ...]:
+def _draw_out_of_memory(draw: Draw) -> tuple[Fault, ...]:
     if not draw.topology.node_names:
         return ()
     return (services.OutOfMemory(_draw_pod_query(draw), start=At(draw.start())),)
@@ -248,7 +248,7 @@ def _draw_full_volume(draw: Draw) -> tuple[Fault, ...]:
 
 POD_PATTERNS: Final[Mapping[str, FaultPattern]] = {
     "kill-process": _draw_killed_process,
-    "out-of-memory": _out_of_memory,
+    "out-of-memory": _draw_out_of_memory,
     "full-volume": _draw_full_volume,
 }
 """Patterns for applications, by name; a storm uses them only if it names them."""

@@ -58,12 +58,20 @@ def outage(draw: Draw, moments: Sequence[Moment]) -> tuple[Fault, ...]:
     end_s = draw.chaos_s - draw.pick((0.0, _EARLY * left_s * draw.chance.random()))
     span = At(milliseconds(begin_s)), Until(milliseconds(end_s))
     if host:
-        return draw.pick((_node_down_faults, _node_cut_off))(draw, host, *span)
+        return draw.pick((_node_down_faults, _node_isolation_faults))(draw, host, *span)
     kind: Callable[..., tuple[Fault, ...]] = draw.pick(
-        (_node_down_faults, _node_cut_off, _nodes_cut_off, _apiserver_unaware, _master_cut_off)
+        (
+            _node_down_faults,
+            _node_isolation_faults,
+            _nodes_cut_off,
+            _apiserver_unaware,
+            _master_isolation_faults,
+        )
     )
     nodes = draw.topology.node_names
-    return kind(draw, draw.pick(nodes), *span) if nodes else _master_cut_off(draw, "", *span)
+    return (
+        kind(draw, draw.pick(nodes), *span) if nodes else _master_isolation_faults(draw, "", *span)
+    )
 
 
 def _node_down_faults(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
@@ -71,7 +79,7 @@ def _node_down_faults(draw: Draw, node: str, start: At, end: Until) -> tuple[Fau
     return (Bounce(node, start=start, end=end),)
 
 
-def _node_cut_off(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
+def _node_isolation_faults(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
     del draw
     return (Isolate(node, start=start, end=end),)
 
@@ -90,7 +98,7 @@ def _apiserver_unaware(draw: Draw, node: str, start: At, end: Until) -> tuple[Fa
     return (Hold(messages, start=start, end=end),)
 
 
-def _master_cut_off(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
+def _master_isolation_faults(draw: Draw, node: str, start: At, end: Until) -> tuple[Fault, ...]:
     del node
     master = draw.named_master()
     if not draw.budget.permits(master, start.seconds, end.seconds):

@@ -171,7 +171,7 @@ class _CallRoute:
         selector = self._service_selector(namespace, service)
         for pod_namespace, name in self._records.names("pods"):
             if pod_namespace == namespace and selector:
-                pod = self._as_it_was(pod_namespace, name)
+                pod = self._pod_at_call_time(pod_namespace, name)
                 if pod is not None and selector.items() <= labels_of(pod).items():
                     yield pod
 
@@ -187,7 +187,7 @@ class _CallRoute:
         ]
         return explain(self._records, max(ends)[1], namespace)[-1].text if ends else ""
 
-    def _as_it_was(self, namespace: str, name: str) -> Object | None:
+    def _pod_at_call_time(self, namespace: str, name: str) -> Object | None:
         pod = None
         for change in self._records.history("pods", namespace, name):
             if self._records.seconds(change.at_ns) <= self._end_s:

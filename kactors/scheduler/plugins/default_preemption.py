@@ -147,7 +147,7 @@ class DefaultPreemption(PreEnqueuePlugin, PostFilterPlugin):
             return ""
         node = self._handle.snapshot.get(nominated)
         if node is not None and any(
-            other.priority < pod.priority and _goes_by_preemption(other)
+            other.priority < pod.priority and _is_terminating_by_preemption(other)
             for other in node.pods.values()
         ):
             return "not eligible due to a terminating pod on the nominated node."
@@ -273,7 +273,7 @@ def _no_candidates(nodes: int, failures: Mapping[str, int]) -> PostFilterResult:
     return PostFilterResult("", message=message)
 
 
-def _goes_by_preemption(pod: PodInfo) -> bool:
+def _is_terminating_by_preemption(pod: PodInfo) -> bool:
     condition = get_condition(pod.pod, "DisruptionTarget")
     return (
         pod.terminating

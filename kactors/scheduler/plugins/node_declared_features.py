@@ -52,17 +52,20 @@ class NodeDeclaredFeatures(PreFilterPlugin, FilterPlugin):
         """Subscribe to new nodes, and to changes of declared and of required features."""
         node = ClusterEvent(EventResource.NODE, Action.ADD | Action.UPDATE_NODE_DECLARED_FEATURE)
         pod = ClusterEvent(EventResource.POD, ANY_POD_UPDATE)
-        return (PluginEvent(node, _after_new_features), PluginEvent(pod, _after_new_needs))
+        return (
+            PluginEvent(node, _hint_after_new_features),
+            PluginEvent(pod, _hint_after_new_needs),
+        )
 
 
-def _after_new_features(_pod: PodInfo, old: object, new: object) -> Hint:
+def _hint_after_new_features(_pod: PodInfo, old: object, new: object) -> Hint:
     same = (
         isinstance(old, NodeFacts) and isinstance(new, NodeFacts) and old.features == new.features
     )
     return Hint.SKIP if same else Hint.QUEUE
 
 
-def _after_new_needs(pod: PodInfo, old: object, new: object) -> Hint:
+def _hint_after_new_needs(pod: PodInfo, old: object, new: object) -> Hint:
     if not isinstance(old, PodInfo) or not isinstance(new, PodInfo) or new.uid != pod.uid:
         return Hint.SKIP
     return Hint.SKIP if old.needs.features == new.needs.features else Hint.QUEUE

@@ -46,7 +46,7 @@ class NodeUnschedulable(FilterPlugin):
         """Subscribe to new and uncordoned nodes, and to added tolerations."""
         node = ClusterEvent(EventResource.NODE, Action.ADD | Action.UPDATE_NODE_TAINT)
         pod = ClusterEvent(EventResource.POD, Action.UPDATE_POD_TOLERATION)
-        return (PluginEvent(node, _after_uncordon), PluginEvent(pod, _after_new_tolerations))
+        return (PluginEvent(node, _after_uncordon), PluginEvent(pod, _hint_after_new_tolerations))
 
 
 def tolerates_cordon(pod: PodInfo) -> bool:
@@ -62,7 +62,7 @@ def _after_uncordon(_pod: PodInfo, old: object, new: object) -> Hint:
     return Hint.QUEUE if was_closed else Hint.SKIP
 
 
-def _after_new_tolerations(pod: PodInfo, _old: object, new: object) -> Hint:
+def _hint_after_new_tolerations(pod: PodInfo, _old: object, new: object) -> Hint:
     if not isinstance(new, PodInfo) or new.uid != pod.uid:
         return Hint.SKIP
     return Hint.QUEUE if tolerates_cordon(new) else Hint.SKIP

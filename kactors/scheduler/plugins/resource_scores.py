@@ -44,7 +44,7 @@ class RequestedToCapacityRatio:
         ]
         if not points:
             raise ConfigurationError("requestedToCapacityRatio has no shape: give it points")
-        self.line = tuple(_on_line(points, at) for at in range(101))
+        self.line = tuple(_interpolate(points, at) for at in range(101))
 
     def __call__(self, requested: int, capacity: int) -> int:
         """Return the score of one resource."""
@@ -104,7 +104,7 @@ def strategy_of(scoring: Object) -> Strategy:
             )
 
 
-def _on_line(points: Sequence[tuple[int, int]], at: int) -> int:
+def _interpolate(points: Sequence[tuple[int, int]], at: int) -> int:
     before, score_before = points[0]
     if at <= before:
         return score_before

@@ -62,7 +62,7 @@ class Heap(Generic[T]):
 
     def first_key(self) -> tuple[Any, ...] | None:
         """Return the smallest key."""
-        self._drop_hollow()
+        self._drop_stale_entries()
         return self._heap[0][0] if self._heap else None
 
     def pop(self) -> T | None:
@@ -76,7 +76,7 @@ class Heap(Generic[T]):
                 return current[1]
         return None
 
-    def _drop_hollow(self) -> None:
+    def _drop_stale_entries(self) -> None:
         while self._heap and not self._is_live(self._heap[0]):
             heapq.heappop(self._heap)
 

@@ -70,7 +70,7 @@ class SchedulingQueue:
     def add(self, pod: PodInfo, now_ns: int) -> None:
         """Add a new pod."""
         self._nominator.nominate(pod)
-        self._to_active(QueuedPod(pod, added_ns=now_ns, timestamp_ns=now_ns))
+        self._move_to_active(QueuedPod(pod, added_ns=now_ns, timestamp_ns=now_ns))
 
     def update(self, pod: PodInfo, now_ns: int) -> None:
         """Replace a pod by its new state, and add it if it is missing."""
@@ -135,7 +135,7 @@ class SchedulingQueue:
         """
         self.flush(now_ns)
         queued = self._active.pop() or self._backoff.pop_early()
-        return None if queued is None else self._to_flight(queued)
+        return None if queued is None else self._move_to_in_flight(queued)
 
     def take(self, uid: str) -> QueuedPod | None:
         """Return a particular pod to schedule; None if it is not in the queue.
@@ -146,9 +146,9 @@ class SchedulingQueue:
         if waiting is not None and waiting.gated_by:
             return None
         queued = self._active.remove(uid) or self._backoff.remove(uid) or self._waiting.remove(uid)
-        return None if queued is None else self._to_flight(queued)
+        return None if queued is None else self._move_to_in_flight(queued)
 
-    def _to_flight(self, queued: QueuedPod) -> QueuedPod:
+    def _move_to_in_flight(self, queued: QueuedPod) -> QueuedPod:
         queued.attempts += 1
         queued.rejected_by = queued.pending_by = frozenset()
         queued.gated_by = ""
@@ -230,7 +230,7 @@ class SchedulingQueue:
         """Move pods whose backoff has ended, or that were unschedulable for five minutes."""
         if self._backoff.names:
             while (queued := self._backoff.pop_ready(now_ns)) is not None:
-                self._to_active(queued)
+                self._move_to_active(queued)
         if self._next_flush_ns is None:
             self._next_flush_ns = now_ns + self.FLUSH_INTERVAL_NS
         if now_ns < self._next_flush_ns:
@@ -293,9 +293,9 @@ class SchedulingQueue:
             if not self._is_gated(queued):
                 self._backoff.add(queued)
         else:
-            self._to_active(queued)
+            self._move_to_active(queued)
 
-    def _to_active(self, queued: QueuedPod) -> None:
+    def _move_to_active(self, queued: QueuedPod) -> None:
         if not self._is_gated(queued):
             self._active.add(queued.pod.uid, self._sort.sort_key(queued), queued)
 

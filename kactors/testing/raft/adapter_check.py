@@ -114,7 +114,7 @@ def _check_follower_refuses(script: _Script) -> None:
         )
 
 
-def _shows_its_log(script: _Script) -> None:
+def _check_log_is_readable(script: _Script) -> None:
     script.write()
     for process in script.world.running:
         view = process.view
@@ -160,7 +160,7 @@ def _check_restart_of_all(script: _Script) -> None:
     script.write()
 
 
-def _goes_on_without_one(script: _Script) -> None:
+def _check_survives_leader_crash(script: _Script) -> None:
     script.write()
     script.leader().crash(power=True)
     script.write()
@@ -171,12 +171,12 @@ _SCRIPTS: Final[tuple[tuple[int, Callable[[_Script], None]], ...]] = (
     (3, _check_election),
     (3, _check_writes),
     (3, _check_follower_refuses),
-    (3, _shows_its_log),
+    (3, _check_log_is_readable),
     (3, _check_state_is_saved),
     (3, _check_follower_restart),
     (3, _check_leader_restart),
     (3, _check_restart_of_all),
-    (3, _goes_on_without_one),
+    (3, _check_survives_leader_crash),
     (2, _check_writes),
     (5, _check_writes),
 )
@@ -186,7 +186,7 @@ _WITH_CRASHES: Final = (
     _check_follower_restart,
     _check_leader_restart,
     _check_restart_of_all,
-    _goes_on_without_one,
+    _check_survives_leader_crash,
 )
 
 

@@ -83,8 +83,8 @@ class _Session:
         self._broken = self._executing = False
         self._watched: list[tuple[Database, bytes, int]] = []
         self._own: dict[str, Command] = {
-            "blpop": self._wait_left,
-            "brpop": self._wait_right,
+            "blpop": self._command_blpop,
+            "brpop": self._command_brpop,
             "client": self._command_client,
             "discard": self._command_discard,
             "echo": lambda text: text,
@@ -204,10 +204,10 @@ class _Session:
 
     # -- waiting for elements ------------------------------------------------------------------
 
-    async def _wait_left(self, *arguments: bytes) -> Any:
+    async def _command_blpop(self, *arguments: bytes) -> Any:
         return await self._blocking_pop("lpop", *arguments)
 
-    async def _wait_right(self, *arguments: bytes) -> Any:
+    async def _command_brpop(self, *arguments: bytes) -> Any:
         return await self._blocking_pop("rpop", *arguments)
 
     async def _blocking_pop(self, name: str, *arguments: bytes) -> Any:

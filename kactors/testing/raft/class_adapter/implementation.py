@@ -104,6 +104,7 @@ class ClassRaft(Adapter):
 
     def _standalone_member(self, seed: int) -> ClassMember:
         def chance(term: int, attempt: int) -> Dice:
+            """Return the random stream of an election attempt."""
             return Dice(seed, term, attempt)
 
         seat = Seat(
