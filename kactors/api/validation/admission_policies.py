@@ -8,16 +8,9 @@ from typing import Final
 
 from kactors.api.custom.paths import MalformedPath, compile_path
 from kactors.api.expressions.admission import Environment
-from kactors.api.field_errors import (
-    FieldError,
-    invalid,
-    required,
-)
+from kactors.api.field_errors import FieldError, invalid, required
 from kactors.api.meta import name_of
-from kactors.api.names import (
-    is_dns1035_label,
-    is_dns1123_subdomain,
-)
+from kactors.api.names import is_dns1035_label, is_dns1123_subdomain
 from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import validate_label_selector

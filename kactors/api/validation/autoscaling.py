@@ -10,10 +10,7 @@ from kactors.api.field_errors import FieldError, forbidden, required
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity
 from kactors.api.validation import rules as k8s
-from kactors.api.validation.common import (
-    KIND_AND_NAME,
-    NON_NEGATIVE_QUANTITY,
-)
+from kactors.api.validation.common import KIND_AND_NAME, NON_NEGATIVE_QUANTITY
 from kactors.api.validation.resources import validate_container_resource
 
 _SOURCE_OF_TYPE: Final = {

@@ -20,10 +20,7 @@ from kactors.api.validation.common import (
     shown_selector,
     validate_label_selector,
 )
-from kactors.api.validation.job_policies import (
-    FAILURE_POLICY,
-    validate_success_policy,
-)
+from kactors.api.validation.job_policies import FAILURE_POLICY, validate_success_policy
 from kactors.api.validation.metadata import immutable
 from kactors.api.validation.workloads import (
     labels_of_template,

@@ -8,16 +8,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    invalid,
-    required,
-)
-from kactors.api.names import (
-    Faults,
-    is_percent,
-    mentioned_pattern,
-)
+from kactors.api.field_errors import FieldError, invalid, required
+from kactors.api.names import Faults, is_percent, mentioned_pattern
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity, whole_number
 from kactors.api.validation import rules as k8s

@@ -17,12 +17,8 @@ from kactors.api.go_text import json_fault
 from kactors.api.meta import annotations_of
 from kactors.api.names import is_config_map_key
 from kactors.api.objects import Object
-from kactors.api.validation.common import (
-    faulty,
-)
-from kactors.api.validation.metadata import (
-    immutable,
-)
+from kactors.api.validation.common import faulty
+from kactors.api.validation.metadata import immutable
 
 _MAX_BYTES = 1024 * 1024
 _ACCOUNT_NAME = "kubernetes.io/service-account.name"
@@ -103,20 +99,20 @@ def _decoded_length(text: str) -> int:
 def validate_secret_update(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with a change of a Secret."""
     errors = immutable(new.get("type") or "", old.get("type") or "", "type")
-    return errors + validate_frozen(new, old, "data") + validate_secret(new)
+    return errors + _frozen(new, old, "data") + validate_secret(new)
 
 
 def validate_config_map_update(new: Object, old: Object) -> list[FieldError]:
     """Return what is wrong with a change of a ConfigMap."""
-    return validate_frozen(new, old, "data", "binaryData") + validate_config_map(new)
+    return _frozen(new, old, "data", "binaryData") + validate_config_map(new)
 
 
-def validate_frozen(new: Object, old: Object, *names: str) -> list[FieldError]:
+def _frozen(new: Object, old: Object, *names: str) -> list[FieldError]:
     """Return the errors of changes to immutable data."""
     if not old.get("immutable"):
         return []
     errors = [] if new.get("immutable") else [forbidden("immutable", _FROZEN)]
-    return errors + [forbidden(name, _FROZEN) for name in names or ("data", "binaryData")
+    return errors + [forbidden(name, _FROZEN) for name in names
                      if (new.get(name) or {}) != (old.get(name) or {})]  # fmt: skip
 
 

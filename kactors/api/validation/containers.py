@@ -3,12 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    duplicate,
-    invalid,
-    not_found,
-)
+from kactors.api.field_errors import FieldError, duplicate, invalid, not_found
 from kactors.api.objects import Object
 from kactors.api.pods import RESTART_ALL
 from kactors.api.validation import rules as k8s
@@ -17,11 +12,7 @@ from kactors.api.validation.probes import HOOKS_AND_PROBES
 from kactors.api.validation.references import ENV, ENV_FROM
 from kactors.api.validation.resources import validate_resources
 from kactors.api.validation.security import CONTAINER_SECURITY
-from kactors.api.validation.volumes import (
-    PULL_POLICY,
-    validate_devices,
-    validate_mounts,
-)
+from kactors.api.validation.volumes import PULL_POLICY, validate_devices, validate_mounts
 
 
 def containers_with_paths(spec: Object, path: str) -> Iterator[tuple[str, Object]]:

@@ -14,11 +14,7 @@ from kactors.api.validation.common import (
     int_or_percent,
     validate_label_selector,
 )
-from kactors.api.validation.metadata import (
-    CONDITIONS,
-    FINALIZER,
-    immutable,
-)
+from kactors.api.validation.metadata import CONDITIONS, FINALIZER, immutable
 
 _HIGHEST_OF_USERS: Final = 1_000_000_000
 _OF_THE_SYSTEM: Final = {"system-cluster-critical": 2_000_000_000,

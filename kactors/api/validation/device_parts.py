@@ -7,17 +7,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from kactors.api.expressions.admission import TooExpensive, find_device_fault
-from kactors.api.field_errors import (
-    FieldError,
-    forbidden,
-    invalid,
-    required,
-    too_long,
-)
-from kactors.api.names import (
-    is_c_identifier,
-    is_dns1123_subdomain,
-)
+from kactors.api.field_errors import FieldError, forbidden, invalid, required, too_long
+from kactors.api.names import is_c_identifier, is_dns1123_subdomain
 from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import faulty

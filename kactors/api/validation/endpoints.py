@@ -9,10 +9,7 @@ from functools import lru_cache
 from typing import Final
 
 from kactors.api.field_errors import FieldError, invalid, required, too_many
-from kactors.api.names import (
-    is_dns1123_label,
-    is_dns1123_subdomain,
-)
+from kactors.api.names import is_dns1123_label, is_dns1123_subdomain
 from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.addresses import (

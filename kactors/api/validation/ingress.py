@@ -5,28 +5,13 @@ Source: kubernetes pkg/apis/networking/validation/validation.go.
 
 from typing import Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    invalid,
-    required,
-)
+from kactors.api.field_errors import FieldError, invalid, required
 from kactors.api.meta import annotations_of
-from kactors.api.names import (
-    Faults,
-    is_dns1123_subdomain,
-    is_dns1123_wildcard,
-)
+from kactors.api.names import Faults, is_dns1123_subdomain, is_dns1123_wildcard
 from kactors.api.objects import Object, field
 from kactors.api.validation import rules as k8s
-from kactors.api.validation.addresses import (
-    NOT_AN_IP,
-    address_warnings,
-    validate_address,
-)
-from kactors.api.validation.common import (
-    KIND_AND_NAME,
-    domain_prefixed_path,
-)
+from kactors.api.validation.addresses import NOT_AN_IP, address_warnings, validate_address
+from kactors.api.validation.common import KIND_AND_NAME, domain_prefixed_path
 
 INGRESS_CLASS: Final = "kubernetes.io/ingress.class"
 """The annotation that named the class before there was a field."""

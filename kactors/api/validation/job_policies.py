@@ -7,12 +7,7 @@ Source: kubernetes pkg/apis/batch/validation/validation.go, ``validatePodFailure
 import re
 from typing import Final
 
-from kactors.api.field_errors import (
-    OMITTED,
-    FieldError,
-    invalid,
-    required,
-)
+from kactors.api.field_errors import OMITTED, FieldError, invalid, required
 from kactors.api.go_text import quoted
 from kactors.api.objects import Object, field
 from kactors.api.quantity import whole_number

@@ -2,13 +2,7 @@
 
 from typing import Any, Final
 
-from kactors.api.field_errors import (
-    OMITTED,
-    FieldError,
-    duplicate,
-    invalid,
-    required,
-)
+from kactors.api.field_errors import OMITTED, FieldError, duplicate, invalid, required
 from kactors.api.meta import get_condition, is_true
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal

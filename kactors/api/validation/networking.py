@@ -3,15 +3,8 @@
 from collections.abc import Collection
 from typing import Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    forbidden,
-    invalid,
-    required,
-)
-from kactors.api.names import (
-    Faults,
-)
+from kactors.api.field_errors import FieldError, forbidden, invalid, required
+from kactors.api.names import Faults
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
@@ -22,10 +15,7 @@ from kactors.api.validation.addresses import (
     validate_canonical_network,
     validate_network,
 )
-from kactors.api.validation.common import (
-    LABEL_SELECTOR,
-    validate_label_selector,
-)
+from kactors.api.validation.common import LABEL_SELECTOR, validate_label_selector
 from kactors.api.validation.metadata import immutable
 
 _DIRECTIONS: Final = (("ingress", "from"), ("egress", "to"))

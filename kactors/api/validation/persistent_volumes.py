@@ -10,10 +10,7 @@ from kactors.api.quantity import parse_quantity, value
 from kactors.api.schema.types import as_internal, internal_diff
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.metadata import immutable
-from kactors.api.validation.persistent_volume_claims import (
-    ACCESS_MODES,
-    VOLUME_MODE,
-)
+from kactors.api.validation.persistent_volume_claims import ACCESS_MODES, VOLUME_MODE
 from kactors.api.validation.scheduling import NODE_SELECTOR, has_bad_value
 from kactors.api.validation.volume_sources import OF_PERSISTENT, iscsi_length_fault, single_source
 

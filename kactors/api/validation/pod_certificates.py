@@ -9,14 +9,7 @@ from base64 import b64decode
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
-from kactors.api.field_errors import (
-    OMITTED,
-    FieldError,
-    invalid,
-    not_supported,
-    required,
-    too_long,
-)
+from kactors.api.field_errors import OMITTED, FieldError, invalid, not_supported, required, too_long
 from kactors.api.names import is_qualified_name
 from kactors.api.objects import Object, field
 from kactors.api.schema.types import as_internal

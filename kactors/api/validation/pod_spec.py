@@ -7,15 +7,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from kactors.api.codec import Memo
-from kactors.api.field_errors import (
-    FieldError,
-    forbidden,
-    invalid,
-    not_found,
-)
-from kactors.api.names import (
-    is_dns_search_domain,
-)
+from kactors.api.field_errors import FieldError, forbidden, invalid, not_found
+from kactors.api.names import is_dns_search_domain
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
@@ -30,11 +23,7 @@ from kactors.api.validation.containers import (
 )
 from kactors.api.validation.metadata import validate_labels
 from kactors.api.validation.resources import validate_pod_resources, validate_resources
-from kactors.api.validation.scheduling import (
-    AFFINITY,
-    TOLERATIONS,
-    validate_topology_spread,
-)
+from kactors.api.validation.scheduling import AFFINITY, TOLERATIONS, validate_topology_spread
 from kactors.api.validation.security import (
     POD_SECURITY,
     validate_host_processes,

@@ -6,15 +6,8 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``ValidatePodStatusUp
 from collections.abc import Sequence
 from typing import Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    duplicate,
-    forbidden,
-    invalid,
-)
-from kactors.api.names import (
-    is_qualified_name,
-)
+from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid
+from kactors.api.names import is_qualified_name
 from kactors.api.objects import Object, field
 from kactors.api.pods import could_restart_all, should_restart
 from kactors.api.schema.types import as_internal

@@ -7,18 +7,11 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``validateProbe``,
 from collections.abc import Mapping
 from typing import Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    forbidden,
-    invalid,
-    required,
-)
+from kactors.api.field_errors import FieldError, forbidden, invalid, required
 from kactors.api.names import is_http_header_name
 from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
-from kactors.api.validation.common import (
-    port_name_or_number,
-)
+from kactors.api.validation.common import port_name_or_number
 
 _EXEC: Final = k8s.required("command")
 _HTTP_GET: Final = k8s.table(

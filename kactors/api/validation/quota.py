@@ -7,12 +7,12 @@ Source: kubernetes pkg/apis/core/validation/validation.go: `ValidateResourceQuot
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid, required
-from kactors.api.names import is_qualified_name
+from kactors.api.field_errors import FieldError, forbidden, invalid, required
 from kactors.api.objects import Object
 from kactors.api.quantity import Quantity, parse_quantity
 from kactors.api.schema.types import as_internal
-from kactors.api.validation.common import faulty
+from kactors.api.validation import rules as k8s
+from kactors.api.validation.common import SET_OPERATORS, selector_operator
 from kactors.api.validation.resources import (
     is_quota_resource,
     may_be_overcommitted,
@@ -79,14 +79,6 @@ def validate_quota_update(new: Object, old: Object) -> list[FieldError]:
     return errors
 
 
-def validate_quota_status(new: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with the status of a ResourceQuota."""
-    del old
-    status: Object = new.get("status") or {}
-    errors = _amounts(status.get("hard") or {}, "status.hard")
-    return errors + _amounts(status.get("used") or {}, "status.used")
-
-
 def _amounts(amounts: Mapping[str, str], path: str) -> list[FieldError]:
     errors = []
     for name, text in amounts.items():
@@ -96,6 +88,11 @@ def _amounts(amounts: Mapping[str, str], path: str) -> list[FieldError]:
             errors.append(invalid(field_path, name, "must be a standard resource for quota"))
         errors += validate_amount(name, text, field_path)
     return errors
+
+
+validate_quota_status: Final = k8s.status(
+    k8s.optional("hard", _amounts), k8s.optional("used", _amounts)
+)
 
 
 def _is_out_of_scope(scope: str, resource: str) -> bool:
@@ -137,40 +134,27 @@ def _selector(spec: Object, selector: Object, path: str) -> list[FieldError]:
                 "ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity"
             )
             errors.append(invalid(f"{path}.operator", operator, detail))
-        errors += _values(operator, expression.get("values") or (), path)
+        errors += _VALUES(expression, path)
     names = [expression.get("scopeName") or "" for expression in expressions]
     return errors + _conflicts(names, spec.get("scopes"), path)
 
 
-def _values(operator: str, values: Sequence[str], path: str) -> list[FieldError]:
-    if operator in {"In", "NotIn"}:
-        detail = "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector"
-        return [] if values else [required(f"{path}.values", detail)]
-    if operator in {"Exists", "DoesNotExist"}:
-        detail = "must be no value when `operator` is 'Exist' or 'DoesNotExist' for scope selector"
-        return [invalid(f"{path}.values", values, detail)] if values else []
-    return [invalid(f"{path}.operator", operator, "not a valid selector operator")]
+_SOME_VALUE: Final = k8s.required(
+    "values",
+    detail="must be at least one value when `operator` is 'In' or 'NotIn' for scope selector",
+)
+_NO_VALUE: Final = k8s.rejected(
+    "must be no value when `operator` is 'Exist' or 'DoesNotExist' for scope selector"
+)
+_VALUES: Final = k8s.table(
+    selector_operator(*SET_OPERATORS),
+    k8s.when("operator", ("In", "NotIn"), _SOME_VALUE),
+    k8s.when("operator", ("Exists", "DoesNotExist"), k8s.optional("values", _NO_VALUE)),
+)
 
 
-def validate_limit_range(limits: Object) -> list[FieldError]:
-    """Return what is wrong with a LimitRange."""
-    errors = []
-    seen: list[str] = []
-    for index, limit in enumerate((limits.get("spec") or {}).get("limits") or ()):
-        field_path, kind = f"spec.limits[{index}]", limit.get("type") or ""
-        if faults := is_qualified_name(kind):
-            errors += faulty(f"{field_path}.type", kind, faults)
-        elif "/" not in kind and kind not in _LIMITS:
-            detail = "must be a standard limit type or fully qualified"
-            errors.append(invalid(f"{field_path}.type", kind, detail))
-        if kind in seen:
-            errors.append(duplicate(f"{field_path}.type", kind))
-        seen.append(kind)
-        errors += _limit(limit, kind, field_path)
-    return errors
-
-
-def _limit(limit: Object, kind: str, path: str) -> list[FieldError]:
+def _limit(limit: Object, path: str) -> list[FieldError]:
+    kind = limit.get("type")
     check: Callable[[str, str], list[FieldError]] = (
         validate_container_resource if kind in {"Pod", "Container"} else validate_resource_name
     )
@@ -203,6 +187,16 @@ def _limit(limit: Object, kind: str, path: str) -> list[FieldError]:
     return errors
 
 
+_LIMIT_TYPE: Final = k8s.first(
+    k8s.LABEL_KEY,
+    k8s.satisfies(
+        lambda kind: "/" in kind or kind in _LIMITS,
+        "must be a standard limit type or fully qualified",
+    ),
+)
+validate_limit_range: Final = k8s.optional(
+    "spec", k8s.items_of("limits", k8s.text("type", _LIMIT_TYPE, k8s.unique()), _limit)
+)
 _SHOWN: Final = {"min": "min value", "max": "max value", "default": "default value",
                  "defaultRequest": "default request value"}  # fmt: skip
 _ORDER: Final = (

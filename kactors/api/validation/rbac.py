@@ -5,11 +5,7 @@ Source: kubernetes pkg/apis/rbac/validation/validation.go.
 
 from typing import Final
 
-from kactors.api.field_errors import (
-    NULL,
-    FieldError,
-    invalid,
-)
+from kactors.api.field_errors import NULL, FieldError, invalid
 from kactors.api.objects import Object, field
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s

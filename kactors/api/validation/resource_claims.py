@@ -8,14 +8,7 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    duplicate,
-    forbidden,
-    invalid,
-    required,
-    too_long,
-)
+from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid, required, too_long
 from kactors.api.names import is_dns1123_label, is_qualified_name
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_native
@@ -32,11 +25,7 @@ from kactors.api.validation.device_parts import (
     validate_pool_name,
     validate_qualified_name,
 )
-from kactors.api.validation.metadata import (
-    CONDITIONS,
-    TEMPLATE_METADATA,
-    immutable,
-)
+from kactors.api.validation.metadata import CONDITIONS, TEMPLATE_METADATA, immutable
 from kactors.api.validation.scheduling import NODE_SELECTOR
 from kactors.api.validation.volume_sources import DRIVER_NAME
 

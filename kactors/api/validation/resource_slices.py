@@ -7,12 +7,7 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    forbidden,
-    invalid,
-    required,
-)
+from kactors.api.field_errors import FieldError, forbidden, invalid, required
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity, value
 from kactors.api.schema.types import as_internal

@@ -8,13 +8,7 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    forbidden,
-    invalid,
-    not_supported,
-    required,
-)
+from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s

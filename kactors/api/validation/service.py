@@ -3,13 +3,7 @@
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    duplicate,
-    forbidden,
-    invalid,
-    required,
-)
+from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid, required
 from kactors.api.objects import Object, field
 from kactors.api.schema.types import as_internal
 from kactors.api.service_addresses import IPV4, IPV6, family_of, needs_health_check
@@ -22,10 +16,7 @@ from kactors.api.validation.addresses import (
     validate_network,
     validate_reachable_address,
 )
-from kactors.api.validation.common import (
-    PROTOCOL,
-    port_name_or_number,
-)
+from kactors.api.validation.common import PROTOCOL, port_name_or_number
 from kactors.api.validation.metadata import validate_labels
 
 _ADDRESSES: Final = "spec.clusterIPs"

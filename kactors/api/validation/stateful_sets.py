@@ -10,11 +10,7 @@ from kactors.api.field_errors import FieldError, forbidden, invalid, required
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
-from kactors.api.validation.common import (
-    at_most_hundred_percent,
-    int_or_percent,
-    is_zero,
-)
+from kactors.api.validation.common import at_most_hundred_percent, int_or_percent, is_zero
 from kactors.api.validation.persistent_volume_claims import CLAIM_SPEC
 from kactors.api.validation.workloads import (
     check_selector,

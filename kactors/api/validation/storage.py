@@ -6,14 +6,7 @@ Source: kubernetes pkg/apis/storage/validation/validation.go.
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    duplicate,
-    forbidden,
-    invalid,
-    required,
-    too_long,
-)
+from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid, required, too_long
 from kactors.api.objects import Object, without
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s

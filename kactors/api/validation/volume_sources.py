@@ -8,16 +8,8 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from kactors.api.field_errors import (
-    FieldError,
-    forbidden,
-    invalid,
-    not_supported,
-    required,
-)
-from kactors.api.names import (
-    is_dns1123_subdomain,
-)
+from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
+from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.common import without_backsteps

@@ -13,9 +13,7 @@ from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity
 from kactors.api.validation import rules as k8s
-from kactors.api.validation.common import (
-    RELATIVE_PATH,
-)
+from kactors.api.validation.common import RELATIVE_PATH
 from kactors.api.validation.metadata import TEMPLATE_METADATA
 from kactors.api.validation.persistent_volume_claims import CLAIM_SPEC
 from kactors.api.validation.references import (

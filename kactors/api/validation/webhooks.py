@@ -13,26 +13,14 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kactors.api.expressions.admission import Environment
-from kactors.api.field_errors import (
-    FieldError,
-    duplicate,
-    invalid,
-    required,
-)
+from kactors.api.field_errors import FieldError, duplicate, invalid, required
 from kactors.api.go_urls import MalformedUrl, parse_url
 from kactors.api.meta import name_of
-from kactors.api.names import (
-    is_dns1035_label,
-    is_dns1123_subdomain,
-)
+from kactors.api.names import is_dns1035_label, is_dns1123_subdomain
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
-from kactors.api.validation.common import (
-    LABEL_SELECTOR,
-    validate_label_selector,
-    wildcard_alone,
-)
+from kactors.api.validation.common import LABEL_SELECTOR, validate_label_selector, wildcard_alone
 from kactors.api.validation.metadata import validate_labels
 from kactors.api.validation.resources import validate_resources
 from kactors.api.validation.scheduling import TOLERATIONS
@@ -119,15 +107,18 @@ def _url_errors(text: str, path: str) -> Iterator[FieldError]:
         yield invalid(path, url.query, "query parameters are not permitted in the URL")
 
 
-def _service_errors(service: Object, path: str) -> Iterator[FieldError]:
+_SERVICE: Final = k8s.table(
     # Upstream hands over name and namespace in the wrong order, so that each error names the other.
-    for name, other in (("name", "namespace"), ("namespace", "name")):
-        if not service.get(other):
-            yield required(f"{path}.{name}")
-    port = 443 if service.get("port") is None else service["port"]
-    if not 1 <= port <= 65535:
-        detail = "port is not valid: must be between 1 and 65535, inclusive"
-        yield invalid(f"{path}.port", port, detail)
+    k8s.required("namespace", at="name"),
+    k8s.required("name", at="namespace"),
+    k8s.pointer(
+        "port", k8s.between(1, 65535, "port is not valid: must be between 1 and 65535, inclusive")
+    ),
+)
+
+
+def _service_errors(service: Object, path: str) -> Iterator[FieldError]:
+    yield from _SERVICE(service, path)
     url_path, field_path = service.get("path") or "/", f"{path}.path"
     if url_path == "/":
         return
