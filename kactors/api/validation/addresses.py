@@ -66,7 +66,7 @@ def _has_zeros(text: str) -> bool:
 
 
 def validate_address(text: str, path: str, known: Collection[str] = ()) -> list[FieldError]:
-    """Return what is wrong with an address in a field to which the strict rules do not apply.
+    """Return the errors in an address in a field to which the strict rules do not apply.
 
     Args:
         known: the old value, which remains valid.
@@ -83,7 +83,7 @@ def validate_address(text: str, path: str, known: Collection[str] = ()) -> list[
 
 
 def validate_canonical_address(text: str, path: str) -> list[FieldError]:
-    """Return what is wrong with an address that must be in canonical form."""
+    """Return the errors in an address that must be in canonical form."""
     errors = validate_address(text, path)
     if not errors and (form := str(parse_address(text))) != text:
         errors.append(invalid(path, text, f'must be in canonical form ("{form}")'))
@@ -91,7 +91,7 @@ def validate_canonical_address(text: str, path: str) -> list[FieldError]:
 
 
 def validate_network(text: str, path: str, known: Collection[str] = ()) -> list[FieldError]:
-    """Return what is wrong with a CIDR in a field to which the strict rules do not apply."""
+    """Return the errors in a CIDR in a field to which the strict rules do not apply."""
     if text in known:
         return []
     parsed = parse_network(text)
@@ -108,7 +108,7 @@ def validate_network(text: str, path: str, known: Collection[str] = ()) -> list[
 
 
 def validate_canonical_network(text: str, path: str) -> list[FieldError]:
-    """Return what is wrong with a CIDR that must be in canonical form."""
+    """Return the errors in a CIDR that must be in canonical form."""
     errors = validate_network(text, path)
     parsed = parse_network(text)
     if not errors and parsed is not None and str(parsed[1]) != text:
@@ -121,11 +121,11 @@ def validate_reachable_address(text: str, path: str) -> list[FieldError]:
 
     Source: `ValidateEndpointIP`.
     """
-    return [invalid(path, text, detail) for detail in _unreachable(text)]
+    return [invalid(path, text, detail) for detail in _unreachable_faults(text)]
 
 
 @lru_cache(maxsize=8192)  # each update of a Service's endpoints repeats all of their addresses
-def _unreachable(text: str) -> tuple[str, ...]:
+def _unreachable_faults(text: str) -> tuple[str, ...]:
     address = parse_address(text)
     if address is None:
         return ("must be a valid IP address",)

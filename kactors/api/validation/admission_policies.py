@@ -32,17 +32,17 @@ _LONGEST_AUDIT: Final = 5 * 1024
 
 
 def validate_validating_policy(policy: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a ValidatingAdmissionPolicy, or with its change from ``old``."""
+    """Return the errors in a ValidatingAdmissionPolicy, or with its change from ``old``."""
     has_variables = bool((policy.get("spec") or {}).get("variables"))
-    return _validate(_VALIDATING_SPEC, policy, old, has_variables=has_variables)
+    return _validate_policy(_VALIDATING_SPEC, policy, old, has_variables=has_variables)
 
 
 def validate_mutating_policy(policy: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a MutatingAdmissionPolicy, or with its change from ``old``."""
-    return _validate(_MUTATING_SPEC, policy, old, has_variables=True)
+    """Return the errors in a MutatingAdmissionPolicy, or with its change from ``old``."""
+    return _validate_policy(_MUTATING_SPEC, policy, old, has_variables=True)
 
 
-def _validate(
+def _validate_policy(
     rules: k8s.Rule, policy: Object, old: Object | None, *, has_variables: bool
 ) -> list[FieldError]:
     spec: Object = policy.get("spec") or {}
@@ -60,7 +60,7 @@ def _validate(
     )
 
 
-def _param_version(version: str, path: str) -> list[FieldError]:
+def _check_param_version(version: str, path: str) -> list[FieldError]:
     if version.count("/") > 1:
         return [invalid(path, version, f"unexpected GroupVersion string: {version}")]
     errors = []
@@ -79,7 +79,7 @@ def _kind_faults(kind: str) -> list[str]:
     return [f"may have mixed case, but should otherwise match: {faults}"] if faults else []
 
 
-def _variable(variable: Object, path: str, environment: Environment) -> list[FieldError]:
+def _check_variable(variable: Object, path: str, environment: Environment) -> list[FieldError]:
     name, expression = variable.get("name") or "", variable.get("expression") or ""
     errors = []
     if not name.strip():
@@ -93,7 +93,7 @@ def _variable(variable: Object, path: str, environment: Environment) -> list[Fie
     return errors
 
 
-def _validation_expression(
+def _check_validation_expression(
     expression: str, path: str, environment: Environment
 ) -> list[FieldError]:
     if not expression.strip():
@@ -102,16 +102,18 @@ def _validation_expression(
     return [invalid(path, expression, fault)] if fault else []
 
 
-def _message_expression(expression: str, path: str, environment: Environment) -> list[FieldError]:
+def _check_message_expression(
+    expression: str, path: str, environment: Environment
+) -> list[FieldError]:
     fault = environment.without_authorizer().find_fault(expression, ("string",))
     return [invalid(path, expression, fault)] if fault else []
 
 
-def _audit_key(key: str, path: str, policy_name: str) -> list[FieldError]:
+def _check_audit_key(key: str, path: str, policy_name: str) -> list[FieldError]:
     return k8s.LABEL_KEY(f"{policy_name}/{key}", path)
 
 
-def _audit_expression(written: str, path: str, environment: Environment) -> list[FieldError]:
+def _check_audit_expression(written: str, path: str, environment: Environment) -> list[FieldError]:
     if not (expression := written.strip()):
         return [required(path, "valueExpression is not specified")]
     if len(expression.encode()) > _LONGEST_AUDIT:
@@ -120,7 +122,7 @@ def _audit_expression(written: str, path: str, environment: Environment) -> list
     return [invalid(path, written, fault)] if fault else []
 
 
-def _has_effect(spec: Object, path: str) -> list[FieldError]:
+def _require_validation_or_audit(spec: Object, path: str) -> list[FieldError]:
     names = ("validations", "auditAnnotations")
     detail = "validations or auditAnnotations must contain at least one item"
     return (
@@ -129,7 +131,7 @@ def _has_effect(spec: Object, path: str) -> list[FieldError]:
 
 
 def _field_reference(text: str, path: str) -> list[FieldError]:
-    """Return what is wrong with the ``fieldRef`` of an expression warning."""
+    """Return the errors in the ``fieldRef`` of an expression warning."""
     if not (text := text.strip()):
         return [required(path)]
     try:
@@ -146,7 +148,7 @@ _PATCHES: Final = {
 """The field of each type of patch, and the type of its expression."""
 
 
-def _patch(mutation: Object, path: str, environment: Environment) -> list[FieldError]:
+def _check_patch(mutation: Object, path: str, environment: Environment) -> list[FieldError]:
     kind = mutation["patchType"]
     name, wanted = _PATCHES[kind]
     patch, field_path = mutation.get(name), f"{path}.{name}"
@@ -178,34 +180,35 @@ _POLICY: Final = k8s.table(
     k8s.required_pointer("failurePolicy", FAILURE_POLICY),
     k8s.pointer(
         "paramKind",
-        k8s.required("apiVersion", _param_version),
+        k8s.required("apiVersion", _check_param_version),
         k8s.required("kind", k8s.formatted(_kind_faults)),
     ),
     k8s.required_pointer("matchConstraints", _MATCH, k8s.required("resourceRules")),
 )
-_VARIABLES: Final = k8s.items_of("variables", k8s.using(_variable, "environment"))
+_VARIABLES: Final = k8s.items_of("variables", k8s.using(_check_variable, "environment"))
 _NOT_BLANK: Final = k8s.satisfies(str.strip, "must be non-empty if specified")
 _ONE_LINE: Final = k8s.satisfies(
     lambda text: not re.search("[\n\r]", text.strip()), "must not contain line breaks"
 )
 _VALIDATION: Final = k8s.table(
-    k8s.text("expression", k8s.using(_validation_expression, "environment")),
+    k8s.text("expression", k8s.using(_check_validation_expression, "environment")),
     k8s.optional(
-        "messageExpression", k8s.first(_NOT_BLANK, k8s.using(_message_expression, "environment"))
+        "messageExpression",
+        k8s.first(_NOT_BLANK, k8s.using(_check_message_expression, "environment")),
     ),
     k8s.optional("message", _NOT_BLANK, _ONE_LINE),
     k8s.pointer("reason", k8s.enum("Forbidden", "Invalid", "RequestEntityTooLarge")),
 )
 _AUDITS: Final = k8s.items(
-    k8s.text("key", k8s.using(_audit_key, "name")),
-    k8s.text("valueExpression", k8s.using(_audit_expression, "environment")),
+    k8s.text("key", k8s.using(_check_audit_key, "name")),
+    k8s.text("valueExpression", k8s.using(_check_audit_expression, "environment")),
     k8s.text("key", k8s.unique()),
 )
 _VALIDATING_SPEC: Final = k8s.table(
     _POLICY,
     MATCH_CONDITIONS,
     _VARIABLES,
-    _has_effect,
+    _require_validation_or_audit,
     k8s.items_of("validations", _VALIDATION),
     k8s.optional(
         "auditAnnotations",
@@ -214,7 +217,7 @@ _VALIDATING_SPEC: Final = k8s.table(
     ),
 )
 _MUTATION: Final = k8s.first(
-    k8s.required("patchType", k8s.enum(*_PATCHES)), k8s.using(_patch, "environment")
+    k8s.required("patchType", k8s.enum(*_PATCHES)), k8s.using(_check_patch, "environment")
 )
 _MUTATING_SPEC: Final = k8s.table(
     _POLICY,

@@ -20,12 +20,12 @@ _SOURCE_OF_TYPE: Final = {
 
 
 def validate_autoscaler(autoscaler: Object) -> list[FieldError]:
-    """Return what is wrong with a new HorizontalPodAutoscaler."""
+    """Return the errors in a new HorizontalPodAutoscaler."""
     return _SPEC(autoscaler.get("spec") or {}, "spec")
 
 
 def validate_autoscaler_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update; an invalid ``apiVersion`` of the target may remain."""
+    """Return the errors in an update; an invalid ``apiVersion`` of the target may remain."""
     after: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
     target, former = (spec.get("scaleTargetRef") or {} for spec in (after, before))
@@ -47,17 +47,17 @@ validate_autoscaler_status: Final = k8s.status(
 )
 
 
-def _min_replicas(least: int, path: str, zero_replicas: bool) -> list[FieldError]:
+def _check_min_replicas(least: int, path: str, zero_replicas: bool) -> list[FieldError]:
     may_be_zero = zero_replicas or enabled("HPAScaleToZero", VALIDATED_MINOR.get())
     return k8s.minimum(0 if may_be_zero else 1)(least, path)
 
 
-def _replica_range(spec: Object, path: str) -> list[FieldError]:
+def _check_replica_range(spec: Object, path: str) -> list[FieldError]:
     rule = k8s.minimum(spec["minReplicas"], "must be greater than or equal to `minReplicas`")
     return rule(spec.get("maxReplicas") or 0, f"{path}.maxReplicas")
 
 
-def _scales_from_zero(spec: Object, path: str) -> list[FieldError]:
+def _check_scales_from_zero(spec: Object, path: str) -> list[FieldError]:
     if any(metric.get("type") in {"Object", "External"} for metric in spec.get("metrics") or ()):
         return []
     detail = (
@@ -70,7 +70,7 @@ def _version_faults(version: str) -> list[str]:
     return [f"unexpected GroupVersion string: {version}"] if version.count("/") > 1 else []
 
 
-def _metric(metric: Object, path: str, any_described_version: bool) -> list[FieldError]:
+def _check_metric(metric: Object, path: str, any_described_version: bool) -> list[FieldError]:
     kind = metric.get("type") or ""
     errors = [] if kind else [required(f"{path}.type", "must specify a metric source type")]
     unsupported = k8s.enum(*_SOURCE_OF_TYPE)(kind, f"{path}.type")
@@ -178,12 +178,12 @@ _SCALING_RULES: Final = k8s.table(
     k8s.pointer("tolerance", NON_NEGATIVE_QUANTITY),
 )
 _SPEC: Final = k8s.table(
-    k8s.pointer("minReplicas", k8s.using(_min_replicas, "zero_replicas")),
+    k8s.pointer("minReplicas", k8s.using(_check_min_replicas, "zero_replicas")),
     k8s.required("maxReplicas", k8s.minimum(1), detail="must be set and greater than 0"),
-    k8s.having("minReplicas", _replica_range),
+    k8s.having("minReplicas", _check_replica_range),
     k8s.struct("scaleTargetRef", KIND_AND_NAME, k8s.unless("same_target", _TARGET_VERSION)),
-    k8s.items_of("metrics", k8s.using(_metric, "any_described_version")),
-    k8s.when("minReplicas", 0, _scales_from_zero),
+    k8s.items_of("metrics", k8s.using(_check_metric, "any_described_version")),
+    k8s.when("minReplicas", 0, _check_scales_from_zero),
     k8s.optional(
         "behavior", k8s.pointer("scaleUp", _SCALING_RULES), k8s.pointer("scaleDown", _SCALING_RULES)
     ),

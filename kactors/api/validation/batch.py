@@ -34,7 +34,7 @@ _ZONE: Final = re.compile(r"[A-Za-z._0-9+-]{1,14}")
 
 
 def validate_job(job: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a Job."""
+    """Return the errors in a Job."""
     spec: Object = job.get("spec") or {}
     errors = validate_generated_selector(job) if old is None or _has_prefixed_labels(old) else []
     errors += _selected_spec(spec, None if old is None else old.get("spec") or {})
@@ -49,7 +49,7 @@ def validate_job(job: Object, old: Object | None = None) -> list[FieldError]:
 
 
 def _selected_spec(spec: Object, old: Object | None) -> list[FieldError]:
-    """Return what is wrong with the spec of a Job, which has a selector."""
+    """Return the errors in the spec of a Job, which has a selector."""
     errors = _spec(spec, "spec", old)
     selector = spec.get("selector")
     selector_errors = (
@@ -64,11 +64,11 @@ def _selected_spec(spec: Object, old: Object | None) -> list[FieldError]:
 
 
 def _spec(spec: Object, path: str, old: Object | None) -> list[FieldError]:
-    """Return what is wrong with the spec of a Job, or of the Jobs of a CronJob."""
+    """Return the errors in the spec of a Job, or of the Jobs of a CronJob."""
     return _SPEC(spec, path, spec=spec, old_template=(old or {}).get("template"))
 
 
-def _restart_policy(policy: str, path: str, spec: Object) -> list[FieldError]:
+def _check_restart_policy(policy: str, path: str, spec: Object) -> list[FieldError]:
     if policy in {"", "Always"}:
         return [required(path, 'valid values: "OnFailure", "Never"')]
     if policy == "OnFailure" and "podFailurePolicy" in spec:
@@ -77,12 +77,12 @@ def _restart_policy(policy: str, path: str, spec: Object) -> list[FieldError]:
     return k8s.enum("OnFailure", "Never")(policy, path)
 
 
-def _replacement_policy(policy: str, path: str, spec: Object) -> list[FieldError]:
+def _check_replacement_policy(policy: str, path: str, spec: Object) -> list[FieldError]:
     valid = ("Failed",) if "podFailurePolicy" in spec else ("Failed", "TerminatingOrFailed")
     return k8s.enum(*valid)(policy, path)
 
 
-def _failed_within_completions(spec: Object, path: str) -> list[FieldError]:
+def _check_failed_within_completions(spec: Object, path: str) -> list[FieldError]:
     rule = k8s.maximum(spec["completions"], "must be less than or equal to completions")
     return k8s.pointer("maxFailedIndexes", rule)(spec, path)
 
@@ -101,7 +101,7 @@ _MANY_COMPLETIONS: Final = k8s.table(
 )
 
 
-def _many_completions(spec: Object, path: str) -> list[FieldError]:
+def _check_many_completions(spec: Object, path: str) -> list[FieldError]:
     return _MANY_COMPLETIONS(spec, path) if (spec.get("completions") or 0) > 100_000 else []
 
 
@@ -113,9 +113,9 @@ _INDEXED: Final = k8s.table(
             100_000, "must be less than or equal to 100000 when completion mode is Indexed"
         ),
     ),
-    k8s.having("completions", _failed_within_completions),
+    k8s.having("completions", _check_failed_within_completions),
     k8s.optional("maxFailedIndexes", k8s.maximum(100_000)),
-    k8s.having("backoffLimitPerIndex", _many_completions),
+    k8s.having("backoffLimitPerIndex", _check_many_completions),
 )
 _NOT_INDEXED: Final = k8s.table(
     k8s.pointer("backoffLimitPerIndex", k8s.rejected("requires indexed completion mode")),
@@ -135,11 +135,11 @@ _SPEC: Final = k8s.table(
     ),
     k8s.pointer("podFailurePolicy", FAILURE_POLICY),
     k8s.pointer("successPolicy", k8s.using(validate_success_policy, "spec")),
-    k8s.pointer("podReplacementPolicy", k8s.using(_replacement_policy, "spec")),
+    k8s.pointer("podReplacementPolicy", k8s.using(_check_replacement_policy, "spec")),
     k8s.struct(
         "template",
         k8s.using(validate_template, "old_template"),
-        k8s.struct("spec", k8s.text("restartPolicy", k8s.using(_restart_policy, "spec"))),
+        k8s.struct("spec", k8s.text("restartPolicy", k8s.using(_check_restart_policy, "spec"))),
     ),
 )
 
@@ -178,7 +178,7 @@ def validate_generated_selector(job: Object) -> list[FieldError]:
 
 
 def validate_job_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a Job, most of whose spec is immutable."""
+    """Return the errors in an update of a Job, most of whose spec is immutable."""
     after: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
     errors = validate_job(new, old)
@@ -186,7 +186,7 @@ def validate_job_update(new: Object, old: Object) -> list[FieldError]:
     errors += _completions(after, before)
     selector, known = (shown_selector(spec.get("selector")) for spec in (after, before))
     errors += immutable(selector, known, "spec.selector")
-    errors += _template(after.get("template") or {}, before.get("template") or {}, old)
+    errors += _check_template_update(after.get("template") or {}, before.get("template") or {}, old)
     structs = {"podFailurePolicy": "batch.PodFailurePolicy", "successPolicy": "batch.SuccessPolicy"}
     for name in ("completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy",
                  "successPolicy"):  # fmt: skip
@@ -207,7 +207,7 @@ def _completions(after: Object, before: Object) -> list[FieldError]:
     return [invalid(path, completions, "can only be modified in tandem with spec.parallelism")]
 
 
-def _template(template: Object, was: Object, job: Object) -> list[FieldError]:
+def _check_template_update(template: Object, was: Object, job: Object) -> list[FieldError]:
     if template == was:
         return []
     if not _is_at_rest(job):
@@ -253,8 +253,8 @@ def _with_plan_of(wanted: Object, spec: Object) -> Object:
 
 
 def validate_cron_job_create(cron_job: Object) -> list[FieldError]:
-    """Return what is wrong with a new CronJob, whose name must leave room for those of its Jobs."""
-    errors = _cron_job(cron_job.get("spec") or {}, None)
+    """Return the errors in a new CronJob, whose name must leave room for those of its Jobs."""
+    errors = _check_cron_job(cron_job.get("spec") or {}, None)
     if len(name := name_of(cron_job)) > _LONGEST_CRON_JOB:
         detail = f"must be no more than {_LONGEST_CRON_JOB} characters"
         errors.append(invalid("metadata.name", name, detail))
@@ -262,11 +262,11 @@ def validate_cron_job_create(cron_job: Object) -> list[FieldError]:
 
 
 def validate_cron_job_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a CronJob."""
-    return _cron_job(new.get("spec") or {}, old.get("spec") or {})
+    """Return the errors in a change of a CronJob."""
+    return _check_cron_job(new.get("spec") or {}, old.get("spec") or {})
 
 
-def _cron_job(spec: Object, old: Object | None) -> list[FieldError]:
+def _check_cron_job(spec: Object, old: Object | None) -> list[FieldError]:
     former: Object = old or {}
     return _CRON_JOB_SPEC(
         spec,
@@ -277,7 +277,7 @@ def _cron_job(spec: Object, old: Object | None) -> list[FieldError]:
     )
 
 
-def _schedule(spec: Object, spec_path: str, may_have_zone: bool) -> list[FieldError]:
+def _check_schedule(spec: Object, spec_path: str, may_have_zone: bool) -> list[FieldError]:
     from kactors.api.cron_schedule import MalformedSchedule, parse_schedule
 
     path, text = f"{spec_path}.schedule", spec["schedule"]
@@ -296,7 +296,7 @@ def _schedule(spec: Object, spec_path: str, may_have_zone: bool) -> list[FieldEr
     return errors
 
 
-def _time_zone(name: str, path: str) -> list[FieldError]:
+def _check_time_zone(name: str, path: str) -> list[FieldError]:
     from kactors.api.cron_schedule import UnknownTimeZone, parse_schedule
 
     if not name:
@@ -317,7 +317,7 @@ def _time_zone(name: str, path: str) -> list[FieldError]:
     return errors
 
 
-def _no_selector(job: Object, path: str) -> list[FieldError]:
+def _forbid_selector(job: Object, path: str) -> list[FieldError]:
     errors = []
     if (selector := job.get("selector")) is not None:
         detail = "`selector` will be auto-generated"
@@ -328,10 +328,10 @@ def _no_selector(job: Object, path: str) -> list[FieldError]:
 
 
 _CRON_JOB_SPEC: Final = k8s.table(
-    k8s.first(k8s.required("schedule"), k8s.using(_schedule, "had_zone_in_schedule")),
+    k8s.first(k8s.required("schedule"), k8s.using(_check_schedule, "had_zone_in_schedule")),
     k8s.non_negative("startingDeadlineSeconds"),
-    k8s.unless("same_time_zone", k8s.pointer("timeZone", _time_zone)),
+    k8s.unless("same_time_zone", k8s.pointer("timeZone", _check_time_zone)),
     k8s.text("concurrencyPolicy", k8s.enum("Allow", "Forbid", "Replace")),
-    k8s.struct("jobTemplate", k8s.struct("spec", k8s.using(_spec, "old_job"), _no_selector)),
+    k8s.struct("jobTemplate", k8s.struct("spec", k8s.using(_spec, "old_job"), _forbid_selector)),
     k8s.non_negative("successfulJobsHistoryLimit", "failedJobsHistoryLimit"),
 )

@@ -44,7 +44,7 @@ _BLOCK: Final = re.compile(r"-----BEGIN ([^-\n]*)-----\s*(.*?)-----END \1-----",
 
 
 def validate_signing_request(request: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a CertificateSigningRequest; invalid old values are accepted."""
+    """Return the errors in a CertificateSigningRequest; invalid old values are accepted."""
     spec: Object = request.get("spec") or {}
     former: Object = (old or {}).get("spec") or {}
     errors = []
@@ -64,7 +64,7 @@ def validate_signing_request(request: Object, old: Object | None = None) -> list
 
 
 def validate_signer_name(name: str, path: str) -> list[FieldError]:
-    """Return what is wrong with the name of a signer, such as ``example.com/signer``."""
+    """Return the errors in the name of a signer, such as ``example.com/signer``."""
     if not name:
         return [required(path)]
     domain, slash, rest = name.partition("/")
@@ -116,7 +116,7 @@ def _conditions_of(request: Object | None) -> Sequence[Object]:
 
 
 def _status(request: Object, old: Object | None) -> list[FieldError]:
-    """Return what is wrong with the conditions and the certificate."""
+    """Return the errors in the conditions and the certificate."""
     before = [condition.get("type") or "" for condition in _conditions_of(old)]
     both = all(kind in before for kind in _DECISIONS)
     kinds: list[str] = []
@@ -138,14 +138,14 @@ def _status(request: Object, old: Object | None) -> list[FieldError]:
         if kind in kinds and len(set(before)) == len(before):
             errors.append(duplicate(f"{path}.type", kind))
         kinds.append(kind)
-    certificate, former = _certificate(request), _certificate(old)
+    certificate, former = _issued_certificate(request), _issued_certificate(old)
     may_be_faulty = certificate == former or _certificate_fault(former)
     if not may_be_faulty and (fault := _certificate_fault(certificate)):
         errors.append(invalid("status.certificate", "<certificate data>", fault))
     return errors
 
 
-def _certificate(request: Object | None) -> str:
+def _issued_certificate(request: Object | None) -> str:
     certificate: str = ((request or {}).get("status") or {}).get("certificate") or ""
     return certificate
 
@@ -192,30 +192,30 @@ def _changes(new: Object, old: Object, *, approval: bool, signing: bool) -> list
         elif len(after) == len(before) and after != before:
             detail = f'updates may not modify a condition of type "{kind}"'
             errors.append(forbidden(_CONDITIONS, detail))
-    if _certificate(new) != _certificate(old):
+    if _issued_certificate(new) != _issued_certificate(old):
         if not signing:
             detail = "updates may not set certificate content"
             errors.append(forbidden("status.certificate", detail))
-        elif _certificate(old):
+        elif _issued_certificate(old):
             detail = "updates may not modify existing certificate content"
             errors.append(forbidden("status.certificate", detail))
     return errors
 
 
 def validate_signing_request_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of the metadata of a request."""
+    """Return the errors in a change of the metadata of a request."""
     errors = validate_signing_request(new, old)
     return errors + _changes(new, old, approval=False, signing=False)
 
 
 def validate_signing_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with what a signer has written."""
+    """Return the errors in what a signer has written."""
     errors = validate_signing_request(new, old)
     return errors + _changes(new, old, approval=False, signing=True)
 
 
 def validate_approval(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an approval or a denial."""
+    """Return the errors in an approval or a denial."""
     errors = validate_signing_request(new, old)
     return errors + _changes(new, old, approval=True, signing=False)
 

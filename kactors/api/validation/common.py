@@ -24,7 +24,7 @@ def faulty(path: str, value: Any, faults: Faults) -> list[FieldError]:
 
 
 def domain_prefixed_path(text: str, path: str) -> list[FieldError]:
-    """Return what is wrong with a domain-prefixed path such as ``example.com/name``."""
+    """Return the errors in a domain-prefixed path such as ``example.com/name``."""
     if not text:
         return [required(path)]
     domain, _, rest = text.partition("/")
@@ -37,12 +37,12 @@ def domain_prefixed_path(text: str, path: str) -> list[FieldError]:
 
 
 def port_name_or_number(value: int | str, path: str) -> list[FieldError]:
-    """Return what is wrong with a port that is given by number or by name."""
+    """Return the errors in a port that is given by number or by name."""
     return (k8s.PORT_NAME if isinstance(value, str) else k8s.PORT_NUMBER)(value, path)
 
 
 def int_or_percent(value: int | str, path: str) -> list[FieldError]:
-    """Return what is wrong with a count that may be a percentage."""
+    """Return the errors in a count that may be a percentage."""
     if isinstance(value, str):
         return faulty(path, value, is_percent(value))
     return k8s.NON_NEGATIVE(value, path)
@@ -157,5 +157,5 @@ LABEL_SELECTOR: Final = k8s.table(
 
 
 def validate_label_selector(selector: Object | None, path: str = "") -> list[FieldError]:
-    """Return what is wrong with a ``LabelSelector``, whatever the options; ``None`` is valid."""
+    """Return the errors in a ``LabelSelector``, whatever the options; ``None`` is valid."""
     return LABEL_SELECTOR(selector, path) if selector else []

@@ -32,7 +32,7 @@ _FROZEN = "field is immutable when `immutable` is set"
 
 
 def validate_config_map(config: Object) -> list[FieldError]:
-    """Return what is wrong with a ConfigMap."""
+    """Return the errors in a ConfigMap."""
     errors = []
     data: Object = config.get("data") or {}
     binary: Object = config.get("binaryData") or {}
@@ -48,7 +48,7 @@ def validate_config_map(config: Object) -> list[FieldError]:
 
 
 def validate_secret(secret: Object) -> list[FieldError]:
-    """Return what is wrong with a Secret: its keys, its size, and what its type asks for."""
+    """Return the errors in a Secret: its keys, its size, and what its type asks for."""
     errors = []
     data: Object = secret.get("data") or {}
     for key in data:
@@ -63,7 +63,7 @@ def validate_secret(secret: Object) -> list[FieldError]:
         if "username" not in data and "password" not in data:
             errors += [required("data[username]"), required("data[password]")]
     else:
-        errors += _keys_of_type(kind, data)
+        errors += _check_keys_of_type(kind, data)
     return errors
 
 
@@ -78,7 +78,7 @@ def secret_warnings(secret: Object, old: Object | None) -> list[str]:
     return [fault] if fault else []
 
 
-def _keys_of_type(kind: str, data: Object) -> list[FieldError]:
+def _check_keys_of_type(kind: str, data: Object) -> list[FieldError]:
     errors = []
     for key in _KEYS_OF_TYPE.get(kind, ()):
         if key not in data or (kind == "kubernetes.io/ssh-auth" and not data[key]):
@@ -97,13 +97,13 @@ def _decoded_length(text: str) -> int:
 
 
 def validate_secret_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a Secret."""
+    """Return the errors in a change of a Secret."""
     errors = immutable(new.get("type") or "", old.get("type") or "", "type")
     return errors + _frozen(new, old, "data") + validate_secret(new)
 
 
 def validate_config_map_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a ConfigMap."""
+    """Return the errors in a change of a ConfigMap."""
     return _frozen(new, old, "data", "binaryData") + validate_config_map(new)
 
 
@@ -135,14 +135,14 @@ def find_key_pair_fault(certificate: bytes, key: bytes) -> str:
 
     Source: Go's crypto/tls, ``X509KeyPair``.
     """
-    blocks = list(_blocks(certificate))
+    blocks = list(_pem_blocks(certificate))
     certificates = [data for kind, data in blocks if kind == "CERTIFICATE"]
     if not certificates:
-        return _without_certificate([kind for kind, _ in blocks])
+        return _no_certificate_message([kind for kind, _ in blocks])
     skipped = []
-    for kind, data in _blocks(key):
+    for kind, data in _pem_blocks(key):
         if kind == "PRIVATE KEY" or kind.endswith(" PRIVATE KEY"):
-            return _mismatch(certificates[0], data)
+            return _key_mismatch_message(certificates[0], data)
         skipped.append(kind)
     if not skipped:
         return "tls: failed to find any PEM data in key input"
@@ -154,7 +154,7 @@ def find_key_pair_fault(certificate: bytes, key: bytes) -> str:
     )
 
 
-def _blocks(text: bytes) -> Iterator[tuple[str, bytes]]:
+def _pem_blocks(text: bytes) -> Iterator[tuple[str, bytes]]:
     for match in _BLOCK.finditer(text):
         try:
             yield match[1].decode(), base64.b64decode(b"".join(match[2].split()), validate=True)
@@ -162,7 +162,7 @@ def _blocks(text: bytes) -> Iterator[tuple[str, bytes]]:
             continue
 
 
-def _without_certificate(skipped: list[str]) -> str:
+def _no_certificate_message(skipped: list[str]) -> str:
     if not skipped:
         return "tls: failed to find any PEM data in certificate input"
     if len(skipped) == 1 and skipped[0].endswith("PRIVATE KEY"):
@@ -176,7 +176,7 @@ def _without_certificate(skipped: list[str]) -> str:
     )
 
 
-def _mismatch(certificate: bytes, key: bytes) -> str:
+def _key_mismatch_message(certificate: bytes, key: bytes) -> str:
     from cryptography import x509
     from cryptography.hazmat.primitives.serialization import load_der_private_key
 

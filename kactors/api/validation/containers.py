@@ -42,25 +42,27 @@ def _host_ports_of_init(container: Object, path: str) -> list[FieldError]:
     return _host_ports([container], path.rpartition("[")[0])
 
 
-def _unique_name(name: str, path: str, names: set[str]) -> list[FieldError]:
+def _check_unique_name(name: str, path: str, names: set[str]) -> list[FieldError]:
     errors = [duplicate(path, name)] if name in names else []
     names.add(name)
     return errors
 
 
-def _unique_init_name(name: str, path: str, names: set[str], spec: Object) -> list[FieldError]:
-    errors = _unique_name(name, path, names)
+def _check_unique_init_name(
+    name: str, path: str, names: set[str], spec: Object
+) -> list[FieldError]:
+    errors = _check_unique_name(name, path, names)
     # Upstream compares an empty name only with the names of regular containers.
     regular = spec.get("containers") or ()
     return errors if name or not all(container.get("name") for container in regular) else []
 
 
-def _target_exists(name: str, path: str, spec: Object) -> list[FieldError]:
+def _check_target_exists(name: str, path: str, spec: Object) -> list[FieldError]:
     targets = (*(spec.get("containers") or ()), *(spec.get("initContainers") or ()))
     return [] if any(target.get("name") == name for target in targets) else [not_found(path, name)]
 
 
-def _resize_restart(policy: str, path: str, spec: Object) -> list[FieldError]:
+def _check_resize_restart(policy: str, path: str, spec: Object) -> list[FieldError]:
     if spec.get("restartPolicy") != "Never" or policy == "NotRequired":
         return []
     return [invalid(path, policy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'")]
@@ -75,12 +77,12 @@ _PORT: Final = k8s.table(
 _RESIZE_POLICY: Final = k8s.table(
     k8s.required("resourceName", k8s.enum("cpu", "memory"), at=""),
     k8s.required("restartPolicy", k8s.enum("NotRequired", "RestartContainer"), at=""),
-    k8s.text("restartPolicy", k8s.using(_resize_restart, "spec"), at=""),
+    k8s.text("restartPolicy", k8s.using(_check_resize_restart, "spec"), at=""),
 )
 
 
 def _resize_policies(policies: Sequence[Object], path: str, spec: Object) -> list[FieldError]:
-    """Return what is wrong with resize policies; only duplicates have an index upstream."""
+    """Return the errors in resize policies; only duplicates have an index upstream."""
     errors = []
     names = [policy.get("resourceName") or "" for policy in policies]
     for index, policy in enumerate(policies):
@@ -160,7 +162,7 @@ _EPHEMERAL_MOUNT: Final = k8s.table(
 REGULAR_CONTAINERS: Final = k8s.table(
     k8s.items(
         _CONTAINER,
-        k8s.text("name", k8s.using(_unique_name, "container_names")),
+        k8s.text("name", k8s.using(_check_unique_name, "container_names")),
         HOOKS_AND_PROBES,
         _RULES_HAVE_POLICY,
         _RESTART_POLICY,
@@ -172,15 +174,15 @@ INIT_CONTAINERS: Final = k8s.items(
     _CONTAINER,
     _RESTART_POLICY,
     k8s.first(_RULES_HAVE_POLICY, _RESTART_RULES),
-    k8s.text("name", k8s.using(_unique_init_name, "container_names", "spec")),
+    k8s.text("name", k8s.using(_check_unique_init_name, "container_names", "spec")),
     _host_ports_of_init,
     k8s.when("restartPolicy", "Always", HOOKS_AND_PROBES, otherwise=_NOT_A_SIDECAR),
 )
 EPHEMERAL_CONTAINERS: Final = k8s.items(
     _CONTAINER,
     TRIMMED_IMAGE,
-    k8s.text("name", k8s.using(_unique_name, "container_names")),
-    k8s.optional("targetContainerName", k8s.using(_target_exists, "spec")),
+    k8s.text("name", k8s.using(_check_unique_name, "container_names")),
+    k8s.optional("targetContainerName", k8s.using(_check_target_exists, "spec")),
     k8s.optional("ports", _NOT_FOR_EPHEMERAL),
     k8s.optional("resources", _NOT_FOR_EPHEMERAL),
     k8s.optional("resizePolicy", _NOT_FOR_EPHEMERAL),

@@ -32,7 +32,7 @@ validate_namespace_update: Final = k8s.update(validate_namespace)
 
 
 def validate_namespace_status(new: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a Namespace's status, which must be Terminating after deletion."""
+    """Return the errors in a Namespace's status, which must be Terminating after deletion."""
     del old
     phase = (new.get("status") or {}).get("phase") or ""
     deleted = bool((new.get("metadata") or {}).get("deletionTimestamp"))
@@ -43,7 +43,7 @@ def validate_namespace_status(new: Object, old: Object | None = None) -> list[Fi
     return [invalid("status.Phase", phase, detail)]
 
 
-def _lease_strategy(strategy: str, path: str) -> list[FieldError]:
+def _check_lease_strategy(strategy: str, path: str) -> list[FieldError]:
     return (k8s.LABEL_KEY if "/" in strategy else k8s.enum("OldestEmulationVersion"))(
         strategy, path
     )
@@ -56,7 +56,7 @@ validate_lease: Final = k8s.optional(
     "spec",
     k8s.pointer("leaseDurationSeconds", k8s.minimum(1, "must be greater than 0")),
     k8s.optional("leaseTransitions", k8s.NON_NEGATIVE),
-    k8s.pointer("strategy", _lease_strategy, at="strategy.strategy"),
+    k8s.pointer("strategy", _check_lease_strategy, at="strategy.strategy"),
     k8s.having("preferredHolder", k8s.when("strategy", "", _NO_PREFERRED_HOLDER)),
 )
 
@@ -66,14 +66,14 @@ def _hiding_value(rule: k8s.Rule) -> k8s.Check:
     return lambda value, path: [invalid(path, "", error.detail) for error in rule(value, path)]
 
 
-def _at_most(limit: int) -> k8s.Check:
+def _max_bytes_rule(limit: int) -> k8s.Check:
     detail = f"can have at most {limit} characters"
     return k8s.satisfies(
         lambda text: len(text.encode()) <= limit, lambda path, _: invalid(path, "", detail)
     )
 
 
-def _event_namespace(event: Object, _: str) -> list[FieldError]:
+def _check_event_namespace(event: Object, _: str) -> list[FieldError]:
     about = (event.get("involvedObject") or {}).get("namespace") or ""
     namespace = namespace_of(event)
     if event.get("eventTime"):
@@ -90,21 +90,21 @@ def _event_namespace(event: Object, _: str) -> list[FieldError]:
 def _event(controller: str) -> k8s.Rule:
     """Return the rules of an Event; ``controller`` is the name of its author's field in errors."""
     return k8s.table(
-        _event_namespace,
+        _check_event_namespace,
         k8s.having(
             "eventTime",
             k8s.required("reportingComponent", at=controller),
             k8s.text("reportingComponent", k8s.LABEL_KEY, at=controller),
-            k8s.required("reportingInstance", _at_most(128)),
-            k8s.required("action", _at_most(128)),
-            k8s.required("reason", _at_most(128)),
-            k8s.optional("message", _at_most(1024)),
+            k8s.required("reportingInstance", _max_bytes_rule(128)),
+            k8s.required("action", _max_bytes_rule(128)),
+            k8s.required("reason", _max_bytes_rule(128)),
+            k8s.optional("message", _max_bytes_rule(1024)),
         ),
         k8s.struct("metadata", k8s.text("namespace", k8s.DNS_SUBDOMAIN), at=""),
     )
 
 
-def _event_type(kind: str, path: str) -> list[FieldError]:
+def _check_event_type(kind: str, path: str) -> list[FieldError]:
     return (
         [] if kind in {"Normal", "Warning"} else [invalid(path, "", f"has invalid value: {kind}")]
     )
@@ -122,7 +122,7 @@ validate_new_event: Final = k8s.table(
     _NEW_EVENT,
     _SERIES,
     k8s.required("eventTime"),
-    k8s.text("type", _event_type),
+    k8s.text("type", _check_event_type),
     k8s.optional("firstTimestamp", _UNSET),
     k8s.optional("lastTimestamp", _UNSET),
     k8s.optional("count", _UNSET),
@@ -132,7 +132,7 @@ validate_new_event: Final = k8s.table(
 
 
 def validate_new_event_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of an Event in its newer version: the series may grow."""
+    """Return the errors in a change of an Event in its newer version: the series may grow."""
     errors = _NEW_EVENT(new)
     if new.get("series") != old.get("series"):
         errors += _SERIES(new)
@@ -147,7 +147,7 @@ def validate_new_event_update(new: Object, old: Object) -> list[FieldError]:
     return errors
 
 
-def _priority(priority: Object, _: str) -> list[FieldError]:
+def _check_priority(priority: Object, _: str) -> list[FieldError]:
     name, value = name_of(priority), priority.get("value") or 0
     if name.startswith("system-"):
         fault = _system_class(name, value, bool(priority.get("globalDefault")))
@@ -158,7 +158,7 @@ def _priority(priority: Object, _: str) -> list[FieldError]:
 
 
 validate_priority_class: Final = k8s.table(
-    _priority, k8s.pointer("preemptionPolicy", PREEMPTION_POLICY)
+    _check_priority, k8s.pointer("preemptionPolicy", PREEMPTION_POLICY)
 )
 
 
@@ -172,7 +172,7 @@ def _system_class(name: str, value: int, is_default: bool) -> str:
 
 
 def validate_priority_class_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a PriorityClass."""
+    """Return the errors in a change of a PriorityClass."""
     errors = []
     if (new.get("value") or 0) != (old.get("value") or 0):
         errors.append(forbidden("value", "may not be changed in an update."))
@@ -180,7 +180,7 @@ def validate_priority_class_update(new: Object, old: Object) -> list[FieldError]
     return errors + immutable(new.get(name), old.get(name), name)
 
 
-def _one_bound(spec: Object, path: str) -> list[FieldError]:
+def _check_one_bound(spec: Object, path: str) -> list[FieldError]:
     if "minAvailable" not in spec or "maxUnavailable" not in spec:
         return []
     shown = as_internal("policy.PodDisruptionBudgetSpec", spec)
@@ -189,7 +189,7 @@ def _one_bound(spec: Object, path: str) -> list[FieldError]:
 
 validate_budget: Final = k8s.struct(
     "spec",
-    _one_bound,
+    _check_one_bound,
     k8s.pointer("minAvailable", int_or_percent, at_most_hundred_percent),
     k8s.pointer("maxUnavailable", int_or_percent, at_most_hundred_percent),
     k8s.optional("selector", LABEL_SELECTOR),
@@ -198,7 +198,7 @@ validate_budget: Final = k8s.struct(
 
 
 def validate_budget_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a PodDisruptionBudget."""
+    """Return the errors in a change of a PodDisruptionBudget."""
     was_invalid = bool(validate_label_selector(field(old, "spec", "selector")))
     return validate_budget(new, any_label_value=was_invalid)
 

@@ -47,7 +47,7 @@ def map_entries(key_rule: k8s.Check, value_rule: k8s.Check) -> k8s.Check:
 
 
 def validate_pool_name(name: str, path: str) -> list[FieldError]:
-    """Return what is wrong with a pool name, which consists of subdomains separated by slashes."""
+    """Return the errors in a pool name, which consists of subdomains separated by slashes."""
     if not name:
         return [required(path)]
     errors = [too_long(path, _LONGEST_POOL)] if len(name) > _LONGEST_POOL else []
@@ -57,7 +57,7 @@ def validate_pool_name(name: str, path: str) -> list[FieldError]:
 
 
 def validate_qualified_name(name: str, path: str) -> list[FieldError]:
-    """Return what is wrong with an attribute name, such as ``example.com/model``."""
+    """Return the errors in an attribute name, such as ``example.com/model``."""
     domain, slash, rest = name.partition("/")
     if "/" in rest:
         return []
@@ -73,7 +73,7 @@ def validate_qualified_name(name: str, path: str) -> list[FieldError]:
     return errors + faulty(path, identifier, is_c_identifier(identifier))
 
 
-def _expression(expression: str, path: str) -> list[FieldError]:
+def _check_expression(expression: str, path: str) -> list[FieldError]:
     try:
         fault = find_device_fault(expression)
     except TooExpensive as problem:
@@ -81,7 +81,9 @@ def _expression(expression: str, path: str) -> list[FieldError]:
     return [invalid(path, expression, fault)] if fault else []
 
 
-_CEL: Final = k8s.text("expression", k8s.first(k8s.max_bytes(_LONGEST_EXPRESSION), _expression))
+_CEL: Final = k8s.text(
+    "expression", k8s.first(k8s.max_bytes(_LONGEST_EXPRESSION), _check_expression)
+)
 SELECTORS: Final = k8s.optional("selectors", limited(32, k8s.required_pointer("cel", _CEL)))
 _EFFECT: Final = k8s.enum("NoExecute", "NoSchedule", "None")
 validate_device_taint: Final = k8s.table(
@@ -115,7 +117,7 @@ DEVICE_TOLERATION: Final = k8s.table(
 )
 
 
-def _paired_conditions(device: Object, path: str) -> list[FieldError]:
+def _check_paired_conditions(device: Object, path: str) -> list[FieldError]:
     wanted, failures = "bindingConditions", "bindingFailureConditions"
     conditions: Sequence[str] = device.get(wanted) or ()
     others: Sequence[str] = device.get(failures) or ()
@@ -135,5 +137,5 @@ BINDING_CONDITIONS: Final = k8s.table(
     k8s.optional("bindingConditions", limited(4, k8s.LABEL_KEY)),
     k8s.optional("bindingFailureConditions", limited(4, k8s.LABEL_KEY)),
     k8s.items_of("bindingConditions", k8s.unique()),
-    _paired_conditions,
+    _check_paired_conditions,
 )

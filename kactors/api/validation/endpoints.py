@@ -27,7 +27,7 @@ _CONTROLLERS: Final = (
 _KINDS: Final = ("FQDN", "IPv4", "IPv6")
 
 
-def _has_addresses(subset: Object, path: str) -> list[FieldError]:
+def _require_addresses(subset: Object, path: str) -> list[FieldError]:
     if subset.get("addresses") or subset.get("notReadyAddresses"):
         return []
     return [required(path, "must specify `addresses` or `notReadyAddresses`")]
@@ -47,7 +47,7 @@ _PORTS: Final = k8s.items(
     k8s.pointer("appProtocol", k8s.LABEL_KEY),
 )
 _SUBSET: Final = k8s.table(
-    _has_addresses,
+    _require_addresses,
     k8s.items_of("addresses", _POINT),
     k8s.items_of("notReadyAddresses", _POINT),
     k8s.optional("ports", lambda ports, path: _PORTS(ports, path, single_port=len(ports) == 1)),
@@ -56,7 +56,7 @@ validate_endpoints: Final = k8s.items_of("subsets", _SUBSET)
 
 
 def validate_endpoints_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of Endpoints; invalid old addresses may remain."""
+    """Return the errors in an update of Endpoints; invalid old addresses may remain."""
     if new.get("subsets") == old.get("subsets"):
         return []
     return validate_endpoints(new)
@@ -65,7 +65,7 @@ def validate_endpoints_update(new: Object, old: Object) -> list[FieldError]:
 def endpoints_warnings(endpoints: Object, old: Object | None) -> list[str]:
     """Return warnings about addresses that are not in canonical form."""
     del old
-    if _manager(endpoints, "endpoints.kubernetes.io/managed-by") == "endpoint-controller":
+    if _manager_label(endpoints, "endpoints.kubernetes.io/managed-by") == "endpoint-controller":
         return []
     return [
         warning
@@ -78,7 +78,7 @@ def endpoints_warnings(endpoints: Object, old: Object | None) -> list[str]:
     ]
 
 
-def _manager(obj: Object, label: str) -> str:
+def _manager_label(obj: Object, label: str) -> str:
     value: str = ((obj.get("metadata") or {}).get("labels") or {}).get(label) or ""
     return value
 
@@ -88,7 +88,7 @@ def endpoint_slice_warnings(piece: Object, old: Object | None) -> list[str]:
     warnings = []
     if old is None and piece.get("addressType") == "FQDN":
         warnings.append("spec.addressType: FQDN endpoints are deprecated")
-    if _manager(piece, "endpointslice.kubernetes.io/managed-by") in _CONTROLLERS:
+    if _manager_label(piece, "endpointslice.kubernetes.io/managed-by") in _CONTROLLERS:
         return warnings
     return warnings + [
         warning
@@ -99,12 +99,12 @@ def endpoint_slice_warnings(piece: Object, old: Object | None) -> list[str]:
 
 
 def validate_endpoint_slice(piece: Object) -> list[FieldError]:
-    """Return what is wrong with an EndpointSlice."""
+    """Return the errors in an EndpointSlice."""
     return _SLICE(piece, address_type=piece.get("addressType"))
 
 
 def validate_endpoint_slice_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of an EndpointSlice, whose address type is immutable."""
+    """Return the errors in an update of an EndpointSlice, whose address type is immutable."""
     known = new.get("endpoints") == old.get("endpoints")
     errors = validate_endpoint_slice({**new, "endpoints": []} if known else new)
     return errors + immutable(new.get("addressType"), old.get("addressType"), "addressType")
@@ -112,15 +112,15 @@ def validate_endpoint_slice_update(new: Object, old: Object) -> list[FieldError]
 
 @lru_cache(maxsize=8192)  # each update of a slice repeats all of its addresses
 def _is_address(text: str, kind: str) -> bool:
-    return not _address(text, "", kind)
+    return not _check_address(text, "", kind)
 
 
-def _addresses(texts: Sequence[str], path: str, kind: str) -> list[FieldError]:
+def _check_addresses(texts: Sequence[str], path: str, kind: str) -> list[FieldError]:
     return [error for index, text in enumerate(texts) if not _is_address(text, kind)
-            for error in _address(text, f"{path}[{index}]", kind)]  # fmt: skip
+            for error in _check_address(text, f"{path}[{index}]", kind)]  # fmt: skip
 
 
-def _address(text: str, path: str, kind: str) -> list[FieldError]:
+def _check_address(text: str, path: str, kind: str) -> list[FieldError]:
     if kind == "FQDN":
         return _validate_domain_name(text, path)
     if kind not in _KINDS:
@@ -150,7 +150,7 @@ def _validate_domain_name(text: str, path: str) -> list[FieldError]:
     return []
 
 
-def _hints(hints: Object, path: str) -> list[FieldError]:
+def _check_hints(hints: Object, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for part, names in _HINT_NAMES.items():
         entries = hints.get(part) or ()
@@ -164,13 +164,13 @@ _HINT_NAMES: Final = {
     "forZones": k8s.items(k8s.text("name", k8s.unique(), k8s.LABEL_VALUE)),
     "forNodes": k8s.items(k8s.text("name", k8s.unique(), k8s.DNS_SUBDOMAIN)),
 }
-_ADDRESSES: Final = k8s.table(k8s.max_items(100), k8s.using(_addresses, "address_type"))
+_ADDRESSES: Final = k8s.table(k8s.max_items(100), k8s.using(_check_addresses, "address_type"))
 _ENDPOINT: Final = k8s.table(
     k8s.required("addresses", _ADDRESSES, detail="must contain at least 1 address"),
     k8s.pointer("nodeName", k8s.DNS_SUBDOMAIN),
     k8s.optional("deprecatedTopology", k8s.max_items(16), validate_labels),
     k8s.pointer("hostname", k8s.DNS_LABEL),
-    k8s.optional("hints", _hints),
+    k8s.optional("hints", _check_hints),
 )
 _SLICE_PORT: Final = k8s.table(
     k8s.optional("name", k8s.DNS_LABEL),

@@ -22,15 +22,15 @@ _MAX_ENTROPY_BITS: Final = 60
 _PRESERVED: Final = "flowcontrol.k8s.io/v1beta3-preserve-zero-concurrency-shares"
 
 
-def _anybody(groups: Sequence[str]) -> list[Object]:
+def _group_subjects(groups: Sequence[str]) -> list[Object]:
     return [{"kind": "Group", "group": {"name": name}} for name in groups]
 
 
-def _everything(groups: Sequence[str]) -> list[Object]:
+def _match_all_rules(groups: Sequence[str]) -> list[Object]:
     resources = {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"], "namespaces": ["*"],
                  "clusterScope": True}  # fmt: skip
     others = {"verbs": ["*"], "nonResourceURLs": ["*"]}
-    return [{"subjects": _anybody(groups), "resourceRules": [resources],
+    return [{"subjects": _group_subjects(groups), "resourceRules": [resources],
              "nonResourceRules": [others]}]  # fmt: skip
 
 
@@ -38,13 +38,13 @@ _FIXED_SCHEMAS: Final = {
     "exempt": {
         "priorityLevelConfiguration": {"name": "exempt"},
         "matchingPrecedence": 1,
-        "rules": _everything(["system:masters"]),
+        "rules": _match_all_rules(["system:masters"]),
     },
     "catch-all": {
         "priorityLevelConfiguration": {"name": "catch-all"},
         "matchingPrecedence": 10_000,
         "distinguisherMethod": {"type": "ByUser"},
-        "rules": _everything(["system:unauthenticated", "system:authenticated"]),
+        "rules": _match_all_rules(["system:unauthenticated", "system:authenticated"]),
     },
 }
 _FIXED_LEVELS: Final = {
@@ -60,26 +60,26 @@ _FIXED_LEVELS: Final = {
 }
 
 
-def _first_precedence(precedence: int, path: str, name: str) -> list[FieldError]:
+def _check_first_precedence(precedence: int, path: str, name: str) -> list[FieldError]:
     detail = "only the schema named 'exempt' may have matchingPrecedence 1"
     return [invalid(path, precedence, detail)] if precedence == 1 and name != "exempt" else []
 
 
-def _distinguisher(method: Object, path: str) -> list[FieldError]:
+def _check_distinguisher(method: Object, path: str) -> list[FieldError]:
     if method.get("type") in (valid := ("ByNamespace", "ByUser")):
         return []
     shown = as_internal("flowcontrol.FlowDistinguisherMethod", method)
     return [not_supported(f"{path}.type", shown, valid)]
 
 
-def _has_rules(rule: Object, path: str) -> list[FieldError]:
+def _require_rules(rule: Object, path: str) -> list[FieldError]:
     if rule.get("resourceRules") or rule.get("nonResourceRules"):
         return []
     detail = "at least one of resourceRules and nonResourceRules has to be non-empty"
     return [required(path, detail)]
 
 
-def _subject(subject: Object, path: str) -> list[FieldError]:
+def _check_subject(subject: Object, path: str) -> list[FieldError]:
     kind = subject["kind"]
     name, rule = _SUBJECTS[kind]
     detail = f"{name} is required when subject kind is '{kind}'"
@@ -90,7 +90,7 @@ def _subject(subject: Object, path: str) -> list[FieldError]:
     ]
 
 
-def _known_verbs(verbs: Sequence[str], path: str) -> list[FieldError]:
+def _check_verbs(verbs: Sequence[str], path: str) -> list[FieldError]:
     return [] if "*" in verbs or set(verbs) <= set(_VERBS) else [not_supported(path, verbs, _VERBS)]
 
 
@@ -119,9 +119,9 @@ _SUBJECTS: Final = {
     "Group": ("group", k8s.required("name")),
 }
 """The field of each kind of subject, and its rules."""
-_SUBJECT: Final = k8s.first(k8s.text("kind", k8s.enum(*sorted(_SUBJECTS))), _subject)
+_SUBJECT: Final = k8s.first(k8s.text("kind", k8s.enum(*sorted(_SUBJECTS))), _check_subject)
 _RULE_VERBS: Final = k8s.required(
-    "verbs", wildcard_alone("verbs"), _known_verbs, detail="verbs must contain at least one value"
+    "verbs", wildcard_alone("verbs"), _check_verbs, detail="verbs must contain at least one value"
 )
 _AT_LEAST_ONE: Final = "resource rules must supply at least one"
 _NO_NAMESPACE: Final = (
@@ -152,7 +152,7 @@ _RULE: Final = k8s.table(
     k8s.required(
         "subjects", k8s.items(_SUBJECT), detail="subjects must contain at least one value"
     ),
-    _has_rules,
+    _require_rules,
     k8s.items_of("resourceRules", _RESOURCE_RULE),
     k8s.items_of("nonResourceRules", _RULE_VERBS, _URLS),
 )
@@ -161,9 +161,9 @@ _SCHEMA_SPEC: Final = k8s.table(
         "matchingPrecedence",
         k8s.minimum(1, "must be a positive value"),
         k8s.maximum(10_000, "must not be greater than 10000"),
-        k8s.using(_first_precedence, "name"),
+        k8s.using(_check_first_precedence, "name"),
     ),
-    k8s.pointer("distinguisherMethod", _distinguisher),
+    k8s.pointer("distinguisherMethod", _check_distinguisher),
     k8s.struct(
         "priorityLevelConfiguration",
         k8s.required("name", k8s.DNS_SUBDOMAIN, detail="must reference a priority level"),
@@ -173,7 +173,7 @@ _SCHEMA_SPEC: Final = k8s.table(
 
 
 def validate_flow_schema(schema: Object) -> list[FieldError]:
-    """Return what is wrong with a FlowSchema."""
+    """Return the errors in a FlowSchema."""
     spec, name = schema.get("spec") or {}, name_of(schema)
     errors = _SCHEMA_SPEC(spec, "spec", name=name)
     if name in _FIXED_SCHEMAS and spec != _FIXED_SCHEMAS[name]:
@@ -183,12 +183,12 @@ def validate_flow_schema(schema: Object) -> list[FieldError]:
 
 
 def validate_flow_schema_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the status of a FlowSchema or PriorityLevelConfiguration."""
+    """Return the errors in the status of a FlowSchema or PriorityLevelConfiguration."""
     del old
     return validate_conditions(new, "status.conditions")
 
 
-def _hand_fits(queuing: Object, path: str) -> list[FieldError]:
+def _check_hand_size(queuing: Object, path: str) -> list[FieldError]:
     queues, hand = queuing.get("queues") or 0, queuing["handSize"]
     if hand > queues:
         detail = f"should not be greater than queues ({queues})"
@@ -206,7 +206,7 @@ _POSITIVE: Final = k8s.minimum(1, "must be positive")
 _QUEUING: Final = k8s.table(
     k8s.number("queueLengthLimit", _POSITIVE),
     k8s.number("queues", _POSITIVE, k8s.maximum(10_000_000, "must not be greater than 10000000")),
-    k8s.first(k8s.number("handSize", _POSITIVE), _hand_fits),
+    k8s.first(k8s.number("handSize", _POSITIVE), _check_hand_size),
 )
 _LIMIT_RESPONSE: Final = k8s.table(
     k8s.text("type", k8s.enum("Queue", "Reject")),
@@ -255,7 +255,7 @@ _LEVEL_SPEC: Final = k8s.table(
 
 
 def validate_priority_level(level: Object) -> list[FieldError]:
-    """Return what is wrong with a PriorityLevelConfiguration."""
+    """Return the errors in a PriorityLevelConfiguration."""
     spec, name = level.get("spec") or {}, name_of(level)
     errors = []
     if _PRESERVED in annotations_of(level):

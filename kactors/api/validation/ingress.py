@@ -20,7 +20,7 @@ _INVALID_ENDS: Final = ("/..", "/.")
 
 
 def validate_ingress(ingress: Object) -> list[FieldError]:
-    """Return what is wrong with a new Ingress, whose class must not be set in two ways."""
+    """Return the errors in a new Ingress, whose class must not be set in two ways."""
     spec: Object = ingress.get("spec") or {}
     errors = _SPEC(spec, "spec")
     annotation, name = annotations_of(ingress).get(INGRESS_CLASS), spec.get("ingressClassName")
@@ -48,7 +48,7 @@ def ingress_status_warnings(ingress: Object) -> list[str]:
 
 
 def validate_ingress_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of an Ingress; some errors of the old one may remain."""
+    """Return the errors in an update of an Ingress; some errors of the old one may remain."""
     before: Object = old.get("spec") or {}
     wildcards = [rule for rule in before.get("rules") or () if "*" in rule.get("host", "")]
     return _SPEC(
@@ -59,7 +59,7 @@ def validate_ingress_update(new: Object, old: Object) -> list[FieldError]:
     )
 
 
-def _has_backends(spec: Object, path: str) -> list[FieldError]:
+def _require_backend(spec: Object, path: str) -> list[FieldError]:
     if spec.get("rules") or "defaultBackend" in spec:
         return []
     return [invalid(path, None, "either `defaultBackend` or `rules` must be specified")]
@@ -69,7 +69,7 @@ def _host_faults(host: str) -> Faults:
     return is_dns1123_wildcard(host) if "*" in host else is_dns1123_subdomain(host)
 
 
-def _http(rule: Object, path: str, any_wildcard_rule: bool) -> list[FieldError]:
+def _check_http_rule(rule: Object, path: str, any_wildcard_rule: bool) -> list[FieldError]:
     return [] if any_wildcard_rule and "*" in rule.get("host", "") else _HTTP(rule, path)
 
 
@@ -78,7 +78,7 @@ def _ambiguous_parts(text: str) -> list[str]:
     return faults + [f"cannot end with '{part}'" for part in _INVALID_ENDS if text.endswith(part)]
 
 
-def _one_backend(backend: Object, path: str) -> list[FieldError]:
+def _check_one_backend(backend: Object, path: str) -> list[FieldError]:
     if ("resource" in backend) != ("service" in backend):
         return []
     both, neither = (
@@ -88,7 +88,7 @@ def _one_backend(backend: Object, path: str) -> list[FieldError]:
     return [invalid(path, "", both if "service" in backend else neither)]
 
 
-def _service_port(backend: Object, path: str) -> list[FieldError]:
+def _check_service_port(backend: Object, path: str) -> list[FieldError]:
     port: Object = backend["service"].get("port") or {}
     if port.get("number") and port.get("name"):
         return [invalid(path, "", "cannot set both port name & port number")]
@@ -102,10 +102,10 @@ _PORT: Final = k8s.table(
 )
 _REFERENCE: Final = k8s.table(k8s.pointer("apiGroup", k8s.DNS_SUBDOMAIN), KIND_AND_NAME)
 _BACKEND: Final = k8s.first(
-    _one_backend,
+    _check_one_backend,
     k8s.pointer("resource", _REFERENCE),
     k8s.having(
-        "service", k8s.struct("service", k8s.required("name", k8s.DNS_LABEL)), _service_port
+        "service", k8s.struct("service", k8s.required("name", k8s.DNS_LABEL)), _check_service_port
     ),
 )
 _ABSOLUTE: Final = k8s.satisfies(lambda text: text.startswith("/"), "must be an absolute path")
@@ -125,12 +125,12 @@ _HTTP_PATH: Final = k8s.first(
 _HTTP: Final = k8s.pointer("http", k8s.required("paths", k8s.items(_HTTP_PATH)))
 _HOST: Final = k8s.formatted(_host_faults)
 _RULE: Final = k8s.table(
-    k8s.optional("host", NOT_AN_IP, _HOST), k8s.using(_http, "any_wildcard_rule")
+    k8s.optional("host", NOT_AN_IP, _HOST), k8s.using(_check_http_rule, "any_wildcard_rule")
 )
 _SECRET_NAME: Final = k8s.optional("secretName", k8s.DNS_SUBDOMAIN)
 _TLS: Final = k8s.table(k8s.items_of("hosts", _HOST), k8s.unless("any_secret", _SECRET_NAME))
 _SPEC: Final = k8s.table(
-    _has_backends,
+    _require_backend,
     k8s.pointer("defaultBackend", _BACKEND),
     k8s.items_of("rules", _RULE),
     k8s.items_of("tls", _TLS),
@@ -143,7 +143,7 @@ _STATUS_POINTS: Final = k8s.items(
 
 
 def validate_ingress_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the status of an Ingress."""
+    """Return the errors in the status of an Ingress."""
     after, before = (
         field(ingress, "status", "loadBalancer", "ingress", default=()) for ingress in (new, old)
     )

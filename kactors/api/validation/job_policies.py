@@ -21,13 +21,13 @@ def _choice(name: str, *valid: str) -> k8s.Rule:
     return k8s.required(name, k8s.enum(*valid), detail=detail)
 
 
-def _fails_index(action: str, path: str, spec: Object) -> list[FieldError]:
+def _check_fail_index(action: str, path: str, spec: Object) -> list[FieldError]:
     if action != "FailIndex" or "backoffLimitPerIndex" in spec:
         return []
     return [invalid(path, action, "requires the backoffLimitPerIndex to be set")]
 
 
-def _container_exists(name: str, path: str, spec: Object) -> list[FieldError]:
+def _check_container_exists(name: str, path: str, spec: Object) -> list[FieldError]:
     pod: Object = field(spec, "template", "spec", default={})
     containers = (*(pod.get("containers") or ()), *(pod.get("initContainers") or ()))
     if any(container.get("name") == name for container in containers):
@@ -36,14 +36,14 @@ def _container_exists(name: str, path: str, spec: Object) -> list[FieldError]:
     return [invalid(path, name, detail)]
 
 
-def _exit_codes(codes: Object, path: str) -> list[FieldError]:
+def _check_exit_codes(codes: Object, path: str) -> list[FieldError]:
     values, path = codes.get("values"), f"{path}.values"
     if not values:
         return [invalid(path, values, "at least one value is required")]
     return _EXIT_CODES(values, path, zero_allowed=codes.get("operator") != "In")
 
 
-def _one_requirement(rule: Object, path: str) -> list[FieldError]:
+def _check_one_requirement(rule: Object, path: str) -> list[FieldError]:
     has_codes = "onExitCodes" in rule
     if has_codes != bool(rule.get("onPodConditions")):
         return []
@@ -59,34 +59,34 @@ _EXIT_CODES: Final = k8s.table(
     k8s.satisfies(lambda codes: codes == sorted(codes), "must be ordered"),
 )
 _FAILURE_RULE: Final = k8s.table(
-    k8s.optional("action", k8s.using(_fails_index, "spec")),
+    k8s.optional("action", k8s.using(_check_fail_index, "spec")),
     _choice("action", "Count", "FailIndex", "FailJob", "Ignore"),
     k8s.pointer(
         "onExitCodes",
         _choice("operator", "In", "NotIn"),
-        k8s.pointer("containerName", k8s.using(_container_exists, "spec")),
-        _exit_codes,
+        k8s.pointer("containerName", k8s.using(_check_container_exists, "spec")),
+        _check_exit_codes,
     ),
     k8s.optional(
         "onPodConditions",
         k8s.max_items(20),
         k8s.items(k8s.text("type", k8s.LABEL_KEY), _choice("status", "False", "True", "Unknown")),
     ),
-    _one_requirement,
+    _check_one_requirement,
 )
 FAILURE_POLICY: Final = k8s.optional("rules", k8s.max_items(20), k8s.items(_FAILURE_RULE))
 """The option ``spec`` is the Job's spec."""
 
 
 def validate_success_policy(policy: Object, path: str, spec: Object) -> list[FieldError]:
-    """Return what is wrong with the success policy of a Job."""
+    """Return the errors in the success policy of a Job."""
     if spec.get("completionMode") != "Indexed":
         shown = as_internal("batch.SuccessPolicy", policy)
         return [invalid(path, shown, "requires indexed completion mode")]
     return _SUCCESS_POLICY(policy, path, completions=spec.get("completions") or 0)
 
 
-def _success_rule(rule: Object, path: str, completions: int) -> list[FieldError]:
+def _check_success_rule(rule: Object, path: str, completions: int) -> list[FieldError]:
     errors: list[FieldError] = []
     count, indexes = rule.get("succeededCount"), rule.get("succeededIndexes")
     total = 0
@@ -117,17 +117,17 @@ def _success_rule(rule: Object, path: str, completions: int) -> list[FieldError]
 _SUCCESS_POLICY: Final = k8s.required(
     "rules",
     k8s.max_items(20),
-    k8s.items(k8s.using(_success_rule, "completions")),
+    k8s.items(k8s.using(_check_success_rule, "completions")),
     detail="at least one rules must be specified when the successPolicy is specified",
 )
 
 
 def read_intervals(text: str, completions: int) -> list[tuple[int, int] | str]:
     """Parse indexes such as ``1,3-5`` to intervals (first, last); return the error if invalid."""
-    return [_interval(part, completions) for part in text.split(",")] if text else []
+    return [_parse_interval(part, completions) for part in text.split(",")] if text else []
 
 
-def _interval(text: str, completions: int) -> tuple[int, int] | str:
+def _parse_interval(text: str, completions: int) -> tuple[int, int] | str:
     ends = text.split("-")
     if len(ends) > 2:
         return (

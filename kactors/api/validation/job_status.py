@@ -15,7 +15,7 @@ _UNCOUNTED: Final = "uncountedTerminatedPods"
 
 
 def validate_job_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a Job's status."""
+    """Return the errors in a change of a Job's status."""
     if (new.get("status") or {}) == (old.get("status") or {}) and not is_true(new, "Failed"):
         return []
     return _Change(new, old).validate()
@@ -49,16 +49,16 @@ class _Change:
         """Return the errors of the changed status."""
         return [
             *_COUNTS(self._status, "status"),
-            *_uncounted(self._status.get(_UNCOUNTED) or {}, f"status.{_UNCOUNTED}"),
+            *_check_uncounted(self._status.get(_UNCOUNTED) or {}, f"status.{_UNCOUNTED}"),
             *self._outcome(),
             *self._finished(),
-            *self._indexes(),
-            *self._pods(),
+            *self._index_errors(),
+            *self._pod_count_errors(),
             *self._success(),
             *self._backsteps(),
         ]
 
-    def _faults(self, *rules: tuple[bool, str, Any, str]) -> list[FieldError]:
+    def _errors_of_rules(self, *rules: tuple[bool, str, Any, str]) -> list[FieldError]:
         return [invalid(path, value, detail) for broken, path, value, detail in rules if broken]
 
     def _outcome(self) -> list[FieldError]:
@@ -67,7 +67,7 @@ class _Change:
         complete, failed = is_true(new, "Complete"), is_true(new, "Failed")
         began, ended = status.get("startTime"), status.get("completionTime")
         path, timed = "status.completionTime", self._changed("Complete", "completionTime")
-        errors = self._faults(
+        errors = self._errors_of_rules(
             (complete and failed and self._changed("Complete", "Failed"), _CONDITIONS, OMITTED,
              "cannot set Complete=True and Failed=true conditions"),
             (complete and is_true(new, "FailureTarget")
@@ -78,7 +78,7 @@ class _Change:
         )  # fmt: skip
         if complete and not ended and timed:
             errors.append(required(path, "completionTime is required for Complete jobs"))
-        return errors + self._faults(
+        return errors + self._errors_of_rules(
             (bool(ended and began and ended < began)
              and self._changed("startTime", "completionTime"),
              path, ended, "must be equal to or after `startTime`"),
@@ -99,7 +99,7 @@ class _Change:
         if not self._is_finished():
             return []
         over = self._finished_changed()
-        errors = self._faults(
+        errors = self._errors_of_rules(
             ((status.get("active") or 0) > 0 and (over or self._changed("active")),
              "status.active", status.get("active"), "active>0 is invalid for finished job"),
         )  # fmt: skip
@@ -113,7 +113,7 @@ class _Change:
             errors.append(invalid(f"status.{_UNCOUNTED}", shown, detail))
         return errors
 
-    def _indexes(self) -> list[FieldError]:
+    def _index_errors(self) -> list[FieldError]:
         status, spec = self._status, self._spec
         completions, per_index = spec.get("completions"), spec.get("backoffLimitPerIndex")
         done, failed = status.get("completedIndexes") or "", status.get("failedIndexes")
@@ -131,7 +131,7 @@ class _Change:
                 if isinstance(fault, str):
                     detail = f"error parsing {name}: {fault}"
                     errors.append(invalid(f"status.{name}", text, detail))
-        errors += self._faults(
+        errors += self._errors_of_rules(
             (done_changed and bool(done) and spec.get("completionMode") != "Indexed",
              "status.completedIndexes", done,
              "cannot set non-empty completedIndexes when non-indexed completion mode"),
@@ -146,10 +146,10 @@ class _Change:
                 errors.append(invalid("status.failedIndexes", failed, detail))
         return errors
 
-    def _pods(self) -> list[FieldError]:
+    def _pod_count_errors(self) -> list[FieldError]:
         status = self._status
         ending, ready = status.get("terminating") or 0, status.get("ready") or 0
-        return self._faults(
+        return self._errors_of_rules(
             (ending > 0 and self._is_finished()
              and (self._finished_changed() or self._changed("terminating")),
              "status.terminating", ending, "terminating>0 is invalid for finished job"),
@@ -162,7 +162,7 @@ class _Change:
         """Check the success criteria and that no failure condition is present."""
         new = self._new
         met = is_true(new, "SuccessCriteriaMet")
-        return self._faults(
+        return self._errors_of_rules(
             (met and is_true(new, "Failed"), _CONDITIONS, OMITTED,
              "cannot set SuccessCriteriaMet=True and Failed=true conditions"),
             (met and is_true(new, "FailureTarget"), _CONDITIONS, OMITTED,
@@ -196,7 +196,7 @@ class _Change:
         )
         moved = bool(before.get("startTime")) and began != before["startTime"]
         criteria = "SuccessCriteriaMet"
-        return errors + self._faults(
+        return errors + self._errors_of_rules(
             (bool(ended and before.get("completionTime")) and self._changed("completionTime"),
              "status.completionTime", ended, "field is immutable"),
             (moved and not resuming and not self._spec.get("suspend"), "status.startTime", began,
@@ -209,7 +209,7 @@ class _Change:
         )  # fmt: skip
 
 
-def _uncounted(uncounted: Object, path: str) -> list[FieldError]:
+def _check_uncounted(uncounted: Object, path: str) -> list[FieldError]:
     errors = []
     seen: list[str] = []
     for part in ("succeeded", "failed"):

@@ -46,26 +46,26 @@ def validate_object_meta(
     path: str = "metadata",
     any_prefix: bool = False,
 ) -> list[FieldError]:
-    """Return what is wrong with an object's metadata, after its name was generated.
+    """Return the errors in an object's metadata, after its name was generated.
 
     Args:
         any_prefix: whether to skip the check of ``generateName``, because the generated name is
             checked.
     """
     meta: Object = obj.get("metadata") or {}
-    errors = _names(meta, validate_name, path, any_prefix)
+    errors = _check_names(meta, validate_name, path, any_prefix)
     if namespaced:
         if not (namespace := meta.get("namespace")):
             errors.append(required(f"{path}.namespace"))
         elif faults := is_dns1123_label(namespace):
             errors += [invalid(f"{path}.namespace", namespace, fault) for fault in faults]
-    errors += _maps_and_lists(meta, path)
+    errors += _check_maps_and_lists(meta, path)
     if finalizers := meta.get("finalizers"):
         errors += _FINALIZER_NAMES(finalizers, f"{path}.finalizers")
-    return errors + _managers(meta, path) if "managedFields" in meta else errors
+    return errors + _check_managers(meta, path) if "managedFields" in meta else errors
 
 
-def _maps_and_lists(meta: Object, path: str) -> list[FieldError]:
+def _check_maps_and_lists(meta: Object, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     if (generation := meta.get("generation") or 0) < 0:
         detail = "must be greater than or equal to 0"
@@ -75,11 +75,11 @@ def _maps_and_lists(meta: Object, path: str) -> list[FieldError]:
     if annotations := meta.get("annotations"):
         errors += validate_annotations(annotations, f"{path}.annotations")
     if owners := meta.get("ownerReferences"):
-        errors += _owners(owners, f"{path}.ownerReferences")
+        errors += _check_owners(owners, f"{path}.ownerReferences")
     return errors
 
 
-def _names(
+def _check_names(
     meta: Object, validate_name: Callable[[str], Faults], path: str, any_prefix: bool
 ) -> list[FieldError]:
     errors = []
@@ -95,7 +95,7 @@ def _names(
 
 
 def validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
-    """Return what is wrong with keys and values of labels."""
+    """Return the errors in keys and values of labels."""
     errors = []
     for key, value in labels.items():
         errors += [invalid(path, key, fault) for fault in is_qualified_name(key)]
@@ -104,7 +104,7 @@ def validate_labels(labels: Mapping[str, str], path: str) -> list[FieldError]:
 
 
 def validate_annotations(annotations: Mapping[str, str], path: str) -> list[FieldError]:
-    """Return what is wrong with the keys of annotations, and with their total size."""
+    """Return the errors in the keys of annotations, and with their total size."""
     errors = []
     size = 0
     for key, value in annotations.items():
@@ -140,7 +140,7 @@ _FORMER_OWNER: Final = k8s.table(
 )
 
 
-def _owners(references: Sequence[Object], path: str) -> list[FieldError]:
+def _check_owners(references: Sequence[Object], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     controller = ""
     for index, reference in enumerate(references):
@@ -167,18 +167,18 @@ def validate_standard_finalizers(meta: Object, path: str) -> list[FieldError]:
     return [
         error
         for index, name in enumerate(meta.get("finalizers") or ())
-        for error in _standard(name, f"{path}.finalizers[{index}]")
+        for error in _check_standard_finalizer(name, f"{path}.finalizers[{index}]")
     ]
 
 
-def _standard(name: str, path: str) -> list[FieldError]:
+def _check_standard_finalizer(name: str, path: str) -> list[FieldError]:
     if "/" in name or name in _STANDARD_FINALIZERS:
         return []
     detail = "name is neither a standard finalizer name nor is it fully qualified"
     return [invalid(path, name, detail)]
 
 
-def _managers(meta: Object, path: str) -> list[FieldError]:
+def _check_managers(meta: Object, path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     for index, entry in enumerate(meta.get("managedFields") or ()):
         field_path = f"{path}.managedFields[{index}]"
@@ -208,7 +208,7 @@ def immutable(new: Any, old: Any, path: str) -> list[FieldError]:
 
 
 def validate_object_meta_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of metadata."""
+    """Return the errors in a change of metadata."""
     after: Object = new.get("metadata") or {}
     before: Object = old.get("metadata") or {}
     errors: list[FieldError] = []
@@ -227,7 +227,7 @@ def validate_object_meta_update(new: Object, old: Object) -> list[FieldError]:
         if after.get(name) != before.get(name):
             shown = after.get(name, None if name in _TIMES else "")
             errors.append(invalid(f"metadata.{name}", shown, "field is immutable"))
-    return errors + _maps_and_lists(after, "metadata") + _managers(after, "metadata")
+    return errors + _check_maps_and_lists(after, "metadata") + _check_managers(after, "metadata")
 
 
 def _go_list(names: Sequence[str]) -> str:
@@ -248,7 +248,7 @@ _FINALIZER_NAMES: Final = k8s.table(
         "finalizer orphan and foregroundDeletion cannot be both set",
     ),
 )
-FINALIZER: Final = k8s.table(k8s.LABEL_KEY, _standard)
+FINALIZER: Final = k8s.table(k8s.LABEL_KEY, _check_standard_finalizer)
 FINALIZERS: Final = k8s.items(FINALIZER)
 _NOT_IN_TEMPLATES: Final = (
     "name", "generateName", "namespace", "selfLink", "uid", "resourceVersion", "generation",
@@ -290,10 +290,10 @@ _FORMER_CONDITIONS: Final = k8s.items(
 )
 
 
-def _conditions(conditions: Sequence[Object], path: str) -> list[FieldError]:
+def _check_conditions(conditions: Sequence[Object], path: str) -> list[FieldError]:
     rule = _CONDITIONS if _has_new_messages() else _FORMER_CONDITIONS
     return rule(conditions, path)
 
 
-CONDITIONS: Final = k8s.table(_conditions)
+CONDITIONS: Final = k8s.table(_check_conditions)
 """A list of ``meta/v1.Condition``."""

@@ -22,12 +22,12 @@ _DIRECTIONS: Final = (("ingress", "from"), ("egress", "to"))
 
 
 def validate_network_policy(policy: Object) -> list[FieldError]:
-    """Return what is wrong with a NetworkPolicy."""
+    """Return the errors in a NetworkPolicy."""
     return _POLICY(policy, known_networks=())
 
 
 def validate_network_policy_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a NetworkPolicy; invalid old CIDRs may remain."""
+    """Return the errors in an update of a NetworkPolicy; invalid old CIDRs may remain."""
     known = [text for block in _blocks(old).values()
              for text in (block.get("cidr") or "", *(block.get("except") or ()))]  # fmt: skip
     was_invalid = bool(validate_label_selector((old.get("spec") or {}).get("podSelector")))
@@ -63,7 +63,7 @@ def network_policy_warnings(policy: Object, old: Object | None) -> list[str]:
     ]
 
 
-def _port_range(port: Object, path: str) -> list[FieldError]:
+def _check_port_range(port: Object, path: str) -> list[FieldError]:
     number, end, end_path = port.get("port"), port.get("endPort"), f"{path}.endPort"
     if not isinstance(number, int):
         problem = "not specified" if number is None else "non-numeric"
@@ -81,7 +81,7 @@ def _port_range(port: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _one_kind_of_peer(peer: Object, path: str) -> list[FieldError]:
+def _check_one_kind_of_peer(peer: Object, path: str) -> list[FieldError]:
     if not peer:
         return [required(path, "must specify a peer")]
     if "ipBlock" in peer and len(peer) > 1:
@@ -89,7 +89,7 @@ def _one_kind_of_peer(peer: Object, path: str) -> list[FieldError]:
     return []
 
 
-def _block(block: Object, path: str, known: Collection[str]) -> list[FieldError]:
+def _check_ip_block(block: Object, path: str, known: Collection[str]) -> list[FieldError]:
     text = block.get("cidr") or ""
     if not text:
         return [required(f"{path}.cidr")]
@@ -108,13 +108,13 @@ def _block(block: Object, path: str, known: Collection[str]) -> list[FieldError]
 
 
 _PORTS: Final = k8s.items_of(
-    "ports", k8s.pointer("protocol", k8s.enum("TCP", "UDP", "SCTP")), _port_range
+    "ports", k8s.pointer("protocol", k8s.enum("TCP", "UDP", "SCTP")), _check_port_range
 )
 _PEERS: Final = k8s.items(
     k8s.optional("podSelector", LABEL_SELECTOR),
     k8s.optional("namespaceSelector", LABEL_SELECTOR),
-    k8s.pointer("ipBlock", k8s.using(_block, "known_networks")),
-    _one_kind_of_peer,
+    k8s.pointer("ipBlock", k8s.using(_check_ip_block, "known_networks")),
+    _check_one_kind_of_peer,
 )
 _POLICY_TYPES: Final = k8s.first(
     k8s.max_items(2, "may not specify more than two policyTypes"),
@@ -130,7 +130,7 @@ _POLICY: Final = k8s.struct(
 
 
 def validate_service_cidr(obj: Object) -> list[FieldError]:
-    """Return what is wrong with a ServiceCIDR."""
+    """Return the errors in a ServiceCIDR."""
     spec: Object = obj.get("spec") or {}
     ranges, path = spec.get("cidrs") or [], "spec.cidrs"
     if not ranges:
@@ -150,7 +150,7 @@ def validate_service_cidr(obj: Object) -> list[FieldError]:
 
 
 def validate_service_cidr_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a ServiceCIDR, which may only add a second family."""
+    """Return the errors in an update of a ServiceCIDR, which may only add a second family."""
     after, before = ((obj.get("spec") or {}).get("cidrs") or [] for obj in (new, old))
     detail = "field is immutable"
     if len(after) != len(before) and (len(before), len(after)) != (1, 2):
@@ -162,7 +162,7 @@ def validate_service_cidr_update(new: Object, old: Object) -> list[FieldError]:
 
 
 def is_canonical_address(value: str) -> Faults:
-    """Return what is wrong with ``value`` as an address in canonical form."""
+    """Return the errors in ``value`` as an address in canonical form."""
     return tuple(error.detail for error in validate_canonical_address(value, ""))
 
 
@@ -176,7 +176,7 @@ validate_ip_address: Final = k8s.struct("spec", k8s.required_pointer("parentRef"
 
 
 def validate_ip_address_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of an IPAddress, whose parent is immutable."""
+    """Return the errors in an update of an IPAddress, whose parent is immutable."""
     after, before = ((obj.get("spec") or {}).get("parentRef") for obj in (new, old))
     shown = after if after == before else as_internal("networking.ParentReference", after)
     return [*validate_ip_address(new), *immutable(shown, before, "spec.parentRef")]

@@ -27,10 +27,10 @@ _ONLY_ONCE: Final = 'node updates may not change {} except from "" to valid'
 
 
 def validate_node(node: Object) -> list[FieldError]:
-    """Return what is wrong with a new Node."""
+    """Return the errors in a new Node."""
     spec: Object = node.get("spec") or {}
     status: Object = node.get("status") or {}
-    errors = _annotations(node) + _taints(spec) + _status(status)
+    errors = _annotations(node) + _check_taints(spec) + _check_status(status)
     if swap := (status.get("nodeInfo") or {}).get("swap"):
         errors += _SWAP(swap, "metadata.nodeSwapStatus")
     blocks: Sequence[str] = spec.get("podCIDRs") or ()
@@ -43,7 +43,7 @@ def validate_node(node: Object) -> list[FieldError]:
 
 
 def _annotations(node: Object) -> list[FieldError]:
-    """Return what is wrong with the annotations that Kubernetes interprets."""
+    """Return the errors in the annotations that Kubernetes interprets."""
     errors: list[FieldError] = []
     annotations: Object = (node.get("metadata") or {}).get("annotations") or {}
     if text := annotations.get(_TAINTS):
@@ -57,13 +57,13 @@ def _annotations(node: Object) -> list[FieldError]:
     return errors
 
 
-def _taints(spec: Object) -> list[FieldError]:
+def _check_taints(spec: Object) -> list[FieldError]:
     taints = spec.get("taints")
     return validate_taints(taints, "metadata.taints") if taints else []
 
 
 def _avoided_pods(text: str) -> list[FieldError]:
-    """Return what is wrong with the annotation ``preferAvoidPods``."""
+    """Return the errors in the annotation ``preferAvoidPods``."""
     path = "metadata.annotations"
     try:
         avoided = read_annotation(text)
@@ -83,7 +83,7 @@ def _avoided_pods(text: str) -> list[FieldError]:
     return errors
 
 
-def _status(status: Object) -> list[FieldError]:
+def _check_status(status: Object) -> list[FieldError]:
     errors: list[FieldError] = []
     for name in ("capacity", "allocatable"):
         for resource, text in (status.get(name) or {}).items():
@@ -111,19 +111,19 @@ def _status(status: Object) -> list[FieldError]:
 
 
 def validate_node_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a Node."""
+    """Return the errors in a change of a Node."""
     changed = new.get("spec") != old.get("spec")
     errors = validate_node(new) if changed else _annotations(new)
     return errors + validate_node_status(new, old)
 
 
 def validate_node_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an updated Node, some of whose fields are immutable once set."""
+    """Return the errors in an updated Node, some of whose fields are immutable once set."""
     after: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
     status: Object = new.get("status") or {}
     errors = _annotations(new)
-    errors += [] if status == old.get("status") else _status(status)
+    errors += [] if status == old.get("status") else _check_status(status)
     seen: list[Object] = []
     for index, address in enumerate(status.get("addresses") or ()):
         if address in seen:
@@ -143,7 +143,7 @@ def validate_node_status(new: Object, old: Object) -> list[FieldError]:
     provider = before.get("providerID")
     if provider and after.get("providerID") != provider:
         errors.append(forbidden("spec.providerID", _ONLY_ONCE.format("providerID")))
-    errors += _taints(after)
+    errors += _check_taints(after)
     if (after.get("externalID") or "") != (before.get("externalID") or ""):
         errors.append(forbidden("spec.externalID", "may not be updated"))
     return errors

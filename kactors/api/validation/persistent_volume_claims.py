@@ -25,13 +25,13 @@ _RESIZING: Final = (
 )  # fmt: skip
 
 
-def _single_pod_mode(modes: Sequence[str], path: str) -> list[FieldError]:
+def _check_single_pod_mode(modes: Sequence[str], path: str) -> list[FieldError]:
     if "ReadWriteOncePod" in modes and any(mode in _MODES[:3] for mode in modes):
         return [forbidden(path, "may not use ReadWriteOncePod with other access modes")]
     return []
 
 
-def _default_group(source: Object, path: str) -> list[FieldError]:
+def _check_default_group(source: Object, path: str) -> list[FieldError]:
     kind = source.get("kind") or ""
     if source.get("apiGroup") or kind == "PersistentVolumeClaim":
         return []
@@ -39,7 +39,7 @@ def _default_group(source: Object, path: str) -> list[FieldError]:
     return [invalid(path, kind, detail)]
 
 
-def _same_data_source(spec: Object, path: str) -> list[FieldError]:
+def _check_same_data_source(spec: Object, path: str) -> list[FieldError]:
     source, reference = spec["dataSource"], spec["dataSourceRef"]
     if reference.get("namespace"):
         return [invalid(path, {}, "may not be specified when dataSourceRef.namespace is specified")]
@@ -48,11 +48,11 @@ def _same_data_source(spec: Object, path: str) -> list[FieldError]:
     return []
 
 
-ACCESS_MODES: Final = k8s.table(k8s.items(k8s.enum(*_MODES), indexed=False), _single_pod_mode)
+ACCESS_MODES: Final = k8s.table(k8s.items(k8s.enum(*_MODES), indexed=False), _check_single_pod_mode)
 VOLUME_MODE: Final = k8s.enum("Block", "Filesystem")
 _DATA_SOURCE: Final = k8s.table(
     k8s.requires("name", "kind"),
-    _default_group,
+    _check_default_group,
     k8s.unless("any_source_group", k8s.optional("apiGroup", k8s.DNS_SUBDOMAIN)),
 )
 _SIZE: Final = k8s.required_pointer("storage", POSITIVE_QUANTITY, at="resources[storage]")
@@ -65,7 +65,7 @@ CLAIM_SPEC: Final = k8s.table(
     k8s.pointer("volumeMode", VOLUME_MODE),
     k8s.pointer("dataSource", _DATA_SOURCE),
     k8s.pointer("dataSourceRef", _DATA_SOURCE, k8s.optional("namespace", k8s.DNS_LABEL)),
-    k8s.having("dataSource", k8s.having("dataSourceRef", _same_data_source)),
+    k8s.having("dataSource", k8s.having("dataSourceRef", _check_same_data_source)),
     k8s.optional("volumeAttributesClassName", k8s.DNS_SUBDOMAIN),
 )
 validate_claim: Final = k8s.struct("spec", CLAIM_SPEC)
@@ -78,7 +78,7 @@ def _annotation(claim: Object) -> str | None:
 
 
 def validate_claim_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an updated claim, most of whose spec is immutable when bound."""
+    """Return the errors in an updated claim, most of whose spec is immutable when bound."""
     after: Object = deep_copy(new.get("spec") or {})
     before: Object = deep_copy(old.get("spec") or {})
     references = (before.get("dataSource"), before.get("dataSourceRef"))
@@ -88,7 +88,7 @@ def validate_claim_update(new: Object, old: Object) -> list[FieldError]:
         before["volumeName"] = after["volumeName"]
     errors += _class_change(new, old, after, before)
     bound = (new.get("status") or {}).get("phase") == "Bound"
-    size, former = _size(after), _size(before)
+    size, former = _requested_storage(after), _requested_storage(before)
     if bound:
         if "requests" in (after.get("resources") or {}):
             after["resources"]["requests"]["storage"] = former
@@ -111,7 +111,7 @@ def validate_claim_update(new: Object, old: Object) -> list[FieldError]:
     return errors + _removed_attributes_class(new, old)
 
 
-def _size(spec: Object) -> str:
+def _requested_storage(spec: Object) -> str:
     size: str = ((spec.get("resources") or {}).get("requests") or {}).get("storage") or "0"
     return size
 
@@ -152,31 +152,33 @@ def _removed_attributes_class(new: Object, old: Object) -> list[FieldError]:
 
 
 def validate_claim_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the status of a claim."""
+    """Return the errors in the status of a claim."""
     del old
     status: Object = new.get("status") or {}
     errors = []
     if not (new.get("spec") or {}).get("accessModes"):
         errors.append(required("Spec.accessModes"))
-    errors += _amounts(status.get("capacity") or {}, "status.capacity")
+    errors += _check_amounts(status.get("capacity") or {}, "status.capacity")
     field_path = "status.allocatedResourceStatuses"
     for name, state in (status.get("allocatedResourceStatuses") or {}).items():
-        errors += _resource_key(name, field_path)
+        errors += _check_resource_key(name, field_path)
         if state not in _RESIZING:
             errors.append(not_supported(field_path, name, _RESIZING))
     field_path = "status.allocatedResources"
     for name, amount in (status.get("allocatedResources") or {}).items():
-        errors += _resource_key(name, field_path) or _amounts({name: amount}, field_path)
+        errors += _check_resource_key(name, field_path) or _check_amounts(
+            {name: amount}, field_path
+        )
     return errors
 
 
-def _amounts(amounts: Mapping[str, str], path: str) -> list[FieldError]:
+def _check_amounts(amounts: Mapping[str, str], path: str) -> list[FieldError]:
     detail = "must be a valid resource quantity"
     return [invalid(f"{path}[{name}]", value(amount), detail)
             for name, amount in amounts.items() if value(amount) < 0]  # fmt: skip
 
 
-def _resource_key(name: str, path: str) -> list[FieldError]:
+def _check_resource_key(name: str, path: str) -> list[FieldError]:
     if faults := is_qualified_name(name):
         return faulty(path, name, faults)
     return k8s.enum("storage")(name, path) if is_native(name) else []

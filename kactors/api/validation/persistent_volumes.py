@@ -26,7 +26,7 @@ _OF_GA: Final = {
 
 
 def _source(spec: Object, path: str, name: str | None) -> list[FieldError]:
-    """Return what is wrong with the source of a PersistentVolume."""
+    """Return the errors in the source of a PersistentVolume."""
     errors = single_source(spec, path, OF_PERSISTENT, always="flexVolume")
     first = next((kind for kind in OF_PERSISTENT if kind in spec), "")
     if first == "local" and spec.get("nodeAffinity") is None:
@@ -36,7 +36,7 @@ def _source(spec: Object, path: str, name: str | None) -> list[FieldError]:
     return errors
 
 
-def _capacity(capacity: Object, path: str) -> list[FieldError]:
+def _check_capacity(capacity: Object, path: str) -> list[FieldError]:
     errors = [] if capacity else [required(path)]
     if list(capacity) != ["storage"]:
         errors.append(not_supported(path, capacity or NULL, ("storage",)))
@@ -49,7 +49,7 @@ def _capacity(capacity: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _root_not_recycled(spec: Object, path: str) -> list[FieldError]:
+def _check_root_not_recycled(spec: Object, path: str) -> list[FieldError]:
     if posixpath.normpath(field(spec, "hostPath", "path", default="")) not in {"/", "//"}:
         return []
     detail = "may not be 'recycle' for a hostPath mount of '/'"
@@ -64,7 +64,7 @@ _ATTRIBUTES_CLASS: Final = k8s.table(
 )
 _SPEC: Final = k8s.table(
     k8s.required("accessModes", ACCESS_MODES),
-    k8s.struct("capacity", _capacity),
+    k8s.struct("capacity", _check_capacity),
     k8s.optional("persistentVolumeReclaimPolicy", k8s.enum("Delete", "Recycle", "Retain")),
     k8s.pointer(
         "nodeAffinity",
@@ -73,7 +73,7 @@ _SPEC: Final = k8s.table(
         ),
     ),
     k8s.using(_source, "name"),
-    k8s.when("persistentVolumeReclaimPolicy", "Recycle", _root_not_recycled),
+    k8s.when("persistentVolumeReclaimPolicy", "Recycle", _check_root_not_recycled),
     k8s.optional("storageClassName", k8s.DNS_SUBDOMAIN),
     k8s.pointer("volumeMode", VOLUME_MODE),
     k8s.having("volumeAttributesClassName", _ATTRIBUTES_CLASS),
@@ -102,13 +102,13 @@ INLINE_VOLUME: Final = k8s.table(
 
 
 def validate_volume(volume: Object, *, any_node_value: bool = False) -> list[FieldError]:
-    """Return what is wrong with a PersistentVolume."""
+    """Return the errors in a PersistentVolume."""
     spec: Object = volume.get("spec") or {}
     return _SPEC(spec, "spec", name=name_of(volume), any_node_value=any_node_value)
 
 
 def validate_volume_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a PersistentVolume, whose source is immutable."""
+    """Return the errors in an update of a PersistentVolume, whose source is immutable."""
     after: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
     selector = field(old, "spec", "nodeAffinity", "required")

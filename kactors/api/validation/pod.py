@@ -37,7 +37,7 @@ _TERMS: Final = f"spec.affinity.nodeAffinity.{REQUIRED}.nodeSelectorTerms"
 
 
 def validate_pod(pod: Object) -> list[FieldError]:
-    """Return what is wrong with a new pod."""
+    """Return the errors in a new pod."""
     spec: Object = pod.get("spec") or {}
     meta: Object = pod.get("metadata") or {}
     annotations = meta.get("annotations")
@@ -54,7 +54,7 @@ def validate_pod(pod: Object) -> list[FieldError]:
 
 
 def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a pod, most of whose fields are immutable."""
+    """Return the errors in an update of a pod, most of whose fields are immutable."""
     after: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
     changes, faults = _annotations(new, old)
@@ -64,7 +64,9 @@ def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
     errors += validate_pod_spec(after, "spec", old=before, pod=new.get("metadata") or {})
     errors += [*changes, *faults]
     for name in ("containers", "initContainers"):
-        images, stops = _images(after.get(name) or (), before.get(name) or (), f"spec.{name}")
+        images, stops = _check_image_updates(
+            after.get(name) or (), before.get(name) or (), f"spec.{name}"
+        )
         errors += images
         if stops:
             return errors
@@ -72,8 +74,10 @@ def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
     errors += deadline
     if stops:
         return errors
-    errors += _tolerations(after, before)
-    errors += _gates(after.get("schedulingGates") or (), before.get("schedulingGates") or ())
+    errors += _check_toleration_updates(after, before)
+    errors += _check_gate_updates(
+        after.get("schedulingGates") or (), before.get("schedulingGates") or ()
+    )
     munged, faults = _with_mutable_of(after, before)
     errors += faults
     if munged != before and (change := internal_diff("core.PodSpec", before, munged)):
@@ -82,7 +86,7 @@ def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
 
 
 def validate_annotation_changes(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the updated annotations of a pod, a few of which are immutable."""
+    """Return the errors in the updated annotations of a pod, a few of which are immutable."""
     changes, faults = _annotations(new, old)
     return changes + faults
 
@@ -134,7 +138,7 @@ def _narrowed(munged: Object, before: Object) -> list[FieldError]:
         detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
         errors.append(invalid("spec.nodeSelector", wanted or None, detail))
     take_field(munged, before, "nodeSelector")
-    errors += _terms(munged, before)
+    errors += _check_affinity_terms(munged, before)
     affinity = dict(munged.get("affinity") or {})
     former = before.get("affinity") or {}
     take_field(affinity, former, "nodeAffinity")
@@ -145,7 +149,7 @@ def _narrowed(munged: Object, before: Object) -> list[FieldError]:
     return errors
 
 
-def _terms(munged: Object, before: Object) -> list[FieldError]:
+def _check_affinity_terms(munged: Object, before: Object) -> list[FieldError]:
     path = ("affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms")
     terms: Sequence[Object] = field(munged, *path, default=())
     known: Sequence[Object] = field(before, *path, default=())
@@ -176,7 +180,7 @@ def _only_added(term: Object, known: Object) -> bool:
     )
 
 
-def _images(
+def _check_image_updates(
     after: Sequence[Object], before: Sequence[Object], path: str
 ) -> tuple[list[FieldError], bool]:
     if len(after) != len(before):
@@ -201,7 +205,7 @@ def _deadline(new: Object, old: Object) -> tuple[list[FieldError], bool]:
     return [], False
 
 
-def _tolerations(new: Object, old: Object) -> list[FieldError]:
+def _check_toleration_updates(new: Object, old: Object) -> list[FieldError]:
     after, before = new.get("tolerations") or (), old.get("tolerations") or ()
     unlimited = [_without_seconds(toleration) for toleration in after]
     if any(_without_seconds(toleration) not in unlimited for toleration in before):
@@ -216,7 +220,7 @@ def _without_seconds(toleration: Object) -> Object:
     return {key: value for key, value in toleration.items() if key != "tolerationSeconds"}
 
 
-def _gates(after: Sequence[Object], before: Sequence[Object]) -> list[FieldError]:
+def _check_gate_updates(after: Sequence[Object], before: Sequence[Object]) -> list[FieldError]:
     known = [gate.get("name") for gate in before]
     detail = "only deletion is allowed, but found new scheduling gate '{}'"
     return [forbidden(f"spec.schedulingGates[{index}].name", detail.format(gate.get("name")))
@@ -238,7 +242,7 @@ def _validate_spec(new: Object, old: Object) -> list[FieldError]:
 
 
 def validate_ephemeral_containers(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a pod's ephemeral containers, which can only be added."""
+    """Return the errors in a pod's ephemeral containers, which can only be added."""
     if _is_mirror(old):
         return [forbidden("[]", "static pods do not support ephemeral containers")]
     path = "spec.ephemeralContainers"
@@ -284,7 +288,7 @@ def take_resources(new: Object, old: Object) -> Object:
 
 
 def validate_resize(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a resize of a pod, which may only change CPU and memory."""
+    """Return the errors in a resize of a pod, which may only change CPU and memory."""
     if _is_mirror(old):
         return [forbidden("[]", "static pods cannot be resized")]
     if field(old, "spec", "os", "name") == "windows":
@@ -327,7 +331,7 @@ def _can_be_resized(pod: Object) -> bool:
 
 
 def _of_pod(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of pod-level resources."""
+    """Return the errors in a change of pod-level resources."""
     after, before = field(new, "spec", "resources"), field(old, "spec", "resources")
     if not after and not before:
         return []

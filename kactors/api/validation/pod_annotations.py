@@ -34,7 +34,7 @@ _OF_RUNTIMES: Final = ("runtime/default", "docker/default", "unconfined")
 def validate_pod_annotations(
     annotations: Mapping[str, str], spec: Object, path: str, old: Mapping[str, str] | None = None
 ) -> list[FieldError]:
-    """Return what is wrong with the annotations of a pod that Kubernetes interprets.
+    """Return the errors in the annotations of a pod that Kubernetes interprets.
 
     Args:
         annotations: the annotations of a pod or of a template.
@@ -47,15 +47,15 @@ def validate_pod_annotations(
         detail = "must set spec.nodeName if mirror pod annotation is set"
         errors.append(invalid(f"{path}[{MIRROR}]", annotations[MIRROR], detail))
     if text := annotations.get(_TOLERATIONS_KEY):
-        errors += _tolerations(text, path)
+        errors += _check_tolerations(text, path)
     cost = annotations.get(_COST)
     if cost is not None and not _is_cost(cost) and _is_cost((old or {}).get(_COST) or "0"):
         errors.append(invalid(f"{path}[{_COST}]", cost, "must be a 32bit integer"))
     if SECCOMP in annotations:
-        errors += _seccomp(annotations[SECCOMP], f"{path}.{SECCOMP}")
+        errors += _check_seccomp(annotations[SECCOMP], f"{path}.{SECCOMP}")
     for key, profile in annotations.items():
         if key.startswith(SECCOMP_OF_CONTAINER):
-            errors += _seccomp(profile, f"{path}.{key}")
+            errors += _check_seccomp(profile, f"{path}.{key}")
     names = [container.get("name") for _, container in containers_with_paths(spec, "")]
     for key, profile in annotations.items():
         if not key.startswith(APP_ARMOR):
@@ -79,7 +79,7 @@ def _is_cost(text: str) -> bool:
     )
 
 
-def _tolerations(text: str, path: str) -> list[FieldError]:
+def _check_tolerations(text: str, path: str) -> list[FieldError]:
     try:
         tolerations = read_list(text, "Toleration")
     except BadRequest as problem:
@@ -87,7 +87,7 @@ def _tolerations(text: str, path: str) -> list[FieldError]:
     return TOLERATIONS(tolerations, f"{path}.{_TOLERATIONS_KEY}")
 
 
-def _seccomp(profile: str, path: str) -> list[FieldError]:
+def _check_seccomp(profile: str, path: str) -> list[FieldError]:
     if profile in _OF_RUNTIMES:
         return []
     if profile.startswith("localhost/"):

@@ -39,7 +39,7 @@ def _longest_lifetime(signer: str) -> int:
     return _DAY if is_built_in else 91 * _DAY
 
 
-def _user_annotations(annotations: Object, path: str) -> list[FieldError]:
+def _check_user_annotations(annotations: Object, path: str) -> list[FieldError]:
     errors = []
     for key in map(str.lower, annotations):
         errors += faulty(path, key, is_qualified_name(key)) if key else [required(path)]
@@ -52,7 +52,7 @@ def _user_annotations(annotations: Object, path: str) -> list[FieldError]:
 
 
 def validate_bundle_source(source: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with the choice of ClusterTrustBundles in a projected volume."""
+    """Return the errors in the choice of ClusterTrustBundles in a projected volume."""
     name, signer, selector = (source.get(key) for key in ("name", "signerName", "labelSelector"))
     if name is not None and signer is not None:
         shown = as_internal("core.ClusterTrustBundleProjection", source)
@@ -73,10 +73,12 @@ def validate_bundle_source(source: Object, path: str) -> list[FieldError]:
 
 
 def validate_certificate_source(source: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with a pod's certificate in a projected volume, beside its files."""
+    """Return the errors in a pod's certificate in a projected volume, beside its files."""
     signer = source.get("signerName") or ""
     errors = validate_signer_name(signer, f"{path}.signerName")
-    errors += _user_annotations(source.get("userAnnotations") or {}, f"{path}.userAnnotations")
+    errors += _check_user_annotations(
+        source.get("userAnnotations") or {}, f"{path}.userAnnotations"
+    )
     errors += k8s.text("keyType", k8s.enum(*_KEY_TYPES))(source, path)
     seconds, longest = source.get("maxExpirationSeconds", _HOUR), _longest_lifetime(signer)
     if not _HOUR <= seconds <= longest:
@@ -92,7 +94,7 @@ def validate_certificate_source(source: Object, path: str) -> list[FieldError]:
 _UID: Final = k8s.table(k8s.satisfies(bool, "must not be empty"), k8s.max_length(128))
 _REQUEST: Final = k8s.table(
     k8s.text("signerName", validate_signer_name),
-    k8s.optional("unverifiedUserAnnotations", _user_annotations),
+    k8s.optional("unverifiedUserAnnotations", _check_user_annotations),
     k8s.text("podName", k8s.DNS_SUBDOMAIN),
     k8s.text("podUID", _UID),
     k8s.text("serviceAccountName", k8s.DNS_SUBDOMAIN),
@@ -103,7 +105,7 @@ _REQUEST: Final = k8s.table(
 
 
 def validate_request(request: Object) -> list[FieldError]:
-    """Return what is wrong with a new PodCertificateRequest."""
+    """Return the errors in a new PodCertificateRequest."""
     spec: Object = request.get("spec") or {}
     signer = spec.get("signerName") or ""
     errors = _REQUEST(spec, "spec")
@@ -165,10 +167,10 @@ def outcome_of(request: Object) -> str:
 
 
 def validate_request_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a signer's answer to a PodCertificateRequest."""
+    """Return the errors in a signer's answer to a PodCertificateRequest."""
     status: Object = new.get("status") or {}
     conditions = status.get("conditions") or ()
-    errors = [*_outcomes(conditions), *CONDITIONS(conditions, "status.conditions")]
+    errors = [*_check_outcomes(conditions), *CONDITIONS(conditions, "status.conditions")]
     if errors or status == (old.get("status") or {}):
         return errors
     if outcome_of(old):
@@ -176,7 +178,7 @@ def validate_request_status(new: Object, old: Object) -> list[FieldError]:
     elif not conditions:
         detail = 'status is immutable unless transitioning to "Issued", "Denied", or "Failed"'
     elif outcome_of(new) == "Issued":
-        return _issued(status, old["spec"])
+        return _check_issued_chain(status, old["spec"])
     elif len(status) == 1:
         return []
     else:
@@ -187,7 +189,7 @@ def validate_request_status(new: Object, old: Object) -> list[FieldError]:
     return [invalid("status", OMITTED, detail)]
 
 
-def _outcomes(conditions: list[Object] | tuple[()]) -> Iterator[FieldError]:
+def _check_outcomes(conditions: list[Object] | tuple[()]) -> Iterator[FieldError]:
     has_outcome = False
     for index, condition in enumerate(conditions):
         # The dot before the index is upstream's.
@@ -202,7 +204,7 @@ def _outcomes(conditions: list[Object] | tuple[()]) -> Iterator[FieldError]:
         yield from k8s.text("status", k8s.enum("True"))(condition, path)
 
 
-def _issued(status: Object, spec: Object) -> list[FieldError]:
+def _check_issued_chain(status: Object, spec: Object) -> list[FieldError]:
     from cryptography import x509
 
     chain = status.get("certificateChain") or ""
@@ -222,7 +224,7 @@ def _issued(status: Object, spec: Object) -> list[FieldError]:
     elif any(block.certificate() is None for block in blocks[1:]):
         fault = "intermediate certificate does not parse as valid X.509"
     else:
-        return [*_dns_names(leaf), *_times(status, leaf, spec["maxExpirationSeconds"])]
+        return [*_check_dns_names(leaf), *_times(status, leaf, spec["maxExpirationSeconds"])]
     return [invalid(_CHAIN, chain, fault)]
 
 
@@ -235,7 +237,7 @@ def _has_key(certificate: "x509.Certificate", key: object) -> bool:
         return False
 
 
-def _dns_names(leaf: "x509.Certificate") -> Iterator[FieldError]:
+def _check_dns_names(leaf: "x509.Certificate") -> Iterator[FieldError]:
     from cryptography import x509
 
     for extension in leaf.extensions:

@@ -39,7 +39,7 @@ _valid_specs: Final[dict[bool, Memo[bool]]] = {True: Memo(), False: Memo()}
 def validate_pod_spec(
     spec: Object, path: str, *, old: Object | None = None, pod: Object | None = None
 ) -> list[FieldError]:
-    """Return what is wrong with a pod's spec; results for valid specs are cached.
+    """Return the errors in a pod's spec; results for valid specs are cached.
 
     Args:
         old: the old spec, whose errors may remain if upstream tolerates them.
@@ -49,9 +49,9 @@ def validate_pod_spec(
     key = known.key_of_pod_spec(spec)
     if known.get(key):
         return []
-    errors = _validate(spec, path, pod, {})
+    errors = _check_pod_spec(spec, path, pod, {})
     if errors and old is not None and any((tolerated := tolerances_of(old)).values()):
-        return _validate(spec, path, pod, tolerated)
+        return _check_pod_spec(spec, path, pod, tolerated)
     if not errors and not (pod and _is_named(spec)):
         known.put(key, True)
     return errors
@@ -65,7 +65,7 @@ def _is_named(spec: Object) -> bool:
     )
 
 
-def _validate(
+def _check_pod_spec(
     spec: Object, path: str, pod: Object | None, tolerated: Tolerances
 ) -> list[FieldError]:
     volumes, errors = validate_volumes(
@@ -90,7 +90,7 @@ def _validate(
     return errors if pod is None else errors + _ONLY_OF_PODS(spec, path)
 
 
-def _claim_source(claim: Object, path: str) -> list[FieldError]:
+def _check_claim_source(claim: Object, path: str) -> list[FieldError]:
     named, templated = "resourceClaimName" in claim, "resourceClaimTemplateName" in claim
     if named != templated:
         return []
@@ -104,19 +104,19 @@ def _claim_source(claim: Object, path: str) -> list[FieldError]:
 
 _CLAIMS: Final = k8s.items(
     k8s.required("name", k8s.first(k8s.unique(), k8s.DNS_LABEL)),
-    _claim_source,
+    _check_claim_source,
     k8s.pointer("resourceClaimName", k8s.DNS_SUBDOMAIN),
     k8s.pointer("resourceClaimTemplateName", k8s.DNS_SUBDOMAIN),
 )
 
 
-def _claims(claims: Sequence[Object], path: str, pod: Object | None) -> list[FieldError]:
+def _check_claims(claims: Sequence[Object], path: str, pod: Object | None) -> list[FieldError]:
     if "kubernetes.io/config.mirror" in ((pod or {}).get("annotations") or {}):
         return [forbidden("[]", "static pods do not support resource claims")] * len(claims)
     return _CLAIMS(claims, path)
 
 
-def _host_network_port(port: Object, path: str, pod: Object | None) -> list[FieldError]:
+def _check_host_network_port(port: Object, path: str, pod: Object | None) -> list[FieldError]:
     number = port.get("hostPort") or 0
     # A template may leave the host port out: it is a default of pods only.
     if (pod is None and not number) or number == (port.get("containerPort") or 0):
@@ -125,23 +125,23 @@ def _host_network_port(port: Object, path: str, pod: Object | None) -> list[Fiel
     return [invalid(f"{path}.hostPort", number, detail)]
 
 
-def _search_domain(search: str, path: str) -> list[FieldError]:
+def _check_search_domain(search: str, path: str) -> list[FieldError]:
     name = search.removesuffix(".")
     return [] if search == "." else faulty(path, name, is_dns_search_domain(name))
 
 
-def _no_devices(spec: Object, path: str) -> list[FieldError]:
+def _forbid_devices(spec: Object, path: str) -> list[FieldError]:
     return [forbidden(f"{container_path}.volumeDevices", "when `hostUsers` is false")
             for container_path, container in containers_with_paths(spec, path)
             if container.get("volumeDevices")]  # fmt: skip
 
 
-def _hostname_override(_: str, path: str, spec: Object) -> list[FieldError]:
+def _check_hostname_override(_: str, path: str, spec: Object) -> list[FieldError]:
     return [forbidden(path, f"may not be specified when {key} is true")
             for key in ("setHostnameAsFQDN", "hostNetwork") if spec.get(key)]  # fmt: skip
 
 
-def _overhead(overhead: Object, path: str, any_huge_pages: bool) -> list[FieldError]:
+def _check_overhead(overhead: Object, path: str, any_huge_pages: bool) -> list[FieldError]:
     return validate_resources({"limits": overhead}, path, any_huge_pages=any_huge_pages)
 
 
@@ -177,7 +177,7 @@ _DNS_CONFIG: Final = k8s.table(
             lambda searches: len(" ".join(searches)) <= 2048,
             "must not have more than 2048 characters (including spaces) in the search list",
         ),
-        k8s.items(_search_domain),
+        k8s.items(_check_search_domain),
     ),
     k8s.items_of("options", k8s.required("name", detail="must not be empty", at="")),
 )
@@ -194,14 +194,14 @@ _OWN_USERS: Final = k8s.table(
     k8s.optional("hostNetwork", _NOT_WITH_OWN_USERS),
     k8s.optional("hostPID", _NOT_WITH_OWN_USERS, at="HostPID"),
     k8s.optional("hostIPC", _NOT_WITH_OWN_USERS, at="HostIPC"),
-    k8s.unless("any_device", _no_devices),
+    k8s.unless("any_device", _forbid_devices),
 )
-_HOST_NETWORK_PORTS: Final = k8s.items_of("ports", k8s.using(_host_network_port, "pod"))
+_HOST_NETWORK_PORTS: Final = k8s.items_of("ports", k8s.using(_check_host_network_port, "pod"))
 _HOST_ALIAS: Final = k8s.table(
     k8s.text("ip", validate_address), k8s.items_of("hostnames", k8s.DNS_SUBDOMAIN)
 )
 _SPEC: Final = k8s.table(
-    k8s.optional("resourceClaims", k8s.using(_claims, "pod")),
+    k8s.optional("resourceClaims", k8s.using(_check_claims, "pod")),
     k8s.required("containers", REGULAR_CONTAINERS),
     k8s.optional("initContainers", INIT_CONTAINERS),
     k8s.optional("ephemeralContainers", EPHEMERAL_CONTAINERS),
@@ -222,7 +222,7 @@ _SPEC: Final = k8s.table(
     ),
     k8s.using(validate_host_processes, "containers"),
     k8s.when("hostUsers", False, _OWN_USERS),
-    k8s.pointer("hostnameOverride", k8s.using(_hostname_override, "spec")),
+    k8s.pointer("hostnameOverride", k8s.using(_check_hostname_override, "spec")),
     k8s.pointer("hostnameOverride", k8s.max_length(64), k8s.DNS_SUBDOMAIN),
     k8s.optional("serviceAccountName", k8s.DNS_SUBDOMAIN),
     k8s.optional("nodeName", k8s.DNS_SUBDOMAIN),
@@ -234,7 +234,7 @@ _SPEC: Final = k8s.table(
     k8s.optional("priorityClassName", k8s.DNS_SUBDOMAIN),
     k8s.pointer("runtimeClassName", k8s.DNS_SUBDOMAIN),
     k8s.pointer("preemptionPolicy", PREEMPTION_POLICY),
-    k8s.optional("overhead", k8s.using(_overhead, "any_huge_pages")),
+    k8s.optional("overhead", k8s.using(_check_overhead, "any_huge_pages")),
     k8s.having("os", k8s.using(validate_operating_system, "containers")),
     k8s.using(_file_keys, "containers"),
 )

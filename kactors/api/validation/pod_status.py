@@ -27,7 +27,7 @@ _GENERATION: Final = k8s.optional(
 
 
 def validate_pod_status_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a pod's status."""
+    """Return the errors in a change of a pod's status."""
     after: Object = new.get("status") or {}
     before: Object = old.get("status") or {}
     errors = validate_annotation_changes(new, old)
@@ -48,7 +48,7 @@ def validate_pod_status_update(new: Object, old: Object) -> list[FieldError]:
         errors += _CLAIMS(after, "status", spec=spec)
     for name, alone in (("podIPs", "podIP"), ("hostIPs", "hostIP")):
         if len(after.get(name) or ()) > 1 or after.get(name) != before.get(name):
-            errors += _addresses(after, before, name, alone)
+            errors += _check_addresses(after, before, name, alone)
     return errors + _containers(after, spec)
 
 
@@ -91,13 +91,15 @@ def _revivals(after: Object, before: Object, pod: Object) -> list[FieldError]:
     return errors
 
 
-def _claim_exists(name: str, path: str, spec: Object) -> list[FieldError]:
+def _check_claim_exists(name: str, path: str, spec: Object) -> list[FieldError]:
     if any(claim.get("name") == name for claim in spec.get("resourceClaims") or ()):
         return []
     return [invalid(path, name, "must match the name of an entry in `spec.resourceClaims`")]
 
 
-def _request_mappings(mappings: Sequence[Object], path: str, spec: Object) -> list[FieldError]:
+def _check_request_mappings(
+    mappings: Sequence[Object], path: str, spec: Object
+) -> list[FieldError]:
     errors = []
     containers = {container.get("name"): container for name in ("initContainers", "containers")
                   for container in spec.get(name) or ()}  # fmt: skip
@@ -126,13 +128,13 @@ def _request_mappings(mappings: Sequence[Object], path: str, spec: Object) -> li
 
 
 _CLAIM_STATUS: Final = k8s.table(
-    k8s.text("name", k8s.using(_claim_exists, "spec"), k8s.unique()),
+    k8s.text("name", k8s.using(_check_claim_exists, "spec"), k8s.unique()),
     k8s.pointer("resourceClaimName", k8s.DNS_SUBDOMAIN),
 )
 _EXTENDED_CLAIM_STATUS: Final = k8s.table(
     k8s.required(
         "requestMappings",
-        k8s.using(_request_mappings, "spec"),
+        k8s.using(_check_request_mappings, "spec"),
         detail="at least one request mapping is required",
     ),
     k8s.required("resourceClaimName", k8s.DNS_SUBDOMAIN),
@@ -143,7 +145,7 @@ _CLAIMS: Final = k8s.table(
 )
 
 
-def _addresses(after: Object, before: Object, name: str, alone: str) -> list[FieldError]:
+def _check_addresses(after: Object, before: Object, name: str, alone: str) -> list[FieldError]:
     addresses = [entry.get("ip") or "" for entry in after.get(name) or ()]
     known = [entry.get("ip") for entry in before.get(name) or ()]
     path = f"status.{name}"
@@ -174,7 +176,7 @@ _RESOURCE_HEALTH: Final = k8s.items(
 
 
 def _containers(status: Object, spec: Object) -> list[FieldError]:
-    """Return what is wrong with the users and resource health in container statuses."""
+    """Return the errors in the users and resource health in container statuses."""
     errors: list[FieldError] = []
     check_user = _NOT_ON_WINDOWS if (spec.get("os") or {}).get("name") == "windows" else _LINUX_USER
     for name in _STATUSES:

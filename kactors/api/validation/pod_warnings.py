@@ -93,7 +93,7 @@ def _find_warnings(spec: Object, annotations: Object, path: str) -> list[str]:
     warnings = [f"{inside}.nodeSelector[{key}]: {DEPRECATED_LABELS[key]}"
                 for key in spec.get("nodeSelector") or () if key in DEPRECATED_LABELS]  # fmt: skip
     if node := (spec.get("affinity") or {}).get("nodeAffinity"):
-        warnings += _node_affinity(node, f"{inside}.affinity.nodeAffinity")
+        warnings += _node_affinity_warnings(node, f"{inside}.affinity.nodeAffinity")
     for index, constraint in enumerate(spec.get("topologySpreadConstraints") or ()):
         field_path, key = (
             f"{inside}.topologySpreadConstraints[{index}]",
@@ -115,7 +115,7 @@ def _find_warnings(spec: Object, annotations: Object, path: str) -> list[str]:
         warnings += _profiles(spec, containers, annotations, path)
     for field_path, container in containers:
         if "resources" in container:
-            warnings += _fractions(container["resources"] or {}, f"{field_path}.resources")
+            warnings += _fraction_warnings(container["resources"] or {}, f"{field_path}.resources")
         if len(variables := container.get("env") or ()) > 1:
             warnings += _hidden(variables, f"{field_path}.env")
     warnings += _ports(containers)
@@ -125,7 +125,7 @@ def _find_warnings(spec: Object, annotations: Object, path: str) -> list[str]:
     return warnings + _affinity_and_addresses(spec, inside)
 
 
-def _node_affinity(affinity: Object, path: str) -> list[str]:
+def _node_affinity_warnings(affinity: Object, path: str) -> list[str]:
     warnings = []
     for index, term in enumerate((affinity.get(REQUIRED) or {}).get("nodeSelectorTerms") or ()):
         warnings += term_warnings(term, f"{path}.{REQUIRED}.nodeSelectorTerms[{index}]")
@@ -148,7 +148,7 @@ def _lists(spec: Object, path: str) -> list[str]:
     return warnings
 
 
-def _fractions(resources: Object, path: str) -> list[str]:
+def _fraction_warnings(resources: Object, path: str) -> list[str]:
     return [warning for name in ("memory", "ephemeral-storage") for kind in ("limits", "requests")
             for warning in fraction_warnings(resources.get(kind) or {}, name, f"{path}.{kind}")
             ]  # fmt: skip
@@ -299,7 +299,7 @@ def stateful_set_warnings(obj: Object, old: Object | None) -> list[str]:
     return warnings
 
 
-def _job_spec(spec: Object, path: str) -> list[str]:
+def _job_spec_warnings(spec: Object, path: str) -> list[str]:
     warnings = []
     many = (spec.get("completions") or 0) > _MANY and (spec.get("parallelism") or 0) > _MANY_AT_ONCE
     if spec.get("completionMode") == "Indexed" and many:
@@ -314,7 +314,9 @@ def _job_spec(spec: Object, path: str) -> list[str]:
 def job_warnings(obj: Object, old: Object | None) -> list[str]:
     """Return warnings about a Job."""
     warnings = name_warnings(obj) if old is None else []
-    return warnings + (_job_spec(obj.get("spec") or {}, "spec") if _is_new(obj, old) else [])
+    return warnings + (
+        _job_spec_warnings(obj.get("spec") or {}, "spec") if _is_new(obj, old) else []
+    )
 
 
 def cron_job_warnings(obj: Object, old: Object | None) -> list[str]:
@@ -323,7 +325,7 @@ def cron_job_warnings(obj: Object, old: Object | None) -> list[str]:
     warnings = name_warnings(obj) if old is None else []
     if _is_new(obj, old):
         job: Object = (spec.get("jobTemplate") or {}).get("spec") or {}
-        warnings += _job_spec(job, "spec.jobTemplate.spec")
+        warnings += _job_spec_warnings(job, "spec.jobTemplate.spec")
     if old is not None and "TZ" in (spec.get("schedule") or ""):
         docs = "https://kubernetes.io/docs/concepts/workloads/controllers/cron-jobs/"
         warnings.append(

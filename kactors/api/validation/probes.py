@@ -28,7 +28,7 @@ _GRPC: Final = k8s.number("port", k8s.PORT_NUMBER)
 
 
 def _handler(handler: Object, path: str, actions: Mapping[str, k8s.Check]) -> list[FieldError]:
-    """Return what is wrong with a probe or hook, which must have exactly one of ``actions``."""
+    """Return the errors in a probe or hook, which must have exactly one of ``actions``."""
     present = [name for name in actions if handler.get(name) is not None]
     if not present:
         return [required(path, "must specify a handler type")]
@@ -38,7 +38,7 @@ def _handler(handler: Object, path: str, actions: Mapping[str, k8s.Check]) -> li
     return errors + [forbidden(f"{path}.{other}", detail) for other in others]
 
 
-def _hook(hook: Object, path: str, spec: Object) -> list[FieldError]:
+def _check_hook(hook: Object, path: str, spec: Object) -> list[FieldError]:
     grace_s = spec.get("terminationGracePeriodSeconds")
     detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_s})"
 
@@ -62,7 +62,7 @@ _ONE_SUCCESS: Final = k8s.number("successThreshold", k8s.between(1, 1, "must be 
 _NO_GRACE: Final = k8s.pointer(
     "terminationGracePeriodSeconds", k8s.rejected("must not be set for readinessProbes")
 )
-_HOOK: Final = k8s.using(_hook, "spec")
+_HOOK: Final = k8s.using(_check_hook, "spec")
 HOOKS_AND_PROBES: Final = k8s.table(
     k8s.pointer("lifecycle", k8s.pointer("postStart", _HOOK), k8s.pointer("preStop", _HOOK)),
     k8s.pointer("livenessProbe", _PROBE, _ONE_SUCCESS),

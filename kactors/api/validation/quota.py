@@ -41,14 +41,14 @@ _LIMITS: Final = ("Container", "PersistentVolumeClaim", "Pod")
 
 
 def validate_quota(quota: Object) -> list[FieldError]:
-    """Return what is wrong with the spec of a ResourceQuota."""
+    """Return the errors in the spec of a ResourceQuota."""
     spec: Object = quota.get("spec") or {}
-    errors = _amounts(spec.get("hard") or {}, "spec.hard")
+    errors = _check_amounts(spec.get("hard") or {}, "spec.hard")
     scopes: Sequence[str] = spec.get("scopes") or ()
     if scopes:
-        errors += _scopes(spec, scopes, "spec.scopes")
+        errors += _check_scopes(spec, scopes, "spec.scopes")
     if (selector := spec.get("scopeSelector")) is not None:
-        errors += _selector(spec, selector, "spec.scopeSelector.matchExpressions")
+        errors += _check_scope_selector(spec, selector, "spec.scopeSelector.matchExpressions")
     return errors
 
 
@@ -70,7 +70,7 @@ def quota_warnings(quota: Object, old: Object | None) -> list[str]:
 
 
 def validate_quota_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a ResourceQuota, whose scopes are immutable."""
+    """Return the errors in an update of a ResourceQuota, whose scopes are immutable."""
     errors = validate_quota(new)
     after: Sequence[str] = (new.get("spec") or {}).get("scopes") or ()
     before: Sequence[str] = (old.get("spec") or {}).get("scopes") or ()
@@ -79,7 +79,7 @@ def validate_quota_update(new: Object, old: Object) -> list[FieldError]:
     return errors
 
 
-def _amounts(amounts: Mapping[str, str], path: str) -> list[FieldError]:
+def _check_amounts(amounts: Mapping[str, str], path: str) -> list[FieldError]:
     errors = []
     for name, text in amounts.items():
         field_path = f"{path}[{name}]"
@@ -91,7 +91,7 @@ def _amounts(amounts: Mapping[str, str], path: str) -> list[FieldError]:
 
 
 validate_quota_status: Final = k8s.status(
-    k8s.optional("hard", _amounts), k8s.optional("used", _amounts)
+    k8s.optional("hard", _check_amounts), k8s.optional("used", _check_amounts)
 )
 
 
@@ -99,7 +99,7 @@ def _is_out_of_scope(scope: str, resource: str) -> bool:
     return is_quota_resource(resource) and resource not in _SCOPES.get(scope, (resource,))
 
 
-def _scopes(spec: Object, scopes: Sequence[str], path: str) -> list[FieldError]:
+def _check_scopes(spec: Object, scopes: Sequence[str], path: str) -> list[FieldError]:
     errors = []
     for scope in scopes:
         if scope not in _SCOPES:
@@ -108,15 +108,17 @@ def _scopes(spec: Object, scopes: Sequence[str], path: str) -> list[FieldError]:
         errors += [invalid(path, scopes, detail)
                    for name in sorted(spec.get("hard") or ())
                    if _is_out_of_scope(scope, name)]  # fmt: skip
-    return errors + _conflicts(scopes, scopes, path)
+    return errors + _conflict_errors(scopes, scopes, path)
 
 
-def _conflicts(scopes: Sequence[str], shown: Sequence[str] | None, path: str) -> list[FieldError]:
+def _conflict_errors(
+    scopes: Sequence[str], shown: Sequence[str] | None, path: str
+) -> list[FieldError]:
     conflicts = [pair for pair in _CONFLICTS if all(scope in scopes for scope in pair)]
     return [invalid(path, shown, "conflicting scopes") for _ in conflicts]
 
 
-def _selector(spec: Object, selector: Object, path: str) -> list[FieldError]:
+def _check_scope_selector(spec: Object, selector: Object, path: str) -> list[FieldError]:
     errors = []
     expressions = selector.get("matchExpressions") or ()
     for expression in expressions:
@@ -136,7 +138,7 @@ def _selector(spec: Object, selector: Object, path: str) -> list[FieldError]:
             errors.append(invalid(f"{path}.operator", operator, detail))
         errors += _VALUES(expression, path)
     names = [expression.get("scopeName") or "" for expression in expressions]
-    return errors + _conflicts(names, spec.get("scopes"), path)
+    return errors + _conflict_errors(names, spec.get("scopes"), path)
 
 
 _SOME_VALUE: Final = k8s.required(
@@ -153,7 +155,7 @@ _VALUES: Final = k8s.table(
 )
 
 
-def _limit(limit: Object, path: str) -> list[FieldError]:
+def _check_limit(limit: Object, path: str) -> list[FieldError]:
     kind = limit.get("type")
     check: Callable[[str, str], list[FieldError]] = (
         validate_container_resource if kind in {"Pod", "Container"} else validate_resource_name
@@ -175,8 +177,8 @@ def _limit(limit: Object, path: str) -> list[FieldError]:
             errors.append(required(f"{path}.limits", detail))
     for resource in dict.fromkeys(key for quantities in amounts.values() for key in quantities):
         values = {name: quantities.get(resource) for name, quantities in amounts.items()}
-        errors += _compare(values, resource, path)
-        errors += _ratio(values, resource, path)
+        errors += _check_order(values, resource, path)
+        errors += _check_ratio(values, resource, path)
         default, request = values["default"], values["defaultRequest"]
         if default and request and default != request and not may_be_overcommitted(resource):
             detail = (
@@ -195,7 +197,7 @@ _LIMIT_TYPE: Final = k8s.first(
     ),
 )
 validate_limit_range: Final = k8s.optional(
-    "spec", k8s.items_of("limits", k8s.text("type", _LIMIT_TYPE, k8s.unique()), _limit)
+    "spec", k8s.items_of("limits", k8s.text("type", _LIMIT_TYPE, k8s.unique()), _check_limit)
 )
 _SHOWN: Final = {"min": "min value", "max": "max value", "default": "default value",
                  "defaultRequest": "default request value"}  # fmt: skip
@@ -210,7 +212,9 @@ _ORDER: Final = (
 """Pairs of limits in ascending order, the field to blame otherwise, and the value to show."""
 
 
-def _compare(values: Mapping[str, Quantity | None], resource: str, path: str) -> list[FieldError]:
+def _check_order(
+    values: Mapping[str, Quantity | None], resource: str, path: str
+) -> list[FieldError]:
     errors = []
     for low, high, field, shown in _ORDER:
         less, more = values[low], values[high]
@@ -222,7 +226,9 @@ def _compare(values: Mapping[str, Quantity | None], resource: str, path: str) ->
     return errors
 
 
-def _ratio(values: Mapping[str, Quantity | None], resource: str, path: str) -> list[FieldError]:
+def _check_ratio(
+    values: Mapping[str, Quantity | None], resource: str, path: str
+) -> list[FieldError]:
     ratio, least, most = values["maxLimitRequestRatio"], values["min"], values["max"]
     if ratio is None:
         return []

@@ -14,12 +14,12 @@ from kactors.api.validation.common import LABEL_SELECTOR, validate_label_selecto
 _GROUP = "rbac.authorization.k8s.io"
 
 
-def _role_selector(selector: Object, path: str, any_label_value: bool) -> list[FieldError]:
+def _check_role_selector(selector: Object, path: str, any_label_value: bool) -> list[FieldError]:
     errors = LABEL_SELECTOR(selector, path, any_label_value=any_label_value)
     return [*errors, invalid(path, NULL, "invalid label selector.")] if errors else []
 
 
-def _only_urls(rule: Object, path: str) -> list[FieldError]:
+def _check_only_urls(rule: Object, path: str) -> list[FieldError]:
     if not any(map(rule.get, ("apiGroups", "resources", "resourceNames"))):
         return []
     detail = "rules cannot apply to both regular resources and non-resource URLs"
@@ -31,13 +31,13 @@ _RESOURCES: Final = k8s.table(
     k8s.required("apiGroups", detail="resource rules must supply at least one api group"),
     k8s.required("resources", detail="resource rules must supply at least one resource"),
 )
-_RESOURCES_OR_URLS: Final = k8s.when("nonResourceURLs", "", _RESOURCES, otherwise=_only_urls)
+_RESOURCES_OR_URLS: Final = k8s.when("nonResourceURLs", "", _RESOURCES, otherwise=_check_only_urls)
 _NO_URLS: Final = k8s.optional(
     "nonResourceURLs", k8s.rejected("namespaced rules cannot apply to non-resource URLs")
 )
 _AGGREGATION: Final = k8s.required(
     "clusterRoleSelectors",
-    k8s.items(k8s.using(_role_selector, "any_label_value")),
+    k8s.items(k8s.using(_check_role_selector, "any_label_value")),
     detail="at least one clusterRoleSelector required if aggregationRule is non-nil",
 )
 validate_role: Final = k8s.items_of("rules", _VERBS, _NO_URLS, _RESOURCES_OR_URLS)
@@ -48,7 +48,7 @@ validate_cluster_role: Final = k8s.table(
 
 
 def validate_cluster_role_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a ClusterRole."""
+    """Return the errors in a change of a ClusterRole."""
     selectors = field(old, "aggregationRule", "clusterRoleSelectors", default=())
     return validate_cluster_role(new, any_label_value=any(map(validate_label_selector, selectors)))
 
@@ -66,7 +66,7 @@ def _binding(*kinds: str, account: k8s.Rule) -> k8s.Rule:
     return k8s.table(k8s.struct("roleRef", *role), k8s.optional("subjects", subjects))
 
 
-def _role_unchanged(new: Object, old: Object) -> list[FieldError]:
+def _check_role_unchanged(new: Object, old: Object) -> list[FieldError]:
     if new.get("roleRef") == old.get("roleRef"):
         return []
     shown = as_internal("rbac.RoleRef", new.get("roleRef") or {})
@@ -81,8 +81,8 @@ validate_cluster_role_binding: Final = _binding(
     "ClusterRole", account=k8s.table(_ACCOUNT, k8s.required("namespace"))
 )
 validate_role_binding_update: Final = k8s.update(
-    validate_role_binding, k8s.compared(_role_unchanged)
+    validate_role_binding, k8s.compared(_check_role_unchanged)
 )
 validate_cluster_role_binding_update: Final = k8s.update(
-    validate_cluster_role_binding, k8s.compared(_role_unchanged)
+    validate_cluster_role_binding, k8s.compared(_check_role_unchanged)
 )

@@ -42,7 +42,7 @@ _BYTES: Final = ("1", "1k", "1M", "1G", "1T", "1P", "1E", "1Ki", "1Mi", "1Gi", "
 _SEVERAL: Final = "may not have more than one field specified at a time"
 
 
-def _field(reference: Object, path: str, valid: Sequence[str]) -> list[FieldError]:
+def _check_field_selector(reference: Object, path: str, valid: Sequence[str]) -> list[FieldError]:
     version, name = reference.get("apiVersion") or "", reference.get("fieldPath") or ""
     if not version:
         return [required(f"{path}.apiVersion")]
@@ -50,27 +50,29 @@ def _field(reference: Object, path: str, valid: Sequence[str]) -> list[FieldErro
         return [required(f"{path}.fieldPath")]
     field_path = f"{path}.fieldPath"
     if version != "v1":
-        return _unconvertible(field_path, name, f"unsupported pod version: {version}")
+        return _conversion_errors(field_path, name, f"unsupported pod version: {version}")
     if name.endswith("']") and "['" in name:
         base, _, key = name[:-2].partition("['")
         if base == "metadata.annotations":
             return faulty(path, key.lower(), is_qualified_name(key.lower()))
         if base == "metadata.labels":
             return faulty(path, key, is_qualified_name(key))
-        return _unconvertible(field_path, name, f"field label does not support subscript: {name}")
+        return _conversion_errors(
+            field_path, name, f"field label does not support subscript: {name}"
+        )
     if name == "spec.host":
         name = "spec.nodeName"
     if name not in _LABELS:
-        return _unconvertible(field_path, name, f"field label not supported: {name}")
+        return _conversion_errors(field_path, name, f"field label not supported: {name}")
     return [] if name in valid else [not_supported(field_path, name, valid)]
 
 
-def _unconvertible(path: str, name: str, why: str) -> list[FieldError]:
+def _conversion_errors(path: str, name: str, why: str) -> list[FieldError]:
     return [invalid(path, name, f"error converting fieldPath: {why}")]
 
 
 def _resource_field(reference: Object, path: str, *, in_volume: bool = False) -> list[FieldError]:
-    """Return what is wrong with a reference to the requests or limits of a container."""
+    """Return the errors in a reference to the requests or limits of a container."""
     name = reference.get("resource") or ""
     errors = []
     if in_volume and not reference.get("containerName"):
@@ -79,10 +81,10 @@ def _resource_field(reference: Object, path: str, *, in_volume: bool = False) ->
         errors.append(required(f"{path}.resource"))
     elif name not in _RESOURCES and not name.startswith(_HUGE):
         errors.append(not_supported(f"{path}.resource", name, _RESOURCES))
-    return errors + _divisor(name, reference.get("divisor") or "0", f"{path}.divisor")
+    return errors + _check_divisor(name, reference.get("divisor") or "0", f"{path}.divisor")
 
 
-def _divisor(name: str, divisor: str, path: str) -> list[FieldError]:
+def _check_divisor(name: str, divisor: str, path: str) -> list[FieldError]:
     if divisor == "0":
         return []
     if name in {"limits.cpu", "requests.cpu"}:
@@ -97,7 +99,7 @@ def _divisor(name: str, divisor: str, path: str) -> list[FieldError]:
     return [invalid(path, name, detail)]
 
 
-def _one_value_source(variable: Object, path: str) -> list[FieldError]:
+def _check_one_value_source(variable: Object, path: str) -> list[FieldError]:
     if not variable["valueFrom"]:
         detail = (
             "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, "
@@ -112,7 +114,7 @@ def _one_value_source(variable: Object, path: str) -> list[FieldError]:
     return [invalid(f"{path}.valueFrom", "", detail)]
 
 
-def _one_env_source(source: Object, path: str) -> list[FieldError]:
+def _check_one_env_source(source: Object, path: str) -> list[FieldError]:
     if ("configMapRef" in source) != ("secretRef" in source):
         return []
     neither = "must specify one of: `configMapRef` or `secretRef`"
@@ -133,30 +135,30 @@ ENV: Final = k8s.items(
     k8s.required("name", _VARIABLE_NAME),
     k8s.pointer(
         "valueFrom",
-        k8s.pointer("fieldRef", partial(_field, valid=_OF_VARIABLES)),
+        k8s.pointer("fieldRef", partial(_check_field_selector, valid=_OF_VARIABLES)),
         k8s.pointer("resourceFieldRef", _resource_field),
         k8s.pointer("configMapKeyRef", _KEY_SELECTOR),
         k8s.pointer("secretKeyRef", _KEY_SELECTOR),
         k8s.pointer("fileKeyRef", _FILE_KEY_SELECTOR),
     ),
-    k8s.having("valueFrom", _one_value_source),
+    k8s.having("valueFrom", _check_one_value_source),
 )
 _SOURCE_NAME: Final = k8s.required("name", k8s.formatted(prefix_of(is_dns1123_subdomain)))
 ENV_FROM: Final = k8s.items(
     k8s.optional("prefix", _VARIABLE_NAME),
     k8s.pointer("configMapRef", _SOURCE_NAME),
     k8s.pointer("secretRef", _SOURCE_NAME),
-    _one_env_source,
+    _check_one_env_source,
 )
 
 
-def _downward_source(file: Object, path: str) -> list[FieldError]:
+def _check_downward_source(file: Object, path: str) -> list[FieldError]:
     of_pod, of_container = file.get("fieldRef"), file.get("resourceFieldRef")
     if of_pod is None and of_container is None:
         return [required(path, "one of fieldRef and resourceFieldRef is required")]
     if of_pod is None:
         return _resource_field(file["resourceFieldRef"], f"{path}.resourceFieldRef", in_volume=True)
-    errors = _field(of_pod, f"{path}.fieldRef", _OF_VOLUMES)
+    errors = _check_field_selector(of_pod, f"{path}.fieldRef", _OF_VOLUMES)
     if of_container is not None:
         detail = "fieldRef and resourceFieldRef can not be specified simultaneously"
         errors.append(invalid(path, "resource", detail))
@@ -176,7 +178,7 @@ KEY_TO_PATH: Final = k8s.table(
     k8s.required("key"), k8s.required("path", _PATH_IN_VOLUME), k8s.pointer("mode", FILE_MODE)
 )
 DOWNWARD_FILE: Final = k8s.table(
-    k8s.required("path", _PATH_IN_VOLUME), _downward_source, k8s.pointer("mode", FILE_MODE)
+    k8s.required("path", _PATH_IN_VOLUME), _check_downward_source, k8s.pointer("mode", FILE_MODE)
 )
 _DEFAULT_MODE: Final = k8s.pointer("defaultMode", FILE_MODE)
 _TOKEN_LIFETIME: Final = k8s.number("expirationSeconds", TOKEN_LIFETIME)
@@ -190,7 +192,7 @@ _POD_CERTIFICATE: Final = k8s.table(
 
 
 def validate_projected(source: Object, path: str, any_token_path: bool = False) -> list[FieldError]:
-    """Return what is wrong with a projected volume.
+    """Return the errors in a projected volume.
 
     Args:
         any_token_path: accept token paths that leave the volume.
@@ -204,7 +206,7 @@ def validate_projected(source: Object, path: str, any_token_path: bool = False) 
         field_path = f"{path}.sources[{index}]"
         for name in ("secret", "configMap"):
             if (keys := projection.get(name)) is not None:
-                errors += _projected_keys(keys, f"{field_path}.{name}", path, taken)
+                errors += _check_projected_keys(keys, f"{field_path}.{name}", path, taken)
         if (fields := projection.get("downwardAPI")) is not None:
             for item in fields.get("items") or ():
                 errors += DOWNWARD_FILE(item, f"{field_path}.downwardAPI")
@@ -236,7 +238,9 @@ def _take(text: str, path: str, taken: set[str], shown: str = "") -> list[FieldE
     return []
 
 
-def _projected_keys(keys: Object, field_path: str, path: str, taken: set[str]) -> list[FieldError]:
+def _check_projected_keys(
+    keys: Object, field_path: str, path: str, taken: set[str]
+) -> list[FieldError]:
     name = keys.get("name") or ""
     errors = [] if name else [required(f"{field_path}.name")]
     for index, item in enumerate(keys.get("items") or ()):

@@ -47,7 +47,7 @@ def _request_names(spec: Object) -> list[str]:
     return names
 
 
-def _one_kind_of_request(request: Object, path: str) -> list[FieldError]:
+def _check_one_kind_of_request(request: Object, path: str) -> list[FieldError]:
     detail = "exactly one of `exactly` or `firstAvailable` is required"
     if "exactly" not in request:
         return [] if request.get("firstAvailable") else [required(path, detail)]
@@ -55,7 +55,7 @@ def _one_kind_of_request(request: Object, path: str) -> list[FieldError]:
     return [surplus] if request.get("firstAvailable") else []
 
 
-def _reference(name: str, path: str, names: Collection[str]) -> list[FieldError]:
+def _check_request_reference(name: str, path: str, names: Collection[str]) -> list[FieldError]:
     parts = name.split("/")
     if len(parts) > 2:
         return [invalid(path, name, _NOT_A_REQUEST)]
@@ -63,7 +63,7 @@ def _reference(name: str, path: str, names: Collection[str]) -> list[FieldError]
     return errors if name in names else [*errors, invalid(path, name, _NOT_A_REQUEST)]
 
 
-def _constrained_attribute(constraint: Object, path: str) -> list[FieldError]:
+def _check_constraint(constraint: Object, path: str) -> list[FieldError]:
     for name in ("matchAttribute", "distinctAttribute"):
         if name in constraint:
             return _FULLY_QUALIFIED(constraint[name], f"{path}.{name}")
@@ -75,7 +75,7 @@ def _constrained_attribute(constraint: Object, path: str) -> list[FieldError]:
 
 
 def _json_object(value: Any, path: str) -> list[FieldError]:
-    """Return what is wrong with opaque parameters, which must be a JSON object."""
+    """Return the errors in opaque parameters, which must be a JSON object."""
     text = json.dumps(value, separators=(",", ":"), ensure_ascii=False)
     if len(text.encode()) > _LONGEST_PARAMETERS:
         return [too_long(path, _LONGEST_PARAMETERS)]
@@ -106,11 +106,11 @@ _EXACT_REQUEST: Final = k8s.table(
     k8s.items_of("tolerations", DEVICE_TOLERATION),
 )
 _REQUEST: Final = k8s.first(
-    _one_kind_of_request,
+    _check_one_kind_of_request,
     k8s.pointer("exactly", _EXACT_REQUEST),
     k8s.optional("firstAvailable", limited(8, _NAME, _EXACT_REQUEST, key=unique_by("name"))),
 )
-_REFERENCE: Final = k8s.using(_reference, "request_names")
+_REFERENCE: Final = k8s.using(_check_request_reference, "request_names")
 _REFERENCES: Final = k8s.optional("requests", limited(32, _REFERENCE, key=k8s.unique()))
 _OPAQUE: Final = k8s.required_pointer(
     "opaque", k8s.required("driver", DRIVER_NAME), k8s.required_pointer("parameters", _json_object)
@@ -118,21 +118,21 @@ _OPAQUE: Final = k8s.required_pointer(
 _DEVICES: Final = k8s.optional(
     "devices",
     k8s.optional("requests", limited(32, _NAME, _REQUEST, key=unique_by("name"))),
-    k8s.optional("constraints", limited(32, _REFERENCES, _constrained_attribute)),
+    k8s.optional("constraints", limited(32, _REFERENCES, _check_constraint)),
     k8s.optional("config", limited(32, _REFERENCES, _OPAQUE)),
 )
 
 
-def _claim_spec(spec: Object, path: str) -> list[FieldError]:
+def _check_claim_spec(spec: Object, path: str) -> list[FieldError]:
     return _DEVICES(spec, path, request_names=_request_names(spec))
 
 
-validate_resource_claim: Final = k8s.struct("spec", _claim_spec)
+validate_resource_claim: Final = k8s.struct("spec", _check_claim_spec)
 validate_resource_claim_update: Final = k8s.update(
     k8s.immutable("spec", lambda spec: as_internal("resource.ResourceClaimSpec", spec or {}))
 )
 validate_resource_claim_template: Final = k8s.struct(
-    "spec", k8s.struct("metadata", TEMPLATE_METADATA), k8s.struct("spec", _claim_spec)
+    "spec", k8s.struct("metadata", TEMPLATE_METADATA), k8s.struct("spec", _check_claim_spec)
 )
 validate_resource_claim_template_update: Final = k8s.update(
     validate_resource_claim_template,
@@ -153,7 +153,7 @@ validate_device_class_update: Final = k8s.update(validate_device_class)
 
 
 def validate_resource_claim_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an updated claim status, whose allocation is immutable."""
+    """Return the errors in an updated claim status, whose allocation is immutable."""
     status: Object = new.get("status") or {}
     before: Object = old.get("status") or {}
     users, allocation = status.get("reservedFor") or (), status.get("allocation")
@@ -188,13 +188,13 @@ def _device_id(device: Object) -> Object:
     return {f"{name[0].upper()}{name[1:]}": device.get(name) or "" for name in names}
 
 
-def _is_allocated(device: Object, path: str, allocated: Sequence[Object]) -> list[FieldError]:
+def _check_allocated(device: Object, path: str, allocated: Sequence[Object]) -> list[FieldError]:
     if (identity := _device_id(device)) in allocated:
         return []
     return [invalid(path, identity, "must be an allocated device in the claim")]
 
 
-def _share_id(share: str, path: str) -> list[FieldError]:
+def _check_share_id(share: str, path: str) -> list[FieldError]:
     if _UID.fullmatch(share):
         return []
     detail = (
@@ -207,7 +207,7 @@ def _share_id(share: str, path: str) -> list[FieldError]:
 
 
 def _interface(text: str, path: str) -> list[FieldError]:
-    """Return what is wrong with a network interface's address with prefix length."""
+    """Return the errors in a network interface's address with prefix length."""
     parsed = parse_network(text)
     if parsed is None:
         detail = "must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)"
@@ -222,7 +222,7 @@ _DEVICE: Final = k8s.table(
     k8s.required("pool", validate_pool_name),
     k8s.text("device", k8s.DNS_LABEL),
 )
-_SHARE_ID: Final = k8s.pointer("shareID", _share_id)
+_SHARE_ID: Final = k8s.pointer("shareID", _check_share_id)
 _RESULT: Final = k8s.table(k8s.text("request", _REFERENCE), _DEVICE, BINDING_CONDITIONS, _SHARE_ID)
 _CONFIG_SOURCE: Final = k8s.required("source", k8s.enum("FromClaim", "FromClass"))
 _ALLOCATION: Final = k8s.table(
@@ -236,7 +236,7 @@ _ALLOCATION: Final = k8s.table(
 _DEVICE_STATUS: Final = k8s.table(
     _DEVICE,
     _SHARE_ID,
-    k8s.using(_is_allocated, "allocated"),
+    k8s.using(_check_allocated, "allocated"),
     k8s.optional("conditions", k8s.max_items(8), CONDITIONS),
     k8s.pointer("data", _json_object),
     k8s.optional(

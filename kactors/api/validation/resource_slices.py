@@ -55,7 +55,7 @@ def _one_node_field(holder: Object, path: str, missing: str, surplus: str) -> li
     return [invalid(path, f"{{{', '.join(chosen)}}}", surplus)] if len(chosen) > 1 else []
 
 
-def _node_fields(empty_name: str) -> k8s.Rule:
+def _node_field_rules(empty_name: str) -> k8s.Rule:
     is_true = k8s.satisfies(bool, "must be either unset or set to true")
     return k8s.table(
         k8s.pointer("nodeName", k8s.first(k8s.satisfies(bool, empty_name), k8s.DNS_SUBDOMAIN)),
@@ -65,7 +65,7 @@ def _node_fields(empty_name: str) -> k8s.Rule:
     )
 
 
-def _one_term(selector: Object, path: str) -> list[FieldError]:
+def _check_one_term(selector: Object, path: str) -> list[FieldError]:
     terms = selector.get("nodeSelectorTerms")
     if len(terms or ()) == 1:
         return []
@@ -73,13 +73,13 @@ def _one_term(selector: Object, path: str) -> list[FieldError]:
     return [invalid(f"{path}.nodeSelectorTerms", shown, "must have exactly one node selector term")]
 
 
-def _devices_or_counters(spec: Object, path: str) -> list[FieldError]:
+def _check_devices_or_counters(spec: Object, path: str) -> list[FieldError]:
     if "devices" not in spec or "sharedCounters" not in spec:
         return []
     return [invalid(path, "", "only one of `sharedCounters` or `devices` is allowed")]
 
 
-def _devices(spec: Object, path: str, old: Object | None) -> list[FieldError]:
+def _check_devices(spec: Object, path: str, old: Object | None) -> list[FieldError]:
     devices, path = spec["devices"], f"{path}.devices"
     advanced = any(device.get("taints") or device.get("consumesCounters") for device in devices)
     if errors := k8s.max_items(_MAX_ADVANCED if advanced else _MAX_DEVICES)(devices, path):
@@ -97,7 +97,7 @@ def _devices(spec: Object, path: str, old: Object | None) -> list[FieldError]:
     return errors + k8s.items(unique_by("name"))(devices, path)
 
 
-def _totals(device: Object, path: str) -> list[FieldError]:
+def _check_totals(device: Object, path: str) -> list[FieldError]:
     errors = []
     attributes, capacity = device.get("attributes") or {}, device.get("capacity") or {}
     if (count := len(attributes) + len(capacity)) > _MAX_ATTRIBUTES:
@@ -113,7 +113,7 @@ def _count_values(attribute: Object) -> int:
     return sum(len(attribute.get(name) or ()) for name in _VALUE_LISTS) or 1
 
 
-def _nodes_of_device(device: Object, path: str, per_device: bool) -> list[FieldError]:
+def _check_nodes_of_device(device: Object, path: str, per_device: bool) -> list[FieldError]:
     when = "`perDeviceNodeSelection` is set to true in the ResourceSlice spec"
     if not per_device:
         detail = f"`nodeName`, `nodeSelector` and `allNodes` can only be set if {when}"
@@ -122,19 +122,19 @@ def _nodes_of_device(device: Object, path: str, per_device: bool) -> list[FieldE
     return _DEVICE_NODES(device, path) + _one_node_field(device, path, detail, detail)
 
 
-def _one_value(attribute: Object, path: str) -> list[FieldError]:
+def _check_one_value(attribute: Object, path: str) -> list[FieldError]:
     if len(attribute) == 1:
         return []
     shown = as_internal("resource.DeviceAttribute", attribute) if attribute else ""
     return [invalid(path, shown, "exactly one value must be specified")]
 
 
-def _capacities(capacities: Object, path: str, shared: bool) -> Iterable[FieldError]:
+def _check_capacities(capacities: Object, path: str, shared: bool) -> Iterable[FieldError]:
     return map_entries(validate_qualified_name, partial(_capacity, shared=shared))(capacities, path)
 
 
 def _capacity(capacity: Object, path: str, shared: bool) -> list[FieldError]:
-    """Return what is wrong with the request policy of a device's capacity."""
+    """Return the errors in the request policy of a device's capacity."""
     policy, path = capacity.get("requestPolicy"), f"{path}.requestPolicy"
     if policy is None:
         return []
@@ -153,8 +153,8 @@ def _capacity(capacity: Object, path: str, shared: bool) -> list[FieldError]:
         return [forbidden(path, detail)]
     most = capacity.get("value") or "0"
     for name, policy_part, check in (
-        ("validValues", values, _options),
-        ("validRange", scope, _range),
+        ("validValues", values, _check_valid_values),
+        ("validRange", scope, _check_valid_range),
     ):
         if not policy_part and policy_part != {}:
             continue
@@ -164,7 +164,9 @@ def _capacity(capacity: Object, path: str, shared: bool) -> list[FieldError]:
     return []
 
 
-def _options(options: Sequence[str], default: str, most: str, path: str) -> list[FieldError]:
+def _check_valid_values(
+    options: Sequence[str], default: str, most: str, path: str
+) -> list[FieldError]:
     amounts = [parse_quantity(option) for option in options]
     detail = "values must be sorted in ascending order"
     errors = [invalid(f"{path}[{index + 1}]", options[index + 1], detail)
@@ -183,7 +185,7 @@ def _options(options: Sequence[str], default: str, most: str, path: str) -> list
     return errors
 
 
-def _range(scope: Object, default: str, whole: str, path: str) -> list[FieldError]:
+def _check_valid_range(scope: Object, default: str, whole: str, path: str) -> list[FieldError]:
     least, most, step = (scope.get(name) for name in ("min", "max", "step"))
     if least is None:
         return [required(f"{path}.min", "required when validRange is defined")]
@@ -233,22 +235,22 @@ _ATTRIBUTE: Final = k8s.table(
     k8s.pointer("version", _VERSION),
     k8s.items_of("strings", _STRING),
     k8s.items_of("versions", _VERSION),
-    _one_value,
+    _check_one_value,
 )
 _COUNTERS: Final = k8s.required(
     "counters", k8s.first(k8s.max_items(32), k8s.items(k8s.DNS_LABEL, indexed=False))
 )
 _CONSUMPTION: Final = k8s.table(k8s.required("counterSet", k8s.DNS_LABEL), _COUNTERS)
 _COUNTER_SET: Final = k8s.table(k8s.required("name", k8s.DNS_LABEL), _COUNTERS)
-_DEVICE_NODES: Final = _node_fields("must not be empty")
+_DEVICE_NODES: Final = _node_field_rules("must not be empty")
 _DEVICE: Final = k8s.table(
     k8s.text("name", k8s.DNS_LABEL),
-    _totals,
+    _check_totals,
     k8s.optional("attributes", map_entries(validate_qualified_name, _ATTRIBUTE)),
-    k8s.optional("capacity", k8s.using(_capacities, "shared")),
+    k8s.optional("capacity", k8s.using(_check_capacities, "shared")),
     k8s.unless("same_taints", k8s.optional("taints", limited(16, validate_device_taint))),
     k8s.optional("consumesCounters", limited(2, _CONSUMPTION, key=unique_by("counterSet"))),
-    k8s.using(_nodes_of_device, "per_device"),
+    k8s.using(_check_nodes_of_device, "per_device"),
     BINDING_CONDITIONS,
 )
 _POOL: Final = k8s.table(
@@ -262,13 +264,13 @@ _IDENTITY: Final = k8s.struct(
 _ONE_FIELD: Final = f"exactly one of {', '.join(f'`{name}`' for name in _NODE_FIELDS)} is required"
 _CONTENT: Final = k8s.struct(
     "spec",
-    _node_fields("must be either unset or set to a non-empty string"),
-    k8s.pointer("nodeSelector", _one_term),
+    _node_field_rules("must be either unset or set to a non-empty string"),
+    k8s.pointer("nodeSelector", _check_one_term),
     partial(
         _one_node_field, missing=_ONE_FIELD, surplus=f"{_ONE_FIELD}, but multiple fields are set"
     ),
-    _devices_or_counters,
-    k8s.having("devices", k8s.using(_devices, "old")),
+    _check_devices_or_counters,
+    k8s.having("devices", k8s.using(_check_devices, "old")),
     k8s.optional("sharedCounters", limited(8, _COUNTER_SET, key=unique_by("name"))),
 )
 validate_resource_slice: Final = k8s.table(_IDENTITY, _CONTENT)

@@ -55,7 +55,7 @@ def may_be_overcommitted(name: str) -> bool:
 
 
 def validate_resource_name(name: str, path: str) -> list[FieldError]:
-    """Return what is wrong with the name of a resource."""
+    """Return the errors in the name of a resource."""
     if faults := is_qualified_name(name):
         return faulty(path, name, faults)
     if "/" in name or name in _STANDARD or name.startswith(("hugepages-", "requests.hugepages-")):
@@ -64,7 +64,7 @@ def validate_resource_name(name: str, path: str) -> list[FieldError]:
 
 
 def validate_container_resource(name: str, path: str) -> list[FieldError]:
-    """Return what is wrong with a resource name in a container's requests or limits."""
+    """Return the errors in a resource name in a container's requests or limits."""
     if name in _OF_CONTAINERS:  # as most are
         return []
     errors = validate_resource_name(name, path)
@@ -77,7 +77,7 @@ def validate_container_resource(name: str, path: str) -> list[FieldError]:
 
 
 def validate_pod_resource(name: str, path: str) -> list[FieldError]:
-    """Return what is wrong with a resource name in pod-level requests or limits."""
+    """Return the errors in a resource name in pod-level requests or limits."""
     if name in {"cpu", "memory"}:
         return []
     errors = validate_resource_name(name, path)
@@ -87,7 +87,7 @@ def validate_pod_resource(name: str, path: str) -> list[FieldError]:
 
 
 def validate_amount(name: str, text: str, path: str) -> list[FieldError]:
-    """Return what is wrong with an amount of a resource."""
+    """Return the errors in an amount of a resource."""
     amount = parse_quantity(text)
     errors = []
     if amount.nanos < 0:
@@ -105,10 +105,12 @@ def _undivided(name: str, text: str) -> bool:
         size = parse_quantity(name.removeprefix("hugepages-"))
     except ValueError:
         return True
-    return size.nanos <= 0 or bool(size.milli_value() % 1000 or _rest(parse_quantity(text), size))
+    return size.nanos <= 0 or bool(
+        size.milli_value() % 1000 or _remainder(parse_quantity(text), size)
+    )
 
 
-def _rest(amount: Quantity, size: Quantity) -> int:
+def _remainder(amount: Quantity, size: Quantity) -> int:
     return amount.value() % size.value()
 
 
@@ -120,12 +122,12 @@ def validate_resources(
     *,
     check: Callable[[str, str], list[FieldError]] = validate_container_resource,
 ) -> list[FieldError]:
-    """Return what is wrong with requests and limits.
+    """Return the errors in requests and limits.
 
     Args:
         resources: the resources of a container or, at pod level, of a pod.
         claims: the names of the pod's resource claims.
-        check: returns what is wrong with a resource name.
+        check: returns the errors in a resource name.
         any_huge_pages: accept amounts of huge pages that are not a multiple of the page size.
     """
     if not resources:
@@ -149,7 +151,7 @@ def validate_resources(
 
 
 def _within(name: str, text: str, limit: str | None, path: str) -> list[FieldError]:
-    """Return what is wrong with a request compared to its limit."""
+    """Return the errors in a request compared to its limit."""
     overcommitted = may_be_overcommitted(name)
     if limit is None:
         detail = "Limit must be set for non overcommitable resources"
@@ -166,7 +168,7 @@ def _within(name: str, text: str, limit: str | None, path: str) -> list[FieldErr
 
 
 def _claims(claims: Sequence[Object], known: Collection[str], path: str) -> list[FieldError]:
-    """Return what is wrong with the claims that a container uses."""
+    """Return the errors in the claims that a container uses."""
     errors: list[FieldError] = []
     taken: list[str] = []
     for index, claim in enumerate(claims):
@@ -197,7 +199,7 @@ def _claims(claims: Sequence[Object], known: Collection[str], path: str) -> list
 def validate_pod_resources(
     resources: Object, path: str, spec: Object, claims: Collection[str]
 ) -> list[FieldError]:
-    """Return what is wrong with pod-level resources, also compared to those of the containers.
+    """Return the errors in pod-level resources, also compared to those of the containers.
 
     Source: kubernetes pkg/apis/core/validation/validation.go, ``validatePodResources``.
 

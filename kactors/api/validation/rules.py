@@ -82,7 +82,7 @@ def table(*checks: Check) -> Rule:
         if (steps := plans.get(keys)) is None:
             if len(plans) >= _MAX_PLANS:
                 plans.clear()
-            steps = plans[keys] = _plan(rules, keys)
+            steps = plans[keys] = _steps_for_keys(rules, keys)
         for name, accepts, step in steps:
             if accepts is None or not ((inner := value.get(name)) and accepts(inner)):
                 step(value, path, options, errors)
@@ -92,7 +92,7 @@ def table(*checks: Check) -> Rule:
     return whole
 
 
-def _plan(rules: Sequence[Rule], keys: tuple[str, ...]) -> list[_Step]:
+def _steps_for_keys(rules: Sequence[Rule], keys: tuple[str, ...]) -> list[_Step]:
     return [(*rule.shortcut, rule.apply) for rule in rules if not rule.needs or rule.needs in keys]
 
 
@@ -111,45 +111,46 @@ def first(*checks: Check) -> Rule:
 
 
 # Rows. They differ in what an absent or empty field means, as the types of Go's fields do.
-# ``at`` replaces the field's name in errors; with ``at=""`` they name the enclosing struct.
+# ``at`` replaces the field's name in errors, where upstream misspells it or names another field;
+# with ``at=""`` errors have the path of the enclosing struct.
 
 
 def required(name: str, *checks: Check, detail: str = "", at: str | None = None) -> Rule:
     """Check a field that must not be absent, empty or zero (``+k8s:required``)."""
-    return _row(name, checks, at, missing=detail)
+    return _field_rule(name, checks, at, missing=detail)
 
 
 def required_pointer(name: str, *checks: Check, detail: str = "", at: str | None = None) -> Rule:
     """Check a field that must be present, and may be empty, zero or false."""
-    return _row(name, checks, at, missing=detail, even_empty=True)
+    return _field_rule(name, checks, at, missing=detail, even_empty=True)
 
 
 def optional(name: str, *checks: Check, at: str | None = None) -> Rule:
     """Check a field unless it is absent, empty or zero (``+k8s:optional``)."""
-    return _row(name, checks, at)
+    return _field_rule(name, checks, at)
 
 
 def pointer(name: str, *checks: Check, at: str | None = None) -> Rule:
     """Check a field if it is present, even if it is empty, zero or false."""
-    return _row(name, checks, at, even_empty=True)
+    return _field_rule(name, checks, at, even_empty=True)
 
 
 def text(name: str, *checks: Check, at: str | None = None) -> Rule:
     """Check a string field; an absent one is checked as an empty string."""
-    return _row(name, checks, at, even_empty=True, zero="")
+    return _field_rule(name, checks, at, even_empty=True, zero="")
 
 
 def number(name: str, *checks: Check) -> Rule:
     """Check a numeric field; an absent one is checked as 0."""
-    return _row(name, checks, None, even_empty=True, zero=0)
+    return _field_rule(name, checks, None, even_empty=True, zero=0)
 
 
 def struct(name: str, *checks: Check, at: str | None = None) -> Rule:
     """Check a struct or map field; an absent one is checked as empty."""
-    return _row(name, checks, at, even_empty=True, zero={})
+    return _field_rule(name, checks, at, even_empty=True, zero={})
 
 
-def _row(
+def _field_rule(
     name: str,
     checks: tuple[Check, ...],
     at: str | None,
@@ -158,6 +159,13 @@ def _row(
     zero: object = None,
     missing: str | None = None,
 ) -> Rule:
+    """Return a row.
+
+    Args:
+        even_empty: whether an empty value counts as present.
+        zero: the value of an absent field; None if it stays absent.
+        missing: the detail of the error for an absent field; None if that is no error.
+    """
     rule = table(*checks)
     check = rule.apply
     shown = name if at is None else at

@@ -42,7 +42,7 @@ def _joined_value_faults(value: str) -> Faults:
 
 
 def _operator(toleration: Object, path: str, comparing: bool) -> list[FieldError]:
-    """Return what is wrong with operator and value; upstream mostly blames the operator."""
+    """Return the errors in operator and value; upstream mostly blames the operator."""
     operator, value = toleration.get("operator") or "", toleration.get("value") or ""
     field_path = f"{path}.operator"
     if operator in {"", "Equal"}:
@@ -80,7 +80,7 @@ _TAINT: Final = k8s.table(
 
 
 def validate_taints(taints: Sequence[Object], path: str) -> list[FieldError]:
-    """Return what is wrong with the taints of a node."""
+    """Return the errors in the taints of a node."""
     errors = []
     seen = []
     for index, taint in enumerate(taints):
@@ -95,7 +95,7 @@ def validate_taints(taints: Sequence[Object], path: str) -> list[FieldError]:
 
 
 def _label_keys(term: Object, path: str) -> list[FieldError]:
-    """Return what is wrong with ``matchLabelKeys`` and ``mismatchLabelKeys``."""
+    """Return the errors in ``matchLabelKeys`` and ``mismatchLabelKeys``."""
     same: Sequence[str] = term.get("matchLabelKeys") or ()
     other: Sequence[str] = term.get("mismatchLabelKeys") or ()
     if not same and not other:
@@ -127,7 +127,7 @@ def _repeated_later(constraint: Object, path: str, later: Sequence[Object]) -> l
     return [error] if pair in others else []
 
 
-def _min_domains(constraint: Object, path: str) -> list[FieldError]:
+def _check_min_domains(constraint: Object, path: str) -> list[FieldError]:
     if (action := constraint.get("whenUnsatisfiable") or "") == "DoNotSchedule":
         return []
     detail = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}"
@@ -140,7 +140,7 @@ _CONSTRAINT: Final = k8s.table(
     k8s.text("whenUnsatisfiable", k8s.enum("DoNotSchedule", "ScheduleAnyway")),
     k8s.using(_repeated_later, "later"),
     k8s.pointer("minDomains", k8s.POSITIVE),
-    k8s.having("minDomains", _min_domains),
+    k8s.having("minDomains", _check_min_domains),
     k8s.pointer("nodeAffinityPolicy", k8s.enum("Honor", "Ignore")),
     k8s.pointer("nodeTaintsPolicy", k8s.enum("Honor", "Ignore")),
     _label_keys,
@@ -151,7 +151,7 @@ _CONSTRAINT: Final = k8s.table(
 def validate_topology_spread(
     constraints: Sequence[Object], path: str, any_selector: bool
 ) -> list[FieldError]:
-    """Return what is wrong with the topology spread constraints of a pod."""
+    """Return the errors in the topology spread constraints of a pod."""
     errors = []
     for index, constraint in enumerate(constraints):
         later = constraints[index + 1 :]
@@ -161,7 +161,7 @@ def validate_topology_spread(
     return errors
 
 
-def _single_value(detail: str) -> k8s.Check:
+def _single_value_rule(detail: str) -> k8s.Check:
     return lambda requirement, path: (
         [] if len(requirement.get("values") or ()) == 1 else [required(f"{path}.values", detail)]
     )
@@ -172,7 +172,7 @@ _NODE_EXPRESSION: Final = k8s.table(
     k8s.when(
         "operator",
         ("Gt", "Lt"),
-        _single_value("must be specified single value when `operator` is 'Lt' or 'Gt'"),
+        _single_value_rule("must be specified single value when `operator` is 'Lt' or 'Gt'"),
     ),
     selector_operator(*SET_OPERATORS, "Gt", "Lt"),
     k8s.text("key", k8s.LABEL_KEY),
@@ -182,7 +182,7 @@ _ONE_NODE: Final = (
     "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
 )
 _NODE_FIELD: Final = k8s.table(
-    k8s.first(selector_operator("In", "NotIn"), _single_value(_ONE_NODE)),
+    k8s.first(selector_operator("In", "NotIn"), _single_value_rule(_ONE_NODE)),
     k8s.first(
         k8s.text("key", k8s.enum("metadata.name", detail="not a valid field selector key")),
         k8s.items_of("values", k8s.DNS_SUBDOMAIN),

@@ -87,7 +87,7 @@ def validate_operating_system(
 
 
 def _user_faults(name: str) -> list[str]:
-    """Return what is wrong with a Windows user name, which may contain a domain."""
+    """Return the errors in a Windows user name, which may contain a domain."""
     if not name:
         return [" cannot be an empty string"]
     if _CONTROL.search(name):
@@ -119,7 +119,7 @@ def _user_faults(name: str) -> list[str]:
 def validate_host_processes(
     spec: Object, path: str, containers: Iterable[tuple[str, Object]]
 ) -> list[FieldError]:
-    """Return what is wrong with HostProcess containers of a Windows pod."""
+    """Return the errors in HostProcess containers of a Windows pod."""
     of_pod = _host_process(spec)
     errors = []
     inside = outside = 0
@@ -152,17 +152,17 @@ def _host_process(holder: Object) -> bool | None:
     return host_process
 
 
-def _host_sysctl(name: str, path: str, spec: Object) -> list[FieldError]:
+def _check_host_sysctl(name: str, path: str, spec: Object) -> list[FieldError]:
     return [invalid(path, name, fault)] if (fault := host_sysctl_fault(name, spec)) else []
 
 
-def _unmasked(mount: str, path: str, spec: Object) -> list[FieldError]:
+def _check_unmasked(mount: str, path: str, spec: Object) -> list[FieldError]:
     if mount != "Unmasked" or spec.get("hostUsers") is False:
         return []
     return [invalid(path, mount, "`hostUsers` must be false to use `Unmasked`")]
 
 
-def _no_escalation(context: Object, path: str) -> list[FieldError]:
+def _check_no_escalation(context: Object, path: str) -> list[FieldError]:
     added = (context.get("capabilities") or {}).get("add") or []
     conflicts = ["`privileged` to true"] if context.get("privileged") else []
     conflicts += ["`capabilities.Add` CAP_SYS_ADMIN"] * added.count("CAP_SYS_ADMIN")
@@ -181,12 +181,12 @@ def _shared_processes(_: Object, path: str, spec: Object) -> list[FieldError]:
     return [invalid(f"{path}.shareProcessNamespace", True, detail)]
 
 
-def _selinux_change_policy(policy: str, path: str, any_policy: bool) -> list[FieldError]:
+def _check_selinux_change_policy(policy: str, path: str, any_policy: bool) -> list[FieldError]:
     valid = ("MountOption", "Recursive") if any_policy else ("Recursive",)
     return k8s.enum(*valid)(policy, path)
 
 
-def _no_seccomp_file(profile: Object, path: str) -> list[FieldError]:
+def _forbid_seccomp_file(profile: Object, path: str) -> list[FieldError]:
     shown = as_internal("core.SeccompProfile", profile)
     detail = "can only be set when seccomp type is Localhost"
     return [invalid(f"{path}.localhostProfile", shown, detail)]
@@ -203,7 +203,7 @@ _SECCOMP: Final = k8s.table(
         "type",
         "Localhost",
         _SECCOMP_FILE,
-        otherwise=k8s.having("localhostProfile", _no_seccomp_file),
+        otherwise=k8s.having("localhostProfile", _forbid_seccomp_file),
     ),
 )
 _APP_ARMOR_NAME: Final = k8s.first(
@@ -242,14 +242,14 @@ _SYSCTL_NAME: Final = k8s.first(
 )
 _SYSCTLS: Final = k8s.items(
     k8s.required("name", _SYSCTL_NAME),
-    k8s.unless("any_sysctl", k8s.text("name", k8s.using(_host_sysctl, "spec"))),
+    k8s.unless("any_sysctl", k8s.text("name", k8s.using(_check_host_sysctl, "spec"))),
 )
 CONTAINER_SECURITY: Final = k8s.table(
     k8s.pointer("runAsUser", USER_OR_GROUP_ID),
     k8s.pointer("runAsGroup", USER_OR_GROUP_ID),
-    k8s.pointer("procMount", k8s.enum("Default", "Unmasked"), k8s.using(_unmasked, "spec")),
+    k8s.pointer("procMount", k8s.enum("Default", "Unmasked"), k8s.using(_check_unmasked, "spec")),
     k8s.pointer("seccompProfile", _SECCOMP),
-    k8s.when("allowPrivilegeEscalation", False, _no_escalation),
+    k8s.when("allowPrivilegeEscalation", False, _check_no_escalation),
     k8s.pointer("windowsOptions", _WINDOWS_OPTIONS),
     k8s.pointer("appArmorProfile", _APP_ARMOR),
 )
@@ -265,5 +265,7 @@ POD_SECURITY: Final = k8s.table(
     k8s.pointer("windowsOptions", _WINDOWS_OPTIONS),
     k8s.pointer("appArmorProfile", _APP_ARMOR),
     k8s.pointer("supplementalGroupsPolicy", k8s.enum("Merge", "Strict")),
-    k8s.pointer("seLinuxChangePolicy", k8s.using(_selinux_change_policy, "any_selinux_policy")),
+    k8s.pointer(
+        "seLinuxChangePolicy", k8s.using(_check_selinux_change_policy, "any_selinux_policy")
+    ),
 )

@@ -30,7 +30,7 @@ _SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"
 
 
 def validate_service(service: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a Service, or with its next version."""
+    """Return the errors in a Service, or with its next version."""
     spec: Object = service.get("spec") or {}
     before: Object = (old or {}).get("spec") or {}
     annotations: Object = (service.get("metadata") or {}).get("annotations") or {}
@@ -49,17 +49,17 @@ def validate_service(service: Object, old: Object | None = None) -> list[FieldEr
     )
 
 
-def _not_headless(spec: Object, path: str) -> list[FieldError]:
+def _forbid_headless(spec: Object, path: str) -> list[FieldError]:
     detail = f"may not be set to 'None' for {spec['type']} services"
     return [invalid(f"{path}.clusterIPs[0]", "None", detail)]
 
 
-def _external_name(name: str, path: str) -> list[FieldError]:
+def _check_external_name(name: str, path: str) -> list[FieldError]:
     name = name.removesuffix(".")
     return k8s.DNS_SUBDOMAIN(name, path) if name else [required(path)]
 
 
-def _external_address(address: str, path: str, old_spec: Object) -> list[FieldError]:
+def _check_external_address(address: str, path: str, old_spec: Object) -> list[FieldError]:
     known = old_spec.get("externalIPs") or ()
     return validate_address(address, path, known) or validate_reachable_address(address, path)
 
@@ -75,7 +75,9 @@ def _unique_ports(ports: Sequence[Object], path: str) -> list[FieldError]:
                      for index, pair in enumerate(inside) if pair in inside[:index]]  # fmt: skip
 
 
-def _source_ranges(spec: Object, _: str, annotations: Object, old: Object) -> list[FieldError]:
+def _check_source_ranges(
+    spec: Object, _: str, annotations: Object, old: Object
+) -> list[FieldError]:
     ranges, path = spec.get("loadBalancerSourceRanges"), "spec.LoadBalancerSourceRanges"
     before: Sequence[str] = field(old, "spec", "loadBalancerSourceRanges", default=())
     known = [text.strip() for text in before]
@@ -93,14 +95,14 @@ def _source_ranges(spec: Object, _: str, annotations: Object, old: Object) -> li
     return errors
 
 
-def _external_traffic(spec: Object, path: str) -> list[FieldError]:
+def _check_external_traffic(spec: Object, path: str) -> list[FieldError]:
     kind = spec.get("type")
     outside = kind in _WITH_NODE_PORTS or (kind == "ClusterIP" and spec.get("externalIPs"))
     return (_EXTERNAL_POLICY if outside else _NO_EXTERNAL_POLICY)(spec, path)
 
 
 def _families(spec: Object, _: str, old_spec: Object) -> list[FieldError]:
-    """Return what is wrong with the addresses and families in a Service's spec.
+    """Return the errors in the addresses and families in a Service's spec.
 
     Whether the policy agrees with them is the matter of `kactors.api.service_addresses`.
 
@@ -110,7 +112,7 @@ def _families(spec: Object, _: str, old_spec: Object) -> list[FieldError]:
     """
     addresses, families = spec.get("clusterIPs") or [], spec.get("ipFamilies") or ()
     errors = _main(spec.get("clusterIP") or "", addresses) + _FAMILIES(spec, "spec")
-    malformed = _malformed(addresses, old_spec.get("clusterIPs") or ())
+    malformed = _malformed_ip_errors(addresses, old_spec.get("clusterIPs") or ())
     if len(addresses) > 2:
         malformed.append(invalid(_ADDRESSES, addresses, "may only hold up to 2 values"))
     if malformed or addresses[:1] == ["None"]:
@@ -134,7 +136,7 @@ _EXTERNAL_NAME: Final = k8s.table(
     k8s.optional("clusterIPs", _NOT_FOR_EXTERNAL_NAME),
     k8s.optional("ipFamilies", _NOT_FOR_EXTERNAL_NAME),
     k8s.optional("ipFamilyPolicy", _NOT_FOR_EXTERNAL_NAME),
-    k8s.text("externalName", _external_name),
+    k8s.text("externalName", _check_external_name),
 )
 _HAS_PORTS: Final = k8s.when("clusterIP", "None", otherwise=k8s.required("ports"))
 _PORT: Final = k8s.table(
@@ -182,19 +184,19 @@ _HEALTH_CHECK_PORT: Final = k8s.first(
 )
 _SPEC: Final = k8s.table(
     k8s.when("type", "ExternalName", _EXTERNAL_NAME, otherwise=_HAS_PORTS),
-    k8s.when("type", _WITH_NODE_PORTS, k8s.when("clusterIP", "None", _not_headless)),
+    k8s.when("type", _WITH_NODE_PORTS, k8s.when("clusterIP", "None", _forbid_headless)),
     k8s.items_of("ports", _PORT),
     k8s.optional("selector", validate_labels),
     _AFFINITY,
     k8s.when("type", "ExternalName", otherwise=k8s.using(_families, "old_spec")),
-    k8s.items_of("externalIPs", k8s.using(_external_address, "old_spec")),
+    k8s.items_of("externalIPs", k8s.using(_check_external_address, "old_spec")),
     k8s.required("type", k8s.enum("ClusterIP", "ExternalName", "LoadBalancer", "NodePort")),
     k8s.when("type", "ClusterIP", k8s.items_of("ports", _NO_NODE_PORT)),
     k8s.optional("ports", _unique_ports),
-    k8s.using(_source_ranges, "annotations", "old"),
+    k8s.using(_check_source_ranges, "annotations", "old"),
     k8s.when("type", "LoadBalancer", otherwise=_NO_ALLOCATION),
     _LOAD_BALANCER_CLASS,
-    _external_traffic,
+    _check_external_traffic,
     k8s.optional("healthCheckNodePort", _HEALTH_CHECK_PORT),
     k8s.pointer("internalTrafficPolicy", k8s.enum("Cluster", "Local")),
     k8s.pointer("trafficDistribution", k8s.enum("PreferClose", "PreferSameZone", "PreferSameNode")),
@@ -213,7 +215,7 @@ _STATUS_POINTS: Final = k8s.items(
 
 
 def validate_service_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a Service, whose primary address is immutable."""
+    """Return the errors in an update of a Service, whose primary address is immutable."""
     after: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
     errors: list[FieldError] = []
@@ -231,7 +233,7 @@ def validate_service_update(new: Object, old: Object) -> list[FieldError]:
 
 
 def validate_service_status(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with the load balancer status of a Service."""
+    """Return the errors in the load balancer status of a Service."""
     path = "status.loadBalancer.ingress"
     points = ((new.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
     former = ((old.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
@@ -295,12 +297,12 @@ def _main(address: str, addresses: Sequence[str]) -> list[FieldError]:
     return [invalid(_ADDRESSES, addresses, detail)]
 
 
-def _addresses(spec: Object) -> list[str]:
+def _cluster_ips(spec: Object) -> list[str]:
     addresses: list[str] = spec.get("clusterIPs") or list(filter(None, [spec.get("clusterIP")]))
     return addresses
 
 
-def _malformed(addresses: Sequence[str], known: Collection[str]) -> list[FieldError]:
+def _malformed_ip_errors(addresses: Sequence[str], known: Collection[str]) -> list[FieldError]:
     errors = []
     for index, address in enumerate(addresses):
         if index == 0 and address == "None":
@@ -313,8 +315,8 @@ def _malformed(addresses: Sequence[str], known: Collection[str]) -> list[FieldEr
 
 
 def validate_families_update(after: Object, before: Object) -> list[FieldError]:
-    """Return what is wrong with changed addresses: only the secondary one may come and go."""
-    now, was = _addresses(after), _addresses(before)
+    """Return the errors in changed addresses: only the secondary one may come and go."""
+    now, was = _cluster_ips(after), _cluster_ips(before)
     if was == ["None"] == now:
         return []  # the endpoints may be of other families from now on
     if was and not now:

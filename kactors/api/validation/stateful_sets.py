@@ -28,12 +28,12 @@ _MUTABLE: Final = (
 
 
 def validate_stateful_set(stateful: Object) -> list[FieldError]:
-    """Return what is wrong with a new StatefulSet."""
+    """Return the errors in a new StatefulSet."""
     return _SPEC(stateful.get("spec") or {}, "spec")
 
 
 def validate_stateful_set_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an updated StatefulSet: identities and claims are immutable."""
+    """Return the errors in an updated StatefulSet: identities and claims are immutable."""
     after: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
     validate = partial(_SPEC, is_update=True, old_template=before.get("template"))
@@ -51,7 +51,7 @@ def validate_stateful_set_update(new: Object, old: Object) -> list[FieldError]:
     return errors
 
 
-def _selected_template(
+def _check_selected_template(
     spec: Object, _: str, old_template: Object | None, any_template: bool
 ) -> list[FieldError]:
     errors, usable = check_selector(spec, "statefulset", "")
@@ -79,7 +79,7 @@ def _completed_template(spec: Object) -> Object:
     return {**template, "spec": pod}
 
 
-def _strategy_type(strategy: Object, path: str) -> list[FieldError]:
+def _check_strategy_type(strategy: Object, path: str) -> list[FieldError]:
     kind, rolling = strategy.get("type"), strategy.get("rollingUpdate")
     if kind not in {"OnDelete", "RollingUpdate"}:
         shown = as_internal("apps.StatefulSetUpdateStrategy", strategy)
@@ -102,7 +102,7 @@ _MANAGEMENT: Final = k8s.enum(
 )
 _SPEC: Final = k8s.table(
     k8s.text("podManagementPolicy", _MANAGEMENT),
-    k8s.struct("updateStrategy", k8s.first(_strategy_type, _ROLLING_UPDATE)),
+    k8s.struct("updateStrategy", k8s.first(_check_strategy_type, _ROLLING_UPDATE)),
     k8s.optional(
         "persistentVolumeClaimRetentionPolicy",
         k8s.text("whenDeleted", k8s.enum("Retain", "Delete")),
@@ -113,18 +113,18 @@ _SPEC: Final = k8s.table(
     k8s.non_negative("replicas", "minReadySeconds"),
     k8s.optional("ordinals", k8s.non_negative("start")),
     k8s.unless("is_update", k8s.optional("serviceName", k8s.DNS_LABEL)),
-    k8s.using(_selected_template, "old_template", "any_template"),
+    k8s.using(_check_selected_template, "old_template", "any_template"),
     k8s.struct("template", restarting_pods("StatefulSet")),
 )
 
 
-def _revision_data(data: object, path: str) -> list[FieldError]:
+def _check_revision_data(data: object, path: str) -> list[FieldError]:
     return [] if isinstance(data, dict) else [required(path, "data must be a valid JSON object")]
 
 
 validate_controller_revision: Final = k8s.table(
     k8s.non_negative("revision"),
-    k8s.required_pointer("data", _revision_data, detail="data is mandatory"),
+    k8s.required_pointer("data", _check_revision_data, detail="data is mandatory"),
 )
 validate_controller_revision_update: Final = k8s.update(
     k8s.non_negative("revision"), k8s.immutable("data")

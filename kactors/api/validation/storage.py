@@ -27,20 +27,20 @@ _MAX_PARAMETERS: Final = 512
 _MAX_BYTES: Final = 256 * 1024
 
 
-def _provisioner(name: str, path: str) -> list[FieldError]:
+def _check_provisioner(name: str, path: str) -> list[FieldError]:
     return k8s.LABEL_KEY(name.lower(), path)
 
 
-def _parameters(parameters: Mapping[str, str], path: str) -> list[FieldError]:
+def _check_parameters(parameters: Mapping[str, str], path: str) -> list[FieldError]:
     if len(parameters) > _MAX_PARAMETERS:
         return [too_long(path, _MAX_PARAMETERS)]
     errors = [invalid(path, key, "field can not be empty.") for key in parameters if not key]
-    if _size(parameters) > _MAX_BYTES:
+    if _total_bytes(parameters) > _MAX_BYTES:
         errors.append(too_long(path, _MAX_BYTES))
     return errors
 
 
-def _size(parameters: Mapping[str, str]) -> int:
+def _total_bytes(parameters: Mapping[str, str]) -> int:
     return sum(len(key.encode()) + len(value.encode()) for key, value in parameters.items())
 
 
@@ -49,7 +49,7 @@ _TOPOLOGY_EXPRESSIONS: Final = k8s.items(
 )
 
 
-def _topologies(terms: Sequence[Object], path: str) -> list[FieldError]:
+def _check_topologies(terms: Sequence[Object], path: str) -> list[FieldError]:
     errors = []
     seen: list[dict[str, set[str]]] = [{}] * len(terms)  # upstream makes too long a list
     for index, term in enumerate(terms):
@@ -66,11 +66,11 @@ def _topologies(terms: Sequence[Object], path: str) -> list[FieldError]:
 
 
 validate_storage_class: Final = k8s.table(
-    k8s.required("provisioner", _provisioner),
-    k8s.optional("parameters", _parameters),
+    k8s.required("provisioner", _check_provisioner),
+    k8s.optional("parameters", _check_parameters),
     k8s.optional("reclaimPolicy", k8s.enum("Delete", "Retain")),
     k8s.text("volumeBindingMode", k8s.enum("Immediate", "WaitForFirstConsumer")),
-    k8s.optional("allowedTopologies", _topologies),
+    k8s.optional("allowedTopologies", _check_topologies),
 )
 validate_storage_class_update: Final = k8s.update(
     validate_storage_class,
@@ -114,28 +114,30 @@ def csi_driver_warnings(driver: Object, old: Object | None) -> list[str]:
 
 
 validate_volume_attributes_class: Final = k8s.table(
-    k8s.required("driverName", _provisioner),
-    k8s.required("parameters", _parameters, detail="must contain at least one key/value pair"),
+    k8s.required("driverName", _check_provisioner),
+    k8s.required(
+        "parameters", _check_parameters, detail="must contain at least one key/value pair"
+    ),
 )
 
 
 def validate_volume_attributes_class_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a VolumeAttributesClass, which is immutable."""
+    """Return the errors in an update of a VolumeAttributesClass, which is immutable."""
     errors = [forbidden(name, f"updates to {name} are forbidden.")
               for name in ("driverName", "parameters")
               if (new.get(name) or None) != (old.get(name) or None)]  # fmt: skip
     return errors + validate_volume_attributes_class(new)
 
 
-def _one_attachment_source(source: Object, path: str) -> list[FieldError]:
+def _check_one_attachment_source(source: Object, path: str) -> list[FieldError]:
     if len(source) == 1:
         return []
     detail = "must specify exactly one of inlineVolumeSpec and persistentVolumeName"
     return [forbidden(path, detail) if source else required(path, detail)]
 
 
-def _attachment_metadata(entries: Mapping[str, str], path: str) -> list[FieldError]:
-    return [too_long(path, _MAX_BYTES)] if _size(entries) > _MAX_BYTES else []
+def _check_attachment_metadata(entries: Mapping[str, str], path: str) -> list[FieldError]:
+    return [too_long(path, _MAX_BYTES)] if _total_bytes(entries) > _MAX_BYTES else []
 
 
 def _error_message(message: str, path: str) -> list[FieldError]:
@@ -144,7 +146,7 @@ def _error_message(message: str, path: str) -> list[FieldError]:
 
 
 _ATTACHMENT_SOURCE: Final = k8s.first(
-    _one_attachment_source,
+    _check_one_attachment_source,
     k8s.pointer("inlineVolumeSpec", INLINE_VOLUME),
     k8s.pointer(
         "persistentVolumeName", k8s.not_empty("must specify non empty persistentVolumeName")
@@ -162,7 +164,7 @@ validate_volume_attachment: Final = k8s.table(
     ),
     k8s.optional(
         "status",
-        k8s.optional("attachmentMetadata", _attachment_metadata),
+        k8s.optional("attachmentMetadata", _check_attachment_metadata),
         k8s.optional("attachError", _VOLUME_ERROR),
         k8s.optional("detachError", _VOLUME_ERROR),
     ),
@@ -187,7 +189,7 @@ validate_csi_node: Final = k8s.optional("spec", k8s.items_of("drivers", _NODE_DR
 
 
 def validate_csi_node_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an update of a CSINode: only the limits of drivers may change."""
+    """Return the errors in an update of a CSINode: only the limits of drivers may change."""
     errors = validate_csi_node(new)
     drivers = [
         without(driver, "allocatable") for driver in (new.get("spec") or {}).get("drivers") or ()
@@ -228,7 +230,7 @@ validate_csi_driver: Final = k8s.struct(
 
 
 def validate_csi_driver_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a CSIDriver."""
+    """Return the errors in a change of a CSIDriver."""
     after: Object = new.get("spec") or {}
     before: Object = old.get("spec") or {}
     errors = validate_csi_driver(new)
@@ -247,7 +249,7 @@ validate_storage_capacity: Final = k8s.table(
 
 
 def validate_storage_capacity_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with an updated CSIStorageCapacity: class and topology are immutable."""
+    """Return the errors in an updated CSIStorageCapacity: class and topology are immutable."""
     known = bool(validate_label_selector(old.get("nodeTopology"), ""))
     errors = validate_storage_capacity(new, any_label_value=known)
     after, before = (shown_selector(obj.get("nodeTopology")) for obj in (new, old))

@@ -49,7 +49,7 @@ def tolerances_of(spec: Object) -> Tolerances:
     containers = [container for _, container in containers_with_paths(spec, "")]
     context: Object = spec.get("securityContext") or {}
     return Tolerances(
-        any_token_path=any(map(_leads_out, spec.get("volumes") or ())),
+        any_token_path=any(map(_has_escaping_token_path, spec.get("volumes") or ())),
         any_huge_pages=any(
             _has_parts(container.get("resources") or {}) for container in containers
         ),
@@ -78,7 +78,7 @@ def tolerances_of(spec: Object) -> Tolerances:
     )
 
 
-def _leads_out(volume: Object) -> bool:
+def _has_escaping_token_path(volume: Object) -> bool:
     for source in (volume.get("projected") or {}).get("sources") or ():
         path = (source.get("serviceAccountToken") or {}).get("path") or ""
         if path.startswith("..") or RELATIVE_PATH(path):

@@ -71,18 +71,18 @@ def is_bundle_name(name: str, signer: str) -> Faults:
 
 
 def validate_trust_bundle(bundle: Object, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a ClusterTrustBundle, or with its change."""
+    """Return the errors in a ClusterTrustBundle, or with its change."""
     signer = field(bundle, "spec", "signerName", default="")
     errors = validate_signer_name(signer, "spec.signerName") if signer else []
     anchors = field(bundle, "spec", "trustBundle", default="")
     if old is None or anchors != field(old, "spec", "trustBundle"):
-        errors += _anchors(anchors)
+        errors += _check_anchors(anchors)
     if old is not None:
         errors += immutable(signer, field(old, "spec", "signerName"), "spec.signerName")
     return errors
 
 
-def _anchors(text: str) -> list[FieldError]:
+def _check_anchors(text: str) -> list[FieldError]:
     if len(text.encode()) > _LONGEST_BUNDLE:
         return [too_long(_PATH, _LONGEST_BUNDLE)]
     faults = []

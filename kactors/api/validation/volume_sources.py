@@ -31,7 +31,7 @@ _MANAGED: Final = (
 def single_source(
     volume: Object, path: str, sources: Mapping[str, k8s.Check], always: str = ""
 ) -> list[FieldError]:
-    """Return what is wrong with the source of a volume, which must have exactly one.
+    """Return the errors in the source of a volume, which must have exactly one.
 
     Args:
         sources: the rules of each source, in upstream's order.
@@ -58,7 +58,7 @@ def _iscsi_name_faults(name: str) -> list[str]:
     return [] if pattern.search(name) else ["must be valid format"]
 
 
-def _chap_secret(source: Object, path: str) -> list[FieldError]:
+def _check_chap_secret(source: Object, path: str) -> list[FieldError]:
     uses_chap = source.get("chapAuthDiscovery") or source.get("chapAuthSession")
     return [required(f"{path}.secretRef")] if uses_chap and "secretRef" not in source else []
 
@@ -69,7 +69,7 @@ def _iscsi(name_format: k8s.Rule) -> k8s.Rule:
         k8s.required("targetPortal"),
         k8s.required("iqn", name_format),
         k8s.optional("lun", k8s.between(0, 255)),
-        _chap_secret,
+        _check_chap_secret,
         k8s.pointer("initiatorName", name_format, at="initiatorname"),
     )
 
@@ -101,7 +101,7 @@ _FIBRE_CHANNEL: Final = k8s.table(
 )
 
 
-def _flocker(source: Object, path: str) -> list[FieldError]:
+def _check_flocker(source: Object, path: str) -> list[FieldError]:
     name, uuid = source.get("datasetName") or "", source.get("datasetUUID")
     errors = []
     if not name and not uuid:
@@ -114,7 +114,7 @@ def _flocker(source: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _flex_options(options: Object, path: str) -> list[FieldError]:
+def _check_flex_options(options: Object, path: str) -> list[FieldError]:
     return [
         invalid(f"{path}[{key}]", key, "kubernetes.io and k8s.io namespaces are reserved")
         for key in options
@@ -122,7 +122,7 @@ def _flex_options(options: Object, path: str) -> list[FieldError]:
     ]
 
 
-def _quobyte_registry(source: Object, path: str) -> list[FieldError]:
+def _check_quobyte_registry(source: Object, path: str) -> list[FieldError]:
     registry = source.get("registry") or ""
     detail = "must be a host:port pair or multiple pairs separated by commas"
     if not registry:
@@ -139,7 +139,7 @@ def _is_host_and_port(text: str) -> bool:
     return bool(re.fullmatch(r"\[[^\[\]]*\]:[^:\[\]]*|[^:\[\]]*:[^:\[\]]*", text))
 
 
-def _azure_disk_uri(source: Object, path: str) -> list[FieldError]:
+def _check_azure_disk_uri(source: Object, path: str) -> list[FieldError]:
     uri = source.get("diskURI") or ""
     start, form = (
         ("/subscriptions/", _MANAGED) if source["kind"] == "Managed" else ("https://", _BLOB)
@@ -169,12 +169,12 @@ OF_BOTH: Final[Mapping[str, k8s.Check]] = {
         k8s.requires("server", "path"),
         k8s.text("path", k8s.satisfies(lambda text: text[:1] == "/", "must be an absolute path")),
     ),
-    "flocker": _flocker,
+    "flocker": _check_flocker,
     "rbd": k8s.requires("monitors", "image"),
-    "quobyte": k8s.table(_quobyte_registry, k8s.required("volume")),
+    "quobyte": k8s.table(_check_quobyte_registry, k8s.required("volume")),
     "cephfs": k8s.required("monitors"),
     "fc": _FIBRE_CHANNEL,
-    "flexVolume": k8s.table(k8s.required("driver"), k8s.optional("options", _flex_options)),
+    "flexVolume": k8s.table(k8s.required("driver"), k8s.optional("options", _check_flex_options)),
     "vsphereVolume": k8s.required("volumePath"),
     "photonPersistentDisk": k8s.required("pdID"),
     "portworxVolume": k8s.required("volumeID"),
@@ -182,7 +182,7 @@ OF_BOTH: Final[Mapping[str, k8s.Check]] = {
         k8s.requires("diskName", "diskURI"),
         k8s.pointer("cachingMode", k8s.enum("None", "ReadOnly", "ReadWrite")),
         k8s.pointer("kind", k8s.enum("Dedicated", "Managed", "Shared")),
-        k8s.having("kind", _azure_disk_uri),
+        k8s.having("kind", _check_azure_disk_uri),
     ),
     "scaleIO": k8s.requires("gateway", "system", "volumeName"),
 }

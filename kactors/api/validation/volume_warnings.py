@@ -63,7 +63,7 @@ _SIMPLE_SOURCES: Final = (
 )
 
 
-def _files(source: Object, origin: str) -> list[_File]:
+def _paths_with_origin(source: Object, origin: str) -> list[_File]:
     return [(item.get("path") or "", origin) for item in source.get("items") or ()]
 
 
@@ -75,7 +75,7 @@ def _overlaps(volume: Object) -> list[str]:
             if not source.get("items"):
                 return []
             origin = f"{shown}{quoted(source.get(key) or '')}" if key else shown
-            collisions = _collisions(_files(source, ""), [])
+            collisions = _collisions(_paths_with_origin(source, ""), [])
             return [
                 f"volume {name} ({origin}): overlapping paths: {collision}"
                 for collision in collisions
@@ -95,9 +95,9 @@ def _projected(source: Object) -> list[_File]:
     """Return the files of one source of a projected volume."""
     for kind, shown in (("configMap", "ConfigMap"), ("secret", "Secret")):
         if content := source.get(kind):
-            return _files(content, f"{shown} {quoted(content.get('name') or '')}")
+            return _paths_with_origin(content, f"{shown} {quoted(content.get('name') or '')}")
     if content := source.get("downwardAPI"):
-        return _files(content, "DownwardAPI")
+        return _paths_with_origin(content, "DownwardAPI")
     if content := source.get("serviceAccountToken"):
         return [(content.get("path") or "", "ServiceAccountToken")]
     return []
@@ -108,17 +108,17 @@ def _collisions(files: Sequence[_File], known: list[_File]) -> list[str]:
     collisions = []
     for path, source in files:
         entry = (path.rstrip("/"), source)
-        collisions += [f"{_shown(entry)} with {_shown(other)}" for other in known
-                  if entry[0] and other[0] and _overlap(entry[0], other[0])]  # fmt: skip
+        collisions += [f"{_describe_path(entry)} with {_describe_path(other)}" for other in known
+                  if entry[0] and other[0] and _paths_overlap(entry[0], other[0])]  # fmt: skip
         known.append(entry)
     return collisions
 
 
-def _overlap(first: str, other: str) -> bool:
+def _paths_overlap(first: str, other: str) -> bool:
     return f"{first}/".startswith(f"{other}/") or f"{other}/".startswith(f"{first}/")
 
 
-def _shown(entry: _File) -> str:
+def _describe_path(entry: _File) -> str:
     path, source = entry
     return f"{quoted(path)} ({source})" if source else quoted(path)
 

@@ -60,7 +60,7 @@ def validate_volumes(
               if pod_name and "ephemeral" in volume]  # fmt: skip
     for index, volume in enumerate(volumes):
         field_path, name = f"{path}[{index}]", volume.get("name") or ""
-        own_errors = _source(volume, field_path, pod_name, any_token_path)
+        own_errors = _check_source(volume, field_path, pod_name, any_token_path)
         image = volume.get("image") if of_pod and len(volume) == _WITH_ONE_SOURCE else None
         if image is not None and not image.get("reference"):
             own_errors.append(required(f"{field_path}.image.reference"))
@@ -78,7 +78,9 @@ def validate_volumes(
     return valid, errors
 
 
-def _source(volume: Object, path: str, pod_name: str, any_token_path: bool) -> list[FieldError]:
+def _check_source(
+    volume: Object, path: str, pod_name: str, any_token_path: bool
+) -> list[FieldError]:
     if len(volume) == _WITH_ONE_SOURCE and volume.get("emptyDir") == {}:
         return []  # the most common volume needs no search for its source
     errors = single_source(volume, path, _LENIENT if any_token_path else _SOURCES)
@@ -92,7 +94,7 @@ def _source(volume: Object, path: str, pod_name: str, any_token_path: bool) -> l
     return errors
 
 
-def _size_limit(amount: str, path: str) -> list[FieldError]:
+def _check_size_limit(amount: str, path: str) -> list[FieldError]:
     detail = "SizeLimit field must be a valid resource quantity"
     return [] if parse_quantity(amount).nanos >= 0 else [forbidden(path, detail)]
 
@@ -101,7 +103,7 @@ _DEFAULT_MODE: Final = k8s.pointer("defaultMode", FILE_MODE)
 _KEYS: Final = k8s.items_of("items", KEY_TO_PATH)
 _SECRET: Final = k8s.pointer("secretRef", k8s.required("name"))
 _SOURCES: Final[Mapping[str, k8s.Check]] = {
-    "emptyDir": k8s.optional("sizeLimit", _size_limit),
+    "emptyDir": k8s.optional("sizeLimit", _check_size_limit),
     "hostPath": OF_BOTH["hostPath"],
     "gitRepo": k8s.table(k8s.required("repository"), k8s.optional("directory", RELATIVE_PATH)),
     "gcePersistentDisk": OF_BOTH["gcePersistentDisk"],
@@ -149,7 +151,7 @@ _LENIENT: Final[Mapping[str, k8s.Check]] = {
 }
 
 
-def _without_recursive_conflicts(mount: Object, path: str) -> list[FieldError]:
+def _check_recursive_read_only(mount: Object, path: str) -> list[FieldError]:
     details = [] if mount.get("readOnly") else ["may only be specified when readOnly is true"]
     if mount.get("mountPropagation") not in {None, "None"}:
         details.append("may only be specified when mountPropagation is None or not specified")
@@ -166,14 +168,14 @@ _MOUNT_OPTIONS: Final = k8s.table(
     k8s.pointer("mountPropagation", k8s.enum("Bidirectional", "HostToContainer", "None")),
     k8s.when("mountPropagation", "Bidirectional", k8s.unless("privileged", _ONLY_PRIVILEGED)),
     k8s.pointer("recursiveReadOnly", k8s.enum("Disabled", "Enabled", "IfPossible")),
-    k8s.when("recursiveReadOnly", ("Enabled", "IfPossible"), _without_recursive_conflicts),
+    k8s.when("recursiveReadOnly", ("Enabled", "IfPossible"), _check_recursive_read_only),
 )
 
 
 def validate_mounts(
     container: Object, path: str, volumes: Mapping[str, Object]
 ) -> list[FieldError]:
-    """Return what is wrong with the mounts of a container, given the volumes of its pod."""
+    """Return the errors in the mounts of a container, given the volumes of its pod."""
     errors: list[FieldError] = []
     path, points = f"{path}.volumeMounts", set()
     devices = {device.get("name"): device.get("devicePath") or ""
@@ -209,7 +211,7 @@ def validate_mounts(
     return errors
 
 
-def _block_volume(name: str, path: str, volumes: Mapping[str, Object]) -> list[FieldError]:
+def _check_block_volume(name: str, path: str, volumes: Mapping[str, Object]) -> list[FieldError]:
     if name not in volumes:
         return [not_found(path, name)]
     if "persistentVolumeClaim" in volumes[name] or "ephemeral" in volumes[name]:
@@ -218,7 +220,7 @@ def _block_volume(name: str, path: str, volumes: Mapping[str, Object]) -> list[F
     return [invalid(path, name, detail)]
 
 
-def _not_mounted(device: Object, path: str, mounts: Mapping[str, str]) -> list[FieldError]:
+def _check_not_mounted(device: Object, path: str, mounts: Mapping[str, str]) -> list[FieldError]:
     name, device_path = device.get("name") or "", device.get("devicePath") or ""
     errors = []
     if name in mounts:
@@ -235,17 +237,17 @@ _DEVICE_PATH: Final = k8s.first(
 )
 _DEVICES: Final = k8s.items(
     k8s.required("name", k8s.unique("must be unique")),
-    k8s.text("name", k8s.using(_block_volume, "volumes")),
+    k8s.text("name", k8s.using(_check_block_volume, "volumes")),
     k8s.required("devicePath"),
     k8s.text("devicePath", _DEVICE_PATH),
-    k8s.using(_not_mounted, "mounts"),
+    k8s.using(_check_not_mounted, "mounts"),
 )
 
 
 def validate_devices(
     container: Object, path: str, volumes: Mapping[str, Object]
 ) -> list[FieldError]:
-    """Return what is wrong with the block devices of a container."""
+    """Return the errors in the block devices of a container."""
     mounts = {mount.get("name"): mount.get("mountPath") or ""
               for mount in container.get("volumeMounts") or ()}  # fmt: skip
     devices = container["volumeDevices"]

@@ -37,12 +37,12 @@ _STATIC: Final = ".static.k8s.io"
 
 
 def validate_webhooks(configuration: Object) -> list[FieldError]:
-    """Return what is wrong with a configuration of webhooks."""
+    """Return the errors in a configuration of webhooks."""
     return _WEBHOOKS(configuration)
 
 
 def validate_webhooks_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with updated webhooks; tolerated old errors may remain."""
+    """Return the errors in updated webhooks; tolerated old errors may remain."""
     after, before = new.get("webhooks") or (), old.get("webhooks") or ()
     versions = [webhook.get("admissionReviewVersions") for webhook in before]
     return _WEBHOOKS(
@@ -65,21 +65,21 @@ def _has_known_version(versions: Sequence[str]) -> bool:
     return any(version in _REVIEWS for version in versions)
 
 
-def _webhook_name(name: str, path: str) -> list[FieldError]:
+def _check_webhook_name(name: str, path: str) -> list[FieldError]:
     if faults := is_dns1123_subdomain(name):
         return [invalid(path, name, ",".join(faults))]
     detail = "should be a domain with at least three segments separated by dots"
     return [invalid(path, name, detail)] if name.count(".") < 2 else []
 
 
-def _side_effects(webhook: Object, path: str, any_effect: bool) -> list[FieldError]:
+def _check_side_effects(webhook: Object, path: str, any_effect: bool) -> list[FieldError]:
     allowed = _EFFECTS if any_effect else _NO_EFFECTS
     detail = f"must specify one of {', '.join(allowed)}"
     return k8s.required_pointer("sideEffects", k8s.enum(*allowed), detail=detail)(webhook, path)
 
 
 def validate_client_config(client: Object, path: str) -> Iterator[FieldError]:
-    """Yield what is wrong with the client configuration of a webhook, except for the CA bundle."""
+    """Yield the errors in the client configuration of a webhook, except for the CA bundle."""
     url, service = client.get("url"), client.get("service")
     if (url is None) == (service is None):
         yield required(path, "exactly one of url or service is required")
@@ -158,7 +158,7 @@ def static_name_warnings(obj: Object, old: Object | None) -> list[str]:
     return [f'metadata.name: names ending with "{_STATIC}" {detail}']
 
 
-def _resources(resources: Sequence[str], path: str) -> list[FieldError]:
+def _check_resources(resources: Sequence[str], path: str) -> list[FieldError]:
     errors = []
     whole: list[str] = []  # resources with all their subresources
     parts: list[str] = []  # subresources of all resources
@@ -190,7 +190,7 @@ def _resources(resources: Sequence[str], path: str) -> list[FieldError]:
     return errors
 
 
-def _condition_expression(expression: str, path: str, has_params: bool) -> list[FieldError]:
+def _check_condition_expression(expression: str, path: str, has_params: bool) -> list[FieldError]:
     if not (expression := expression.strip()):
         return [required(path)]
     fault = Environment.of(params=bool(has_params)).find_fault(expression, ("bool",))
@@ -206,12 +206,12 @@ RULES: Final = k8s.items(
     k8s.required("operations", wildcard_alone("operations"), k8s.items(_OPERATION)),
     k8s.required("apiGroups", wildcard_alone("API groups")),
     k8s.required("apiVersions", wildcard_alone("API versions"), k8s.items(k8s.not_empty())),
-    k8s.required("resources", _resources),
+    k8s.required("resources", _check_resources),
     k8s.pointer("scope", k8s.enum("*", "Cluster", "Namespaced")),
 )
 """The rules of a webhook or policy, which select requests."""
 _CONDITION: Final = k8s.table(
-    k8s.text("expression", k8s.using(_condition_expression, "has_params")),
+    k8s.text("expression", k8s.using(_check_condition_expression, "has_params")),
     k8s.required("name", k8s.LABEL_KEY, k8s.unique()),
 )
 MATCH_CONDITIONS: Final = k8s.unless(
@@ -225,11 +225,11 @@ _REVIEW_VERSIONS: Final = k8s.table(
     ),
 )
 _WEBHOOK: Final = k8s.table(
-    k8s.required("name", _webhook_name),
+    k8s.required("name", _check_webhook_name),
     k8s.optional("rules", RULES),
     k8s.pointer("failurePolicy", FAILURE_POLICY),
     k8s.pointer("matchPolicy", MATCH_POLICY),
-    k8s.using(_side_effects, "any_effect"),
+    k8s.using(_check_side_effects, "any_effect"),
     k8s.pointer(
         "timeoutSeconds", k8s.between(1, 30, "the timeout value must be between 1 and 30 seconds")
     ),
@@ -248,19 +248,19 @@ _WEBHOOK: Final = k8s.table(
 _WEBHOOKS: Final = k8s.items_of("webhooks", _WEBHOOK)
 
 
-def _api_service_name(service: Object, _: str) -> list[FieldError]:
+def _check_api_service_name(service: Object, _: str) -> list[FieldError]:
     spec: Object = service.get("spec") or {}
     wanted = f"{spec.get('version') or ''}.{spec.get('group') or ''}"
     detail = f'must be `spec.version+"."+spec.group`: "{wanted}"'
     return k8s.enum(wanted, detail=detail)(name_of(service), "metadata.name")
 
 
-def _no_bundle(bundle: str, path: str) -> list[FieldError]:
+def _forbid_bundle(bundle: str, path: str) -> list[FieldError]:
     return [invalid(path, f"{len(bundle)} bytes", "local APIServices may not have a caBundle")]
 
 
 _LOCAL_API: Final = k8s.table(
-    k8s.optional("caBundle", _no_bundle),
+    k8s.optional("caBundle", _forbid_bundle),
     k8s.optional(
         "insecureSkipTLSVerify",
         k8s.rejected("local APIServices may not have insecureSkipTLSVerify"),
@@ -274,7 +274,7 @@ _REMOTE_API: Final = k8s.table(
     k8s.when("caBundle", "", otherwise=_VERIFIED),
 )
 validate_api_service: Final = k8s.table(
-    _api_service_name,
+    _check_api_service_name,
     k8s.struct(
         "spec",
         k8s.optional("group", k8s.DNS_SUBDOMAIN),
@@ -288,11 +288,11 @@ validate_api_service: Final = k8s.table(
 )
 
 
-def _overhead(amounts: Object, path: str) -> list[FieldError]:
+def _check_overhead(amounts: Object, path: str) -> list[FieldError]:
     return validate_resources({"limits": amounts}, path)
 
 
-def _unique_tolerations(tolerations: Sequence[Object], path: str) -> list[FieldError]:
+def _check_unique_tolerations(tolerations: Sequence[Object], path: str) -> list[FieldError]:
     names = ("key", "operator", "value", "effect")
     keys = [[toleration.get(name) or "" for name in names] for toleration in tolerations]
     return [duplicate(f"{path}[{index}]", as_internal("core.Toleration", tolerations[index]))
@@ -301,11 +301,11 @@ def _unique_tolerations(tolerations: Sequence[Object], path: str) -> list[FieldE
 
 validate_runtime_class: Final = k8s.table(
     k8s.required("handler", k8s.DNS_LABEL),
-    k8s.optional("overhead", k8s.optional("podFixed", _overhead, at="")),
+    k8s.optional("overhead", k8s.optional("podFixed", _check_overhead, at="")),
     k8s.optional(
         "scheduling",
         k8s.optional("nodeSelector", validate_labels),
-        k8s.optional("tolerations", TOLERATIONS, _unique_tolerations),
+        k8s.optional("tolerations", TOLERATIONS, _check_unique_tolerations),
     ),
 )
 validate_runtime_class_update: Final = k8s.update(

@@ -48,7 +48,7 @@ def selector_unchanged(new: Object, old: Object) -> list[FieldError]:
 
 
 def validate_template(template: Object, path: str, old: Object | None = None) -> list[FieldError]:
-    """Return what is wrong with a pod template; tolerated errors of the old one may remain."""
+    """Return the errors in a pod template; tolerated errors of the old one may remain."""
     spec: Object = template.get("spec") or {}
     errors = validate_template_metadata(template, path, old)
     errors += validate_pod_spec(spec, f"{path}.spec", old=None if old is None else old.get("spec"))
@@ -63,7 +63,7 @@ def validate_template(template: Object, path: str, old: Object | None = None) ->
 def validate_template_metadata(
     template: Object, path: str, old: Object | None = None
 ) -> list[FieldError]:
-    """Return what is wrong with the labels and annotations of a pod template."""
+    """Return the errors in the labels and annotations of a pod template."""
     meta: Object = template.get("metadata") or {}
     errors: list[FieldError] = []
     if labels := meta.get("labels"):
@@ -96,12 +96,12 @@ def restarting_pods(kind: str) -> k8s.Rule:
     )
 
 
-def _template(template: Object, path: str, old: Object | None) -> list[FieldError]:
+def _check_template(template: Object, path: str, old: Object | None) -> list[FieldError]:
     return validate_template(template, path, field(old or {}, "spec", "template"))
 
 
 def check_selector(spec: Object, kind: str, detail: str) -> tuple[list[FieldError], bool]:
-    """Return what is wrong with the selector of a workload, and whether it is usable.
+    """Return the errors in the selector of a workload, and whether it is usable.
 
     Args:
         kind: the kind in lower case.
@@ -120,12 +120,12 @@ def check_selector(spec: Object, kind: str, detail: str) -> tuple[list[FieldErro
     return errors, not malformed
 
 
-_TEMPLATE: Final = k8s.using(_template, "old")
+_TEMPLATE: Final = k8s.using(_check_template, "old")
 _REPLICA_SET_TEMPLATE: Final = k8s.struct("template", _TEMPLATE, restarting_pods("ReplicaSet"))
 
 
 def _selected_template(spec: Object, path: str, old: Object | None) -> list[FieldError]:
-    """Return what is wrong with the selector and template of a ReplicaSet or Deployment."""
+    """Return the errors in the selector and template of a ReplicaSet or Deployment."""
     errors, usable = check_selector(spec, "deployment", "invalid label selector")
     if not usable:
         return errors
@@ -151,7 +151,7 @@ def _strategy_type(struct: str, *kinds: str) -> k8s.Check:
     )
 
 
-def _deployment_progresses(rolling: Object, path: str) -> list[FieldError]:
+def _check_deployment_progresses(rolling: Object, path: str) -> list[FieldError]:
     unavailable = rolling.get("maxUnavailable")
     if not is_zero(unavailable) or not is_zero(rolling.get("maxSurge")):
         return []
@@ -166,7 +166,7 @@ def _rollback(deployment: Object, _: str) -> list[FieldError]:
     return k8s.NON_NEGATIVE(whole_number(revision), "spec.rollback.version")
 
 
-def _progress_deadline(spec: Object, path: str) -> list[FieldError]:
+def _check_progress_deadline(spec: Object, path: str) -> list[FieldError]:
     if (deadline := spec["progressDeadlineSeconds"]) > (spec.get("minReadySeconds") or 0):
         return []
     detail = "must be greater than minReadySeconds"
@@ -176,7 +176,7 @@ def _progress_deadline(spec: Object, path: str) -> list[FieldError]:
 _ROLLING_DEPLOYMENT: Final = k8s.table(
     k8s.pointer("maxUnavailable", int_or_percent),
     k8s.pointer("maxSurge", int_or_percent),
-    _deployment_progresses,
+    _check_deployment_progresses,
     k8s.pointer("maxUnavailable", at_most_hundred_percent),
 )
 _NOT_ROLLING: Final = k8s.forbidden("may not be specified when strategy `type` is 'Recreate'")
@@ -197,7 +197,7 @@ validate_deployment: Final = k8s.table(
     k8s.struct(
         "spec",
         k8s.non_negative("progressDeadlineSeconds"),
-        k8s.having("progressDeadlineSeconds", _progress_deadline),
+        k8s.having("progressDeadlineSeconds", _check_progress_deadline),
     ),
 )
 validate_deployment_update: Final = k8s.update(
@@ -205,7 +205,7 @@ validate_deployment_update: Final = k8s.update(
 )
 
 
-def _daemon_selector(spec: Object, path: str) -> list[FieldError]:
+def _check_daemon_selector(spec: Object, path: str) -> list[FieldError]:
     selector, template = spec.get("selector"), spec.get("template") or {}
     errors = validate_label_selector(selector, f"{path}.selector")
     if not errors:
@@ -216,7 +216,7 @@ def _daemon_selector(spec: Object, path: str) -> list[FieldError]:
     return errors
 
 
-def _surge_or_unavailable(rolling: Object, path: str) -> list[FieldError]:
+def _check_surge_or_unavailable(rolling: Object, path: str) -> list[FieldError]:
     surge, unavailable = rolling.get("maxSurge"), rolling.get("maxUnavailable")
     if is_zero(unavailable) != is_zero(surge):
         return []
@@ -230,7 +230,7 @@ _ROLLING_DAEMON_SET: Final = k8s.table(
     k8s.pointer("maxSurge", int_or_percent),
     k8s.pointer("maxUnavailable", at_most_hundred_percent),
     k8s.pointer("maxSurge", at_most_hundred_percent),
-    _surge_or_unavailable,
+    _check_surge_or_unavailable,
 )
 _DAEMON_SET_STRATEGY: Final = k8s.table(
     _strategy_type("apps.DaemonSetUpdateStrategy", "RollingUpdate", "OnDelete"),
@@ -238,7 +238,7 @@ _DAEMON_SET_STRATEGY: Final = k8s.table(
 )
 validate_daemon_set: Final = k8s.struct(
     "spec",
-    _daemon_selector,
+    _check_daemon_selector,
     k8s.struct("template", _TEMPLATE, restarting_pods("DaemonSet")),
     k8s.non_negative("minReadySeconds"),
     k8s.struct("updateStrategy", _DAEMON_SET_STRATEGY),
@@ -249,7 +249,7 @@ validate_daemon_set_update: Final = k8s.update(
 )
 
 
-def _controller_labels(spec: Object, path: str) -> list[FieldError]:
+def _check_controller_labels(spec: Object, path: str) -> list[FieldError]:
     labels = labels_of_template(spec["template"])
     if all(labels.get(key) == value for key, value in (spec.get("selector") or {}).items()):
         return []
@@ -261,19 +261,19 @@ validate_replication_controller_create: Final = k8s.struct(
     k8s.non_negative("minReadySeconds"),
     k8s.required("selector"),
     k8s.non_negative("replicas"),
-    k8s.having("template", _controller_labels),
+    k8s.having("template", _check_controller_labels),
     k8s.required_pointer("template", _TEMPLATE, restarting_pods("ReplicationController")),
 )
 validate_replication_controller_update: Final = k8s.update(validate_replication_controller_create)
 
 
 def validate_pod_template(template: Object) -> list[FieldError]:
-    """Return what is wrong with a PodTemplate."""
+    """Return the errors in a PodTemplate."""
     return validate_template(template.get("template") or {}, "template")
 
 
 def validate_pod_template_update(new: Object, old: Object) -> list[FieldError]:
-    """Return what is wrong with a change of a PodTemplate."""
+    """Return the errors in a change of a PodTemplate."""
     return validate_template(new.get("template") or {}, "template", old.get("template") or {})
 
 
@@ -295,7 +295,7 @@ def _within_replicas(*names: str, ready: str = "readyReplicas") -> k8s.Check:
     return check
 
 
-def _collisions(status: Object, path: str, old: Object) -> list[FieldError]:
+def _check_collisions(status: Object, path: str, old: Object) -> list[FieldError]:
     count, known = status.get("collisionCount") or 0, field(old, "status", "collisionCount")
     if known is None or count >= known:
         return []
@@ -312,7 +312,7 @@ validate_deployment_status: Final = k8s.status(
     k8s.non_negative("availableReplicas", "unavailableReplicas", "terminatingReplicas"),
     k8s.non_negative("collisionCount"),
     _within_replicas("updatedReplicas", "readyReplicas", "availableReplicas"),
-    k8s.using(_collisions, "old"),
+    k8s.using(_check_collisions, "old"),
 )
 _OF_STATEFUL_SETS: Final = (
     "readyReplicas",
@@ -323,11 +323,11 @@ _OF_STATEFUL_SETS: Final = (
 validate_stateful_set_status: Final = k8s.status(
     k8s.non_negative("replicas", *_OF_STATEFUL_SETS, "observedGeneration", "collisionCount"),
     _within_replicas(*_OF_STATEFUL_SETS, ready="status.readyReplicas"),
-    k8s.using(_collisions, "old"),
+    k8s.using(_check_collisions, "old"),
 )
 validate_daemon_set_status: Final = k8s.status(
     k8s.non_negative("currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled"),
     k8s.non_negative("numberReady", "observedGeneration", "updatedNumberScheduled"),
     k8s.non_negative("numberAvailable", "numberUnavailable", "collisionCount"),
-    k8s.using(_collisions, "old"),
+    k8s.using(_check_collisions, "old"),
 )
