@@ -234,7 +234,7 @@ OTHERS = [
     ("Pod", [("metadata.finalizers", ["mine"])], "nor is it fully qualified"),
     ("Pod", [("metadata.finalizers", ["orphan", "foregroundDeletion"])], "cannot be both set"),
     ("Pod", [("metadata.ownerReferences", [{"kind": "A", "apiVersion": "v1", "name": "a"}])],
-     "metadata.ownerReferences.uid: Invalid value: \"\": must not be empty"),
+     "metadata.ownerReferences[0].uid: Required value: must not be empty"),
     ("Pod", [("metadata.ownerReferences", [
         {"kind": "A", "apiVersion": "v1", "name": name, "uid": name, "controller": True}
         for name in "ab"])], "Only one reference can have Controller set to true"),
@@ -242,7 +242,7 @@ OTHERS = [
     ("Pod", [("metadata.ownerReferences", [{"kind": "Event", "apiVersion": "v1", "name": "a",
                                             "uid": "u"}])], "Kind=Event is disallowed from being"),
     ("Pod", [("metadata.ownerReferences", [{"kind": "A", "name": "a", "uid": "u"}])],
-     "version must not be empty"),
+     "ownerReferences[0].apiVersion: Required value: must not be empty"),
     ("Pod", [("spec.containers.0.restartPolicyRules", [RULE])],
      "restartPolicy: Required value: must specify restartPolicy when restart rules are used"),
     ("Pod", [("spec.containers.0.restartPolicy", "Sometimes")], "restartPolicy: Unsupported value"),
