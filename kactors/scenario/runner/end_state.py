@@ -60,6 +60,8 @@ _STATUS: Final = (
     "replicas", "state", "succeeded", "updatedReplicas",
 )  # fmt: skip
 _NOT_CONTENT: Final = ("apiVersion", "kind", "metadata", "status")
+#: Numbers that count the way to the end. They cannot be learned: only faults make them differ.
+_COUNTER: Final = re.compile(r"(?i)(generation|attempts?)$")
 _UID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _TIME: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?")
 _ADDRESS: Final = re.compile(r"\d+\.\d+\.\d+\.\d+|[0-9a-f]{1,4}(?::[0-9a-f]{0,4}){2,7}")
@@ -211,6 +213,8 @@ class History:
             for item in value:
                 name = item.get("name", "") if isinstance(item, dict) else ""
                 yield from self._facts(f"{path}[{name}]", item, chosen)
+        elif str(value).isdigit() and _COUNTER.search(path):
+            yield path, "<count>"
         elif isinstance(value, str):
             for line in self._mask_variable_parts(value).splitlines() or [""]:
                 yield path, repr(line)

@@ -224,6 +224,16 @@ def test_the_same_conditions_of_a_custom_resource_have_to_be_true() -> None:
     assert "Issuer ca has conditions.Available None; without faults True" in text
 
 
+def test_a_number_that_counts_generations_may_differ_but_not_be_missing() -> None:
+    without = reference(made("ConfigMap", "db", data={"ca-generation": "0", "size": "0"}))
+
+    assert (
+        compared(without, made("ConfigMap", "db", data={"ca-generation": "1", "size": "0"})) == []
+    )
+    assert compared(without, made("ConfigMap", "db", data={"ca-generation": "0", "size": "1"}))
+    assert compared(without, made("ConfigMap", "db", data={"size": "0"}))
+
+
 def after_making_again(obj: Object, *others: Object) -> list[str]:
     """Return the objections to a run that deletes an object and makes it again."""
     stage = Stage(partial(SameEnd, references=reference(obj, *others)))
