@@ -184,6 +184,7 @@ def _added(pod: _Pod, allowed: Iterable[str]) -> str:
     bad: set[str] = set()
 
     def adds(context: Object) -> bool:
+        """Return whether a security context adds forbidden capabilities."""
         more = set(field(context, "capabilities", "add") or ()).difference(allowed)
         bad.update(more)
         return bool(more)

@@ -193,6 +193,7 @@ class CustomResources:
         condition = {**TERMINATING, "lastTransitionTime": store.backend.now()}
 
         def change(old: Object | None) -> Object:
+            """Return the definition with the new condition."""
             if old is None:
                 raise write.not_found()
             new: Object = deep_copy(old)
@@ -228,6 +229,7 @@ class CustomResources:
         write = _definition_write(store, definition, "")
 
         def free(old: Object | None) -> Object:
+            """Return the definition without the cleanup finalizer."""
             if old is None:
                 raise write.not_found()
             new: Object = deep_copy(old)

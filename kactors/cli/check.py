@@ -189,6 +189,7 @@ def _check_order(history: AnyHistory, model: Model[Any] | None, budget: int, end
     from kactors.checking.linearizability import check as check_history
 
     def stop() -> bool:
+        """Return whether the time limit has passed."""
         return time.perf_counter() > end
 
     outcome = check_history(history.operations, model, budget=budget, stop=stop)

@@ -58,6 +58,7 @@ class Control:
         from kactors.etcd.process import connect
 
         async def play() -> None:
+            """Connect, and send the requests."""
             async with connect(
                 self.endpoints, host=self._host, tls=self._tls, timeout=self._timeout
             ) as client:

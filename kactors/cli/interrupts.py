@@ -36,6 +36,7 @@ def interrupts() -> Generator[Callable[[], bool]]:
     requests = Requests()
 
     def press(number: int, frame: FrameType | None) -> None:
+        """Handle Ctrl-C."""
         nonlocal pressed
         if not requests.is_new():
             return

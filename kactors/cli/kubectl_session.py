@@ -39,6 +39,7 @@ def run(data: Path, timeout: float, send_requests: RequestSender) -> None:
     directory = DataDirectory(data)
 
     async def play(host: str) -> bool:
+        """Connect, and send the requests."""
         async with connect(directory, host, timeout=timeout, on_warning=_warn) as (_, client):
             return await send_requests(client)
 

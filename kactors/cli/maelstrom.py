@@ -310,6 +310,7 @@ def maelstrom(
         return _command_of(schedule, args) if folder == store else ""
 
     def see(run: Run) -> None:
+        """Keep the latest outcome."""
         last[:] = [run.outcome or last[0]] if run.outcome or last else []
 
     campaign, failure = hunt_subject(

@@ -127,6 +127,7 @@ class BugHunt(Generic[T, RowT]):
             return self.rows([results[index] for index in sorted(results)])
 
         def take(group: Group, result: T) -> None:
+            """Store the result of one group, and update the report."""
             results[places[group]] = result
             self.save(result)
             if not is_stdout(hunting.json_file):

@@ -77,6 +77,7 @@ class Session:
             async with trio.open_nursery() as nursery:
 
                 async def end() -> None:
+                    """Stop the session when a signal arrives."""
                     async for _ in signals:
                         self._status = 0 if self._command is None else 130
                         nursery.cancel_scope.cancel()
@@ -144,6 +145,7 @@ class Session:
             async with trio.open_nursery() as nursery:
 
                 async def look() -> None:
+                    """Report periodically whether the command uses the CPU."""
                     looker = is_busy(process.pid)
                     while True:
                         server.worlds.send({"kind": "busy", "busy": next(looker)})

@@ -80,6 +80,7 @@ def shrink_file(
     smallest_yet: list[Smaller] = []
 
     def told(outcome: Outcome, runs: int) -> None:
+        """Record the smallest failing case so far."""
         smallest_yet[:] = [_shrunk_case(loaded, chosen, outcome, runs)]
         if on_smaller is not None:
             on_smaller(smallest_yet[-1])

@@ -281,12 +281,14 @@ async def run(cluster: Supervisor) -> bool:
         async with trio.open_nursery() as nursery:
 
             async def first() -> str:
+                """Wait for the first stop signal; return its name."""
                 why = signal.Signals(await anext(signals)).name
                 requests.is_new()
                 nursery.start_soon(second)
                 return why
 
             async def second() -> None:
+                """Cancel the shutdown when another signal arrives."""
                 async for _ in signals:
                     if requests.is_new():
                         nursery.cancel_scope.cancel()

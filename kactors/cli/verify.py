@@ -72,6 +72,7 @@ def verify(
         click.echo(f"comparing runs of {loaded.scenario.name}, seed {chosen}", err=True)
 
         def differs(window: tuple[int, int]) -> None:
+            """Report the range of events in which the runs differ."""
             why = f"runs differ between events {window[0]} and {window[1]}"
             path = _save(loaded, chosen, why, replays)
             saved = "" if path is None else f"\n  saved: {path}"

@@ -202,6 +202,7 @@ async def slow_start_batch(
         problems: list[Exception] = []
 
         async def one(index: int, problems: list[Exception] = problems) -> None:
+            """Run the work for one index, and collect its error."""
             try:
                 await work(index)
             except (ApiError, ClientError) as problem:
@@ -232,6 +233,7 @@ async def create_expected(
     unseen = count  # creations that will never be seen
 
     async def one(index: int) -> None:
+        """Create one object; count it as expected unless that fails."""
         nonlocal unseen
         try:
             await create(index)
@@ -380,6 +382,7 @@ class PodControl:
         problems: list[Exception] = []
 
         async def one(pod: Object) -> None:
+            """Delete one pod."""
             seen = True
             try:
                 seen = await self.delete_pod(pod, owner)

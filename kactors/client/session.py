@@ -296,6 +296,7 @@ async def _accompanied(
     async with open_nursery() as nursery:
 
         def settle(result: ApiResponse | Exception) -> None:
+            """Store the result, and cancel the other task."""
             results.append(result)
             nursery.cancel_scope.cancel("the request has ended")
 

@@ -69,6 +69,7 @@ class Observer:
         """Wrap the factory of a plan, so that the observer knows each actor."""
 
         def factory() -> Actor:
+            """Create the actor, and register it for observation."""
             actor = self._actors[host, plan.name] = plan.factory()
             self._replicas.setdefault(plan.name, {})[host] = actor
             self._kinds.clear()

@@ -217,6 +217,7 @@ class NamespaceController(ObjectController):
         client = self.client.resource("namespaces")
 
         async def look() -> Object | None:
+            """Set the phase of the namespace to Terminating."""
             latest = await client.get(name)
             if not is_being_deleted(latest):
                 return None

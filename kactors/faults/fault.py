@@ -320,6 +320,7 @@ class Fault:
         names: list[str] = []
 
         def note(name: str) -> str:
+            """Collect a host name."""
             names.append(name)
             return name
 

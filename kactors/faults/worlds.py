@@ -163,6 +163,7 @@ class LiveTarget(WorldTarget):
         """Call ``callback(argument)`` at an instant of the machine's monotonic time."""
 
         async def later() -> None:
+            """Sleep until the time, then call the callback."""
             await sleep(max(0, true_ns - current_time_ns()) / NANOSECONDS)
             callback(argument)
 

@@ -153,6 +153,7 @@ class PodCertificates:
         return {path: content for path, content in zip(paths, contents, strict=True) if path}
 
     async def _request(self, pod: Object, source: Object, held: _Credentials) -> None:
+        """Request a certificate for a pod."""
         namespace, resource = namespace_of(pod), self._client.resource
         account = await resource("serviceaccounts").get(
             pod["spec"].get("serviceAccountName") or "default", namespace

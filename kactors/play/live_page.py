@@ -211,6 +211,7 @@ async def serve_page(data: DataDirectory, host: str, opened: Callable[[str], Non
             nursery.start_soon(page.objects.follow, access.client, resource)
 
         async def look() -> None:
+            """Check the cluster's health periodically."""
             while True:
                 seen = await check_health(access, topology, since_ns=0)
                 page.serving = seen.apiservers
@@ -219,6 +220,7 @@ async def serve_page(data: DataDirectory, host: str, opened: Callable[[str], Non
                 await trio.sleep(_LOOK_S)
 
         async def tell() -> None:
+            """Send updates of the page periodically."""
             hosts: list[str] = []
             while True:
                 await trio.sleep(_TICK_S)

@@ -277,6 +277,7 @@ class _Campaign:
         outgoing.close()
 
         def take() -> None:
+            """Receive a run or a progress text from the forked process."""
             news = incoming.recv()
             if isinstance(news, Run):
                 interim.append(news)
@@ -327,6 +328,7 @@ class _Campaign:
             stock(private, min(_STOCKED, len(seeds)))
 
         def say(text: str) -> None:
+            """Report the progress."""
             news.send(text)
             self._progress(text)
 
@@ -334,6 +336,7 @@ class _Campaign:
         done = 0
 
         def count() -> None:
+            """Count a finished seed, and report the progress."""
             nonlocal done
             done += 1
             say(f"{done} of {len(replays)} seeds")
@@ -372,6 +375,7 @@ class _Campaign:
         best, tries = failed, 0
 
         def again(replay: Replay) -> Run:
+            """Run the test with a smaller schedule."""
             nonlocal best, tries
             tries += 1
             count = len(best.facts.faults)

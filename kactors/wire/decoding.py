@@ -138,9 +138,11 @@ class _DecoderWriter(ExpressionWriter):
         return self.expression(field.shape, f"f_{field.name}", 1, field.where)
 
     def _scalar(self, shape: Scalar, x: str, field_path: str) -> str:
+        """Return the source of an expression that decodes a scalar."""
         return self._if(x, self._has_type(shape, x), shape, x, field_path)
 
     def _choice(self, shape: Choice, x: str, field_path: str) -> str:
+        """Return the source of an expression that decodes one choice."""
         members = self._source.name("members", {member.value: member for member in shape.enum})
         right = f"{self._has_type(shape, x)} and {x} in {members}"
         return self._if(f"{members}[{x}]", right, shape, x, field_path)

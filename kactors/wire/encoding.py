@@ -73,10 +73,12 @@ class _EncoderWriter(ExpressionWriter):
         return self._source.function("encode", lines)
 
     def _scalar(self, shape: Scalar, x: str, field_path: str) -> str:
+        """Return the source of an expression that encodes a scalar."""
         coerce = self._source.name("as", partial(COERCE[shape.type], field_path))
         return f"({x} if type({x}) is {shape.type.__name__} else {coerce}({x}))"
 
     def _choice(self, shape: Choice, x: str, field_path: str) -> str:
+        """Return the source of an expression that encodes one choice."""
         return self._if(f"{x}._value_", self._has_type(shape, x), shape, x, field_path)
 
     def _is_message(self, cls: type, x: str) -> tuple[str, str]:

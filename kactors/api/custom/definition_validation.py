@@ -244,6 +244,7 @@ def unknown_formats(obj: Object) -> list[str]:
     formats: list[str] = []
 
     def note(schema: Object) -> bool:
+        """Record the format of a schema if it is unknown."""
         form = schema.get("format") or ""
         if form and not is_known(form, schema.get("type") or ""):
             formats.append(form)

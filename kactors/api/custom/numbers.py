@@ -68,6 +68,7 @@ def number_checker(schema: Object) -> Callable[[Any, str], Iterator[NumberFault]
     def _checked(
         limit: float, subject: str, value: Any, path: str, compare: Callable[[Any, bool], str]
     ) -> Iterator[NumberFault]:
+        """Yield the errors of a value against one limit."""
         fault = _range_fault(float(limit), kind, form, subject)
         if fault:
             yield None, fault + path

@@ -332,6 +332,7 @@ def _compile_choices(schema: Object) -> Choices | None:
 
     def check(value: Any, location: Place, result: Result, old: OldValue | None) -> None:
         def judged(choices: Sequence[Validator]) -> Iterator[Result]:
+            """Yield the result of validating the value against each schema."""
             for choice in choices:
                 branch_result = Result()
                 choice.check(value, location, branch_result, old)

@@ -200,6 +200,7 @@ def _allowed(spec: Object, old: Object | None) -> Allowed:
     plain = [schema for schema in schemas if not find_unsupported(schema)]
 
     def some(holds: Callable[[Object], Any]) -> bool:
+        """Return whether a predicate holds anywhere in the schemas."""
         return any(holds_anywhere(schema, holds) for schema in schemas)
 
     return Allowed(

@@ -214,6 +214,7 @@ def _compile_call(node: Call) -> Step:
     of, at = operands
 
     def item(run: Run) -> Any:
+        """Evaluate an index expression."""
         run.spend(1)
         return index(of(run), at(run))
 
@@ -269,6 +270,8 @@ def _and_or(absorbing: bool) -> Callable[[Step, Step], Step]:
     """Compile ``||`` or ``&&``, which ignore an error on one side if the other side decides."""
 
     def logical(left: Step, right: Step) -> Step:
+        """Compile a logical operator from its operands."""
+
         def decide(run: Run) -> bool:
             problem: ExpressionError | None = None
             for side in (left, right):
@@ -319,6 +322,8 @@ def _not_strictly_false(inner: Step) -> Step:
 
 def _or_else_compiler(*, unwraps: bool) -> Callable[[Step, Step], Step]:
     def otherwise(left: Step, right: Step) -> Step:
+        """Compile an alternative for an empty optional."""
+
         def choose(run: Run) -> Any:
             value = left(run)
             if not isinstance(value, Optional):

@@ -46,6 +46,7 @@ class _Maker:
 
     @property
     def result(self) -> Node:
+        """Return a reference to the accumulator."""
         return self.ident(RESULT)
 
     def list(self, *items: Node) -> Node:

@@ -324,6 +324,7 @@ def _part(read: Callable[[datetime], int], unit_nanos: int = 0) -> Callable[...,
     """Return a function for a component of a timestamp, or for a duration in a unit."""
 
     def part(value: Any, zone: str = "UTC") -> int:
+        """Return one component of a duration or timestamp."""
         if isinstance(value, Duration) and unit_nanos:
             whole = abs(value.nanos) // unit_nanos
             return -whole if value.nanos < 0 else whole

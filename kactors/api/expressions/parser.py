@@ -142,6 +142,7 @@ def _letter(source: str, offset: int) -> Any:
     """Return the character for an escape sequence."""
 
     def letter(match: re.Match[str]) -> str:
+        """Return the character for an escape sequence."""
         plain, *numbers, octal, _ = match.groups()
         if plain:
             return _LETTERS.get(plain, plain)

@@ -400,6 +400,7 @@ def _remembering(check: Checker) -> Checker:
     formed: Memo[bytes] = Memo()
 
     def recognise(value: Any, location: Place | None, unknown: list[str]) -> Any:
+        """Conform a value, or return its cached form."""
         key = formed.key_of(value)
         known = formed.get(key)
         if known is not None:

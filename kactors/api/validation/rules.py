@@ -421,6 +421,7 @@ def immutable(path: str, shown: Callable[[Any], Any] | None = None) -> Rule:
     keys = path.split(".")
 
     def changes(new: Object, old: Object) -> list[FieldError]:
+        """Return an error if the field has changed."""
         value = field(new, *keys)
         if (value or None) == (field(old, *keys) or None):
             return []

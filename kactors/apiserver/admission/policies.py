@@ -164,6 +164,7 @@ class PolicyPlugin(Plugin):
         policy = constraints.get("matchPolicy")
 
         def about(field: str) -> Resource | None:
+            """Return the form of the request that the rules in a field match."""
             rules = constraints.get(field) or ()
             return matching_form(self.backend, request, policy, rules, _rule_matches)
 

@@ -139,6 +139,7 @@ def _constrained(authorizer: Authorizer, user: User, wanted: Impersonation, mode
     verb = f"{_VERB}:{mode}"
 
     def asked(resource: str, name: str, namespace: str = "", subresource: str = "") -> Attributes:
+        """Return the attributes of an impersonation check."""
         return Attributes(user, verb, _GROUP, resource, namespace, name, subresource)
 
     account, node = account_of(wanted.user), _node_in(wanted.user)

@@ -173,6 +173,7 @@ class HttpFront(Actor):
         waiting: Waiter[None] | None = None
 
         def take(answer: ApiResponse | Exception) -> None:
+            """Store the answer, and wake the waiting task."""
             answers.append(answer)
             if waiting is not None:
                 waiting.wake(None)

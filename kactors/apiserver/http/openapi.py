@@ -119,6 +119,7 @@ class Dialect:
         self.schemas.setdefault(_PATCH, {"description": "A patch.", "type": "object"})
 
         def refer(name: str) -> Object:
+            """Return a reference to a schema."""
             return {"$ref": f"{self.prefix}{name}"}
 
         schemas = Schemas(

@@ -98,6 +98,7 @@ def _message(name: str, within: str = "") -> Write:
     steps: list[tuple[str, Callable[[Any], bytes]]] | None = None
 
     def write(value: Any) -> bytes:
+        """Encode a message."""
         nonlocal steps
         if steps is None:
             steps = _steps(name, within or name)  # not before: messages contain each other
@@ -145,6 +146,7 @@ def _many(number: int, kind: str) -> Callable[[Any], bytes]:
         return lambda value: b"".join(_encode_field(number, wire, write(item)) for item in value)
 
     def entries(value: Any) -> bytes:
+        """Encode the entries of a map, sorted by key."""
         return b"".join(
             _encode_field(
                 number,

@@ -158,6 +158,7 @@ class _Page(HTMLParser):
             return
 
         def replaced(match: re.Match[str]) -> str:
+            """Return an attribute with its URL rewritten."""
             name, equals, value = match.groups()
             if name.lower() not in names:
                 return match.group()

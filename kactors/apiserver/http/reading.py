@@ -229,6 +229,7 @@ def ambiguous_body(request: Request, resource: Resource) -> Ambiguous | None:
     seen = False
 
     def pairs(members: list[tuple[str, Any]]) -> Any:
+        """Build an object, and note whether a key is repeated."""
         nonlocal seen
         obj = dict(members)
         if len(obj) < len(members):

@@ -91,6 +91,7 @@ async def _write_scale(
     resource, paths = write.requested or write.resource, write.scale_paths
 
     def place(version: str) -> Path | None:
+        """Return the location of the replica count in an API version."""
         form = store.backend.form_in(resource, version)
         return None if form is None else _place(form)
 

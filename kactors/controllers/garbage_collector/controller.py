@@ -138,6 +138,7 @@ class GarbageCollector(ObjectController):
         uid = uid_of(owner)
 
         async def release(dependent: Node) -> None:
+            """Remove the owner reference from a dependent."""
             their_client = self._client_of(dependent.identity)
             if their_client is None:
                 return

@@ -121,6 +121,7 @@ def account(
     tracked = {uid_of(pod) for pod in pods if is_tracked(pod)}
 
     def gone(uid: str) -> bool:
+        """Return whether a pod no longer has the tracking finalizer."""
         return uid in untracked or (complete and uid not in tracked)
 
     noted_succeeded: Sequence[str] = uncounted.get("succeeded") or ()

@@ -190,6 +190,7 @@ def utilization_replicas(
         return sum(values[name] for name in named) * 100 // asked
 
     def absent(name: str) -> int:
+        """Return the usage to assume for a pod without metrics."""
         return requests[name] * max(100, target) // 100
 
     replicas = _replicas(

@@ -35,16 +35,19 @@ def etcd_file(store: Store) -> BoltFile:
     leases = [(lease.id, lease.ttl, lease.remaining_ttl) for lease in store.lessor]
 
     def versions() -> Iterator[Item]:
+        """Yield the items of the key bucket."""
         yield from _key_bucket_items(oldest)
         yield from _key_bucket_items(log)
 
     def meta() -> Iterable[Item]:
+        """Return the items of the meta bucket."""
         if not compacted:
             return ()
         revision = _revision_key(compacted, 0)
         return ((b"finishedCompactRev", revision), (b"scheduledCompactRev", revision))
 
     def leased() -> Iterable[Item]:
+        """Return the items of the lease bucket."""
         return [
             (_I64.pack(name), _encode_varint_fields((1, name), (2, ttl), (3, remaining)))
             for name, ttl, remaining in sorted(leases)

@@ -79,6 +79,7 @@ class GuestRun:
         """Run the world within trio; called by `start_guest_run`."""
 
         async def first(*args: Any) -> Any:
+            """Run the main function as the first task of the host."""
             ours = current.runtime.current_host()
             assert isinstance(ours, LiveHost)
             self._host.set_result(ours)

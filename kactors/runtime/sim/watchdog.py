@@ -34,6 +34,7 @@ def watchdog(kernel: Kernel, step_seconds_max: float) -> Generator[None]:
     seen = (-1, 0)  # the work done when last looked at, and how often it was found so
 
     def look(_signal: int, frame: FrameType | None) -> None:
+        """Raise `StepTooLong` if one step has run for too long."""
         nonlocal seen, report
         work, ticks = seen
         if kernel.task is None or kernel.work_done() != work:

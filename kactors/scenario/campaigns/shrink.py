@@ -89,6 +89,7 @@ def shrink(
         return None
 
     def again(smaller: Scenario) -> Outcome | None:
+        """Run a smaller scenario; return its outcome if it fails in the same way."""
         try:
             repeated = attempt(smaller, seed)
         except (InvalidTopology, ScenarioError):  # such as a goal whose object was left out

@@ -70,6 +70,7 @@ class ClusterTarget:
         """Call ``callback(argument)`` at a time of the run."""
 
         async def later() -> None:
+            """Sleep until the time, then call the callback."""
             await trio.sleep(max(0, true_ns - self.now_ns()) / NANOSECONDS)
             callback(argument)
 

@@ -137,6 +137,7 @@ class Samples:
         workload = self._workload(sample, "create", "is created")
 
         def further(seen: Observed) -> list[Workload]:
+            """Return the workloads that follow the creation."""
             created = (event for _, event in seen.writes if event.effect == "created")
             known = frozenset((event.resource, event.family) for event in created)
             wanted = filter(self._is_wanted, self._follow_up_workloads(sample, seen))

@@ -73,6 +73,7 @@ class ProgramSteps:
         note = tcp.note
 
         def noted(source: Any, target: Any, segment: Any) -> None:
+            """Record a segment, and report it if it has data."""
             note(source, target, segment)
             if segment.data:
                 self._on_sent(source, target)

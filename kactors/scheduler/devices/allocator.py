@@ -166,6 +166,7 @@ class Allocator:
             return self._claim(wanted, rules, allocations, claim + 1)
 
         def then() -> bool:
+            """Allocate the claim's next request."""
             return self._claim(wanted, rules, allocations, claim, request + 1)
 
         for choice in wanted[claim][request]:
@@ -347,6 +348,7 @@ def _keeps(rule: Object, chosen: Chosen, mine: Sequence[Chosen]) -> bool:
     requests = rule.get("requests") or ()
 
     def concerned(choice: Chosen) -> bool:
+        """Return whether a constraint applies to a choice."""
         return (
             not requests or choice.request in requests or choice.request.split("/")[0] in requests
         )

@@ -172,6 +172,7 @@ class AffinityCounts:
         if meant is None:
 
             def means(pod: PodInfo) -> bool:
+                """Return whether a pod matches all terms."""
                 return all(plugin.means(term, pod) for term in key)
 
             rows = [0] * len(self.topology.nodes)

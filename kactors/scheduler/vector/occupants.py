@@ -308,6 +308,7 @@ def more_beside(beside: tuple[Numbers, Numbers], rows: Numbers, count: int) -> M
     indices, kinds = beside
 
     def more(table: Table) -> Numbers:
+        """Return the sums of a table by node."""
         sums = np.zeros(count, np.int64)
         np.add.at(sums, indices, table[kinds])
         return sums[rows]

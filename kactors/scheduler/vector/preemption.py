@@ -105,6 +105,7 @@ class VictimSearch:
         comes = more_beside(self._beside, rows, len(occupants.nodes))
 
         def more(table: Table) -> Numbers:
+            """Return the change of the totals after the victims are removed."""
             removed: Numbers = np.where(lower, table[slots], 0).sum(axis=1)
             return comes(table) - removed
 

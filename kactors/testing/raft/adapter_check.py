@@ -44,6 +44,7 @@ class _Script:
         world = self.world
 
         def agreed() -> bool:
+            """Return whether all running members agree on the leader's term."""
             leader = world.leader()
             if leader is None or leader.view is None:
                 return False

@@ -270,6 +270,7 @@ class RecoveryPhase:
         heir = heirs[self.dice.below(len(heirs))]
 
         def leads() -> bool:
+            """Return whether ``heir`` is the leader; if not, request the transfer."""
             present = world.leader()
             if present is heir:
                 return True

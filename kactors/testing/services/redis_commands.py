@@ -86,6 +86,7 @@ def _expire_command(unit: float) -> Command:
 
 def _ttl_command(unit: float) -> Command:
     def left(db: Database, key: bytes) -> int:
+        """Return the time to live of a key."""
         if not db.has(key):
             return -2
         seconds = db.left(key)

@@ -399,6 +399,7 @@ class ProgramRuntime(SimulatedRuntime):
         machine, life = self._host, self._host.incarnation
 
         def runs() -> bool:
+            """Return whether the container is running in this life of the machine."""
             return machine.up and machine.incarnation == life and container.answers(self._now_ns())
 
         stand_in = self._cluster_stand_ins.start(kind, pod, sandbox.ip, runs)
@@ -441,6 +442,7 @@ class ProgramRuntime(SimulatedRuntime):
         output = bytearray()
 
         def keep(data: bytes, _is_error: bool) -> None:
+            """Collect the output, up to a limit."""
             output.extend(data[: _PROBE_OUTPUT_MAX - len(output)])
 
         command = program.execute(probe["exec"].get("command") or ("",), keep)
