@@ -45,6 +45,19 @@ def pytest_configure() -> None:
     forkserver.set_forkserver_preload = lambda _names: None
 
 
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Keep the shuffled tests of each folder together, and begin with those of containers.
+
+    A worker takes neighbours, so a folder's cluster or image is made once. Tests of containers
+    exclude each other and mostly wait: elsewhere they would hold up other workers.
+    """
+    folders = dict.fromkeys(item.path.parent for item in items)
+    ranks = {folder: rank for rank, folder in enumerate(folders)}
+    items.sort(
+        key=lambda item: (not item.get_closest_marker("containers"), ranks[item.path.parent])
+    )
+
+
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Skip tests with real containers on a machine that cannot run them.
 

@@ -21,7 +21,7 @@ def programs() -> Path:
     return unpacked()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def cluster(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Yield the directory of a cluster of one master and two nodes."""
     folder = tmp_path_factory.getbasetemp()
@@ -33,7 +33,7 @@ def cluster(programs: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterato
         yield data
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def environment(cluster: Path, programs: Path) -> dict[str, str]:
     """Return the variables that lead into the cluster."""
     home = cluster.parent / "home"

@@ -59,7 +59,7 @@ def collected() -> Iterator[None]:
         gc.collect()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def gardens(environment: dict[str, str], programs: Path) -> None:
     """Have a custom resource."""
     kubectl = Program(programs / "kubectl" / "kubectl", environment)

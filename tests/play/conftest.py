@@ -73,7 +73,7 @@ def door(played: Door) -> Iterator[Door]:
     command(place, "stop")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def played(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Door]:
     """Yield a cluster of five nodes."""
     folder = tmp_path_factory.mktemp("play")

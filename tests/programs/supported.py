@@ -22,6 +22,7 @@ from kactors.actors import World
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import NodePool, Topology
 from kactors.evidence.digest import Digest
+from kactors.runtime.garbage import collect_rarely
 from kactors.transport.link import LinkRule
 
 Main = Callable[[], Coroutine[Any, Any, None]]
@@ -154,6 +155,7 @@ RUNS = {
 
 def main(first: str, end: str, *names: str) -> None:
     """Print what two runs with each library have left."""
+    collect_rarely()
     found: dict[str, list[Any]] = {name: [] for name in names}
     for name in [*names, *names]:
         digest = Digest(keep=(int(first), int(end)))

@@ -1,5 +1,6 @@
 """Fields of manifests: each acts, or is named as left out."""
 
+import copy
 from typing import Any
 
 import pytest
@@ -274,7 +275,7 @@ def test_any_values_end_in_a_plan_or_in_a_clear_error() -> None:
     results = {"plan": 0, "error": 0}
     for _ in range(2000):
         kind, spec = chance.choice(specs)
-        changed = yaml.safe_load(yaml.safe_dump(spec))
+        changed = copy.deepcopy(spec)
         names = [*CHAOS_MESH.get(kind, {}), *changed]
         path = chance.choice(names).split(".")
         place = changed

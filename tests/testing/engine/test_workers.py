@@ -169,7 +169,6 @@ from pathlib import Path
 from tests.testing.engine.test_workers import linger, linger_in_a_copy
 from kactors.testing.engine.workers import run_series
 from kactors.evidence.forked_process import in_copy
-from kactors.scenario.campaigns.verify import Way, fingerprints
 if __name__ == "__main__":
     folder = sys.argv[2]
     match sys.argv[1]:
@@ -178,6 +177,7 @@ if __name__ == "__main__":
         case "copy":
             in_copy(lambda: linger(folder))
         case "interpreter":
+            from kactors.scenario.campaigns.verify import Way, fingerprints
             file = Path(folder, "lingers.py")
             here = "tests.testing.engine.test_workers"
             file.write_text(f"from {here} import linger; linger({folder!r})")
