@@ -12,11 +12,18 @@ REFERENCE = re.compile(r"(?<!`)`(kactors(?:\.\w+)+)`(?!`)")
 LISTED = re.compile(r"(?<!`)`([a-z]\w+)`(?!`)")
 #: Most modules lack this pattern, and need not be parsed.
 EACH = re.compile(r"\beach\s*(?:in\b|[=:,)])|\bas each\b")
+DOCSTRING = re.compile(r'(?:#[^\n]*\n|\s)*r?"""\s*(.*?)"""', re.DOTALL)
+
+
+def docstring_of(source: str) -> str:
+    """Return a module's docstring; `ast` would need ten seconds for all files."""
+    match = DOCSTRING.match(source)
+    return match[1] if match else ""
 
 
 def objections(name: str, source: str) -> Iterator[str]:
     """Yield what is wrong with the first line of a module's docstring."""
-    docstring = ast.get_docstring(ast.parse(source)) or ""
+    docstring = docstring_of(source)
     if OPENING.match(docstring):
         line = docstring.partition("\n")[0]
         yield f"{name}: {line!r}: name the subject by its standard term, then say what it does"
@@ -55,7 +62,7 @@ def missing(modules: dict[str, str]) -> Iterator[str]:
         home = name.removesuffix(".__init__")
         references = REFERENCE.findall(source)
         if home != name:  # a package's docstring introduces its modules
-            docstring = ast.get_docstring(ast.parse(source)) or ""
+            docstring = docstring_of(source)
             references += [f"{home}.{listed}" for listed in LISTED.findall(docstring)]
         for reference in references:
             place, rest = reference, ""
