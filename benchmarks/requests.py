@@ -305,8 +305,8 @@ def bare_notes(count: int) -> float:
 
 
 def rows(quick: bool) -> Iterable[Row]:
-    """Measure everything; a tenth of it if ``quick``."""
-    count, rounds = (2_000, 3) if quick else (20_000, 7)
+    """Measure everything; a small part of it if ``quick``."""
+    count, rounds = (500, 3) if quick else (20_000, 7)
     yield _against_bare("request and reply, one asker", Ping, count, 1, rounds)
     yield _against_bare(f"request and reply, {ASKERS} askers", Ping, count, ASKERS, rounds)
     yield _against_bare("request and reply, async handler", AsyncPing, count, ASKERS, rounds)

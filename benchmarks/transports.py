@@ -323,7 +323,7 @@ def codec_rows(*, quick: bool) -> Iterator[Row]:
 
 def transport_rows(kind: str, world: World, *, quick: bool) -> Iterator[Row]:
     """Compare one kind of transport with bare trio."""
-    count, rounds = (300, 3) if quick else (8000, 7)
+    count, rounds = (100, 3) if quick else (8000, 7)
 
     def ours(measured: Callable[[str, World, int], Awaitable[float]]) -> Measure:
         return lambda: live.run(measured, kind, world, count)
@@ -360,7 +360,7 @@ def transport_rows(kind: str, world: World, *, quick: bool) -> Iterator[Row]:
 
 def actor_rows(kind: str, world: World, *, quick: bool) -> Iterator[Row]:
     """Compare requests between actors with bare round trips."""
-    count, rounds = (320, 3) if quick else (6400, 5)
+    count, rounds = (64, 3) if quick else (6400, 5)
 
     def pair() -> tuple[Transport, Transport]:
         if kind == "memory":

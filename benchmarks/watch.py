@@ -201,7 +201,7 @@ def deliver_by_loop(load: Load) -> float:
 def rows(quick: bool) -> Iterator[Row]:
     """Measure everything."""
     rounds = 3 if quick else 5
-    work = WORK_MAX // 10 if quick else WORK_MAX
+    work = WORK_MAX // 30 if quick else WORK_MAX
     for kind in KINDS:
         for watchers in (1, 100, 10_000):
             label = f"{watchers:,} {'watcher' if watchers == 1 else 'watchers'} {kind.name}"

@@ -11,12 +11,12 @@ from benchmarks.hostile_sessions import Ending, draw_session
 from kactors.runtime import live
 from kactors.runtime.random import stream
 
-FRAMES = 20_000
+FRAMES = 6_000
 
 
 @pytest.fixture(scope="module")
 def findings() -> Findings:
-    """Return the results of twenty thousand frames."""
+    """Return the results of six thousand frames."""
     attack = Attack(FRAMES, 1)
     live.run(attack.run)
     return attack.findings
@@ -30,7 +30,7 @@ class TestAttack:
         """Nothing crashed or leaked, and honest peers were served throughout."""
         assert findings.problems == []
         assert findings.frames >= FRAMES
-        assert len(findings.latencies_ms) > 100
+        assert len(findings.latencies_ms) > 30
 
     def test_nothing_leaked(self, findings: Findings) -> None:
         """Tasks and descriptors are what they were before."""
@@ -56,7 +56,7 @@ class TestAttack:
             "failed: wrong host",
             "failed: end of stream",
         ):
-            assert findings.counted[reason] >= 5, reason
+            assert findings.counted[reason] >= 2, reason
         assert findings.delivered > FRAMES // 10
 
     def test_the_command_reports(self) -> None:

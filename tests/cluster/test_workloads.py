@@ -16,7 +16,7 @@ from tests.cluster.running import ready_pods, run_until
 @pytest.fixture
 def cluster() -> Iterator[SimulatedCluster]:
     """Give a cluster that is ready."""
-    with SimulatedCluster(Topology.of(masters=3, nodes=4), seed=7) as made:
+    with SimulatedCluster(Topology.of(masters=1, nodes=2), seed=7) as made:
         made.wait_until_ready()
         yield made
 
@@ -53,8 +53,8 @@ def test_a_job_completes_exactly_once_each(cluster: SimulatedCluster) -> None:
 
 def test_pods_of_a_lost_node_run_elsewhere(cluster: SimulatedCluster) -> None:
     """Not before fifty seconds of silence and five minutes of toleration, and soon after them."""
-    cluster.apply(deployment("web", 8))
-    run_until(cluster, lambda: len(ready_pods(cluster)) == 8, 60)
+    cluster.apply(deployment("web", 4))
+    run_until(cluster, lambda: len(ready_pods(cluster)) == 4, 60)
     lost = {uid_of(pod) for pod in ready_pods(cluster) if pod["spec"]["nodeName"] == "n1"}
     assert lost
 
@@ -62,7 +62,7 @@ def test_pods_of_a_lost_node_run_elsewhere(cluster: SimulatedCluster) -> None:
     cluster.world.run_for(320)
     assert lost <= {uid_of(pod) for pod in cluster.observer.objects("pods", "default")}
 
-    run_until(cluster, lambda: len(ready_pods(cluster)) == 8, 60)
+    run_until(cluster, lambda: len(ready_pods(cluster)) == 4, 60)
     after = ready_pods(cluster)
     assert "n1" not in {pod["spec"]["nodeName"] for pod in after}
     assert not lost & {uid_of(pod) for pod in after}

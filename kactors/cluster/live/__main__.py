@@ -8,11 +8,18 @@ holds: so nothing keeps running if the supervisor is killed. Exit status: 0 if i
 stop, 1 otherwise; standard error contains the reason.
 """
 
+import gc
 import signal
 import sys
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import partial
+
+from kactors.wire.compiled_code import keep_compiled
+
+if __name__ == "__main__":  # as in commands; without these two the imports take half as long again
+    gc.disable()
+    keep_compiled("cluster-process")
 
 import trio  # noqa: TID251 - live-only module
 
@@ -84,4 +91,6 @@ def main(directory: str, process: str, *more: str) -> int:
 
 
 if __name__ == "__main__":
+    gc.freeze()
+    gc.enable()
     sys.exit(main(*sys.argv[1:]))

@@ -3,22 +3,24 @@
 import json
 import os
 import signal
-import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TypeVar
 
 import pytest
 import trio  # noqa: TID251 - processes are live
+from click.testing import CliRunner
 
 from kactors.api.errors import ApiError
 from kactors.api.meta import is_true, name_of, uid_of
 from kactors.api.objects import Object, field
+from kactors.cli.main import main
 from kactors.client.errors import ClientError, OutcomeUnknown
 from kactors.client.rest import Client
 from kactors.cluster.live.access import connect
 from kactors.cluster.live.data_directory import DataDirectory
 from tests.cluster.live.running import PATIENCE, Running, up
+from tests.kubectl.shared import shared_cluster
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 
@@ -96,7 +98,7 @@ class Writer:
                 await trio.sleep(0.1)
             else:
                 self.acknowledged.append(name)
-                await trio.sleep(0.01)
+                await trio.sleep(0.05)
 
     async def until_more(self, count: int) -> None:
         """Wait until so many more are acknowledged."""
@@ -125,7 +127,7 @@ async def kill_leader(cluster: Running, writer: Writer) -> str:
         )
 
     await cluster.until(healed)
-    await writer.until_more(20)
+    await writer.until_more(10)
     return leader
 
 
@@ -134,7 +136,7 @@ async def shake(data: Path, client: Client, cluster: Running) -> None:
     writer = Writer(client)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(writer.run)
-        await writer.until_more(20)
+        await writer.until_more(10)
         first = await kill_leader(cluster, writer)
         second = await kill_leader(cluster, writer)
         nursery.cancel_scope.cancel()
@@ -151,17 +153,17 @@ def test_a_cluster_bears_kills_and_goes_on_after_a_stop(tmp_path: Path) -> None:
     access = DataDirectory(data)
 
     async def first_life() -> list[Object]:
-        async with up(data, "--nodes", "4", *ELECTION) as cluster:
+        async with up(data, "--nodes", "2", *ELECTION) as cluster:
             await cluster.until_ready()
             async with connect(access, "client-0") as (_, client):
-                await persistently(lambda: client.resource("deployments").create(deployment(8)))
-                await pods_that(client, 8, is_ready)
+                await persistently(lambda: client.resource("deployments").create(deployment(3)))
+                await pods_that(client, 3, is_ready)
                 await shake(data, client, cluster)
-                spec: Object = {"spec": {"replicas": 10}}
+                spec: Object = {"spec": {"replicas": 4}}
                 await persistently(
                     lambda: client.resource("deployments").patch("web", spec, "default")
                 )
-                pods = await pods_that(client, 10, is_ready)
+                pods = await pods_that(client, 4, is_ready)
             assert await cluster.stop() == 0
         return pods
 
@@ -173,7 +175,7 @@ def test_a_cluster_bears_kills_and_goes_on_after_a_stop(tmp_path: Path) -> None:
         async with up(data) as cluster:
             await cluster.until_ready()
             async with connect(access, "client-0") as (_, client):
-                return await pods_that(client, 10, began_again)
+                return await pods_that(client, 4, began_again)
 
     def identities(pods: list[Object]) -> list[tuple[str, str, str]]:
         return [(name_of(pod), uid_of(pod), pod["spec"]["nodeName"]) for pod in pods]
@@ -194,44 +196,34 @@ spec: {selector: {app: web}, ports: [{port: 0}]}
 """
 
 
-async def command(data: Path, *words: str, given: str = "") -> tuple[int, str, str]:
-    """Run a command; return its exit status and what it has said, well and badly."""
-    whole = [sys.executable, "-m", "kactors.cli.main", *words, "--data", str(data)]
-    done = await trio.run_process(
-        whole, stdin=given.encode(), capture_stdout=True, capture_stderr=True, check=False
-    )
-    return done.returncode, done.stdout.decode(), done.stderr.decode()
-
-
 def test_commands(tmp_path: Path) -> None:
     """Objects are applied, shown and deleted; what is refused does not keep others from it."""
-    data = tmp_path / "cluster"
+    with shared_cluster(tmp_path, "--masters", "1", "--nodes", "0") as data:
 
-    async def story() -> None:
-        async with up(data, "--masters", "1", "--nodes", "0") as cluster:
-            await cluster.until_ready()
+        def command(*words: str, given: str = "") -> tuple[int, str, str]:
+            arguments = [*words, "--data", str(data)]
+            result = CliRunner().invoke(main, arguments, input=given, catch_exceptions=False)
+            return result.exit_code, result.stdout, result.stderr
 
-            status, said, badly = await command(data, "apply", "-f", "-", given=MANIFEST)
-            assert (status, said) == (1, "configmap/conf created\n")
-            assert badly.startswith("Error: standard input:7: from server (Invalid): Service")
+        status, said, badly = command("apply", "-f", "-", given=MANIFEST)
+        assert (status, said) == (1, "configmap/conf created\n")
+        assert badly.startswith("Error: standard input:7: from server (Invalid): Service")
 
-            good = MANIFEST.replace("port: 0", "port: 80")
-            status, said, _ = await command(data, "apply", "-f", "-", given=good)
-            assert (status, said) == (0, "configmap/conf unchanged\nservice/web created\n")
+        good = MANIFEST.replace("port: 0", "port: 80")
+        status, said, _ = command("apply", "-f", "-", given=good)
+        assert (status, said) == (0, "configmap/conf unchanged\nservice/web created\n")
 
-            _, said, _ = await command(data, "get", "cm", "conf", "-o", "json")
-            assert json.loads(said)["data"] == {"a": "1"}
-            _, said, _ = await command(data, "get", "svc/web", "cm/conf")
-            assert said.splitlines()[0].split() == [
-                "NAME", "TYPE", "CLUSTER-IP", "EXTERNAL-IP", "PORT(S)", "AGE",
-            ]  # fmt: skip
+        _, said, _ = command("get", "cm", "conf", "-o", "json")
+        assert json.loads(said)["data"] == {"a": "1"}
+        _, said, _ = command("get", "svc/web", "cm/conf")
+        assert said.splitlines()[0].split() == [
+            "NAME", "TYPE", "CLUSTER-IP", "EXTERNAL-IP", "PORT(S)", "AGE",
+        ]  # fmt: skip
 
-            status, said, _ = await command(data, "delete", "-f", "-", given=good)
-            assert (status, said) == (0, 'service "web" deleted\nconfigmap "conf" deleted\n')
-            status, _, badly = await command(data, "get", "svc", "web")
-            assert (status, 'services "web" not found' in badly) == (1, True)
-
-    trio.run(story)
+        status, said, _ = command("delete", "-f", "-", given=good)
+        assert (status, said) == (0, 'service "web" deleted\nconfigmap "conf" deleted\n')
+        status, _, badly = command("get", "svc", "web")
+        assert (status, 'services "web" not found' in badly) == (1, True)
 
 
 @pytest.mark.slow

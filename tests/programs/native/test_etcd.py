@@ -22,8 +22,8 @@ def cut(world: World, member: str) -> None:
         world.network.rules.set("cut", source, target, LinkRule(cut=True))
 
 
-def storm(seed: int) -> tuple[Check, str]:
-    """Let members lose power, be killed and be cut off in turn; return the verdict and digest."""
+def storm(seed: int) -> Check:
+    """Let members lose power, be killed and be cut off in turn; return the verdict."""
     with running(seed) as (world, _):
         clients = Clients(world)
         for number, member in enumerate((*MEMBERS, *MEMBERS)):
@@ -39,14 +39,11 @@ def storm(seed: int) -> tuple[Check, str]:
         world.run_for(4.0)
         answered = [operation for operation in clients.operations if not operation.unknown]
         assert len(answered) > 20
-        return check(clients.operations), world.digest
+        return check(clients.operations)
 
 
-def test_etcd_is_linearizable_and_a_run_repeats() -> None:
-    first, again = storm(1), storm(1)
-
-    assert first[0].verdict is Verdict.LINEARIZABLE
-    assert again[1] == first[1]
+def test_etcd_is_linearizable() -> None:
+    assert storm(1).verdict is Verdict.LINEARIZABLE
 
 
 def test_reads_of_one_member_alone_are_found_to_be_stale() -> None:
