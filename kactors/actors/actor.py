@@ -60,16 +60,16 @@ class Actor:
     # -- to be overridden ---------------------------------------------------------------
 
     async def on_start(self) -> None:
-        """Prepare; messages wait until this has returned."""
+        """Called when the actor starts; messages wait until this has returned."""
 
     async def on_stop(self) -> None:
-        """Tidy up when stopped, within five seconds; not called after a failure or a crash.
+        """Called when stopped, for at most five seconds; not called after a failure or a crash.
 
         If the actor ends together with its parent or its host, its tasks have already ended.
         """
 
     def admit(self, request: object, sender: Address) -> None:
-        """Refuse a request or a stream by raising an error that travels, before it is served.
+        """Called before a request or stream is served; raise a remote error to refuse it.
 
         Called only if a subclass overrides it. Access control belongs here.
         """
@@ -80,7 +80,7 @@ class Actor:
     # -- messages -----------------------------------------------------------------------
 
     def send(self, target: Address, message: object) -> None:
-        """Send one way: at most once, maybe never."""
+        """Send a one-way message, which is delivered at most once."""
         self.life.system.outgoing.send(self.life.address, target, message)
 
     def request(
@@ -138,7 +138,7 @@ class Actor:
         self.life.start_soon(async_fn, *args, name=name)
 
     def after(self, seconds: float, function: Callable[..., None], *args: Any) -> Timer:
-        """Call a plain function in so many seconds, unless cancelled before."""
+        """Call a plain function after a delay in seconds, unless cancelled before."""
         return self.life.after(seconds, function, *args)
 
     def stop(self) -> None:

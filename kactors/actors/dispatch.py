@@ -58,7 +58,7 @@ class BoundHandler(ABC):
         self._admit = life.actor.admit if overridden else None
 
     def admitted(self, message: object, envelope: Envelope) -> bool:
-        """Return whether the actor lets a request in; if not, the reason was sent as its answer."""
+        """Return whether the actor admits a request; if not, the refusal was sent."""
         if self._admit is None:
             return True
         try:
@@ -87,7 +87,7 @@ class PlainMessages(BoundHandler):
     __slots__ = ()
 
     def take(self, message: object, envelope: Envelope, _peer: Peer | None, /) -> None:
-        """Call the handler at once if it is this message's turn, else queue the message."""
+        """Call the handler at once if no other message is before this one, else queue it."""
         life = self._life
         if not life.mailbox.idle:
             life.queue(self, message, envelope)
@@ -185,7 +185,7 @@ class LaterRequests(BoundHandler):
 
 
 class AsyncRequests(BoundHandler):
-    """A handler of requests that may wait: a task for each."""
+    """An async handler of requests, run in one task per request."""
 
     __slots__ = ()
 
@@ -232,7 +232,7 @@ class AsyncRequests(BoundHandler):
 
 
 class Streams(BoundHandler):
-    """A handler of streams: a task for each."""
+    """A handler of streams, run in one task per stream."""
 
     __slots__ = ()
 

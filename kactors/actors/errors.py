@@ -19,7 +19,7 @@ class HandlerError(ActorError):
 
 
 class PolicyError(ActorError, ValueError):
-    """A policy, or a timing, holds a value that makes no sense."""
+    """A policy or a timing has an invalid value."""
 
 
 class AddressError(ActorError, ValueError):
@@ -35,7 +35,7 @@ class NotAliveError(ActorError):
 
 
 class GaveUpError(ActorError):
-    """An actor failed too often in too short a time; its supervisor passes that on upwards."""
+    """An actor failed too often in too short a time; its supervisor escalates the failure."""
 
 
 class KilledError(ActorError):
@@ -222,7 +222,7 @@ class StreamBrokenError(RequestError):
 
 
 def travels(error: BaseException) -> bool:
-    """Return whether an error was made to travel (`kactors.wire.remote_error`)."""
+    """Return whether an error was declared with `kactors.wire.remote_error`."""
     try:
         tag_of(type(error))
     except EncodeError:
@@ -231,7 +231,7 @@ def travels(error: BaseException) -> bool:
 
 
 def text_of(error: BaseException) -> str:
-    """Return an error's class and text, on one line that can travel."""
+    """Return an error's class and text, on one line that can be encoded."""
     message = " ".join(str(error).split())
     text = f"{type(error).__name__}: {message}" if message else type(error).__name__
     return text[:TEXT_MAX].encode(errors="replace").decode()

@@ -136,13 +136,13 @@ class Life:
             self.system.note(self.cell, "stop-cut-short", reason=f"took more than {STOP_GRACE} s")
 
     def stop(self) -> None:
-        """End in order: handle no message after the present one."""
+        """Stop gracefully: handle no message after the present one."""
         if self.cell.life is self:
             self.cell.end_running()
             self.mailbox.close()
 
     def dismiss(self) -> None:
-        """End in order, or at once if it has not begun, without a wait for `Actor.on_start`."""
+        """Stop gracefully, or at once if `Actor.on_start` has not returned yet."""
         self.stop()
         if not self._started:
             self.nursery.cancel_scope.cancel("the actor was stopped while it started")
@@ -209,7 +209,7 @@ class Life:
     def spawn(
         self, factory: Callable[[], Actor], name: str, *, policy: RestartPolicy | None = None
     ) -> Address:
-        """Start a child; its giving up is this actor's failure."""
+        """Start a child; this actor fails if the child exceeds its restart limit."""
         return self.system.start(
             factory, f"{self.address.name}/{name}", policy=policy, nursery=self.nursery
         )

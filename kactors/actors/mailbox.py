@@ -14,7 +14,7 @@ T = TypeVar("T")
 
 
 class WhenFull(Enum):
-    """The fate of a message that finds the mailbox full."""
+    """The treatment of a message that arrives at a full mailbox."""
 
     DROP_NEWEST = "drop newest"
     """The message is dropped and becomes a dead letter."""
@@ -50,7 +50,7 @@ _NOTHING: Final[deque[Any]] = deque(maxlen=0)
 
 
 class Mailbox(Generic[T]):
-    """A bounded queue for one reader. Nothing waits to put; the policy decides instead.
+    """A bounded queue for one reader; when it is full, the policy applies and nothing waits.
 
     Attributes:
         idle: whether the reader only waits for the next item.

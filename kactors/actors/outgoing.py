@@ -93,7 +93,7 @@ class Outgoing:
         self._numbers = 0
 
     def send(self, source: Address, target: Address, message: object) -> None:
-        """Send one way: at most once, maybe never; never if it is too large for an envelope."""
+        """Send a one-way message, delivered at most once; one that is too large is dropped."""
         try:
             payload = self._encode(message)
         except FrameTooLarge:

@@ -67,7 +67,7 @@ class PendingReply(Generic[AnswerT]):
             sender.reply_encoded(self._request, payload)
 
     def refuse(self, error: Exception) -> None:
-        """Send an error; one that was not made to travel is a failure of the actor as well."""
+        """Reply with an error; an undeclared error also makes the actor fail."""
         life = self._life
         if self in life.owed:
             payload, declared = encode_failure(life.address, error)

@@ -104,7 +104,7 @@ class Sender:
             self.put(request)
 
     def is_direct(self, target: Address) -> bool:
-        """Return whether ``target`` may be given something without a transport in between."""
+        """Return whether ``target`` can be reached without the transport."""
         return (
             self._deliver is not None
             and target[0] == self._host

@@ -324,7 +324,7 @@ class StreamReader(Generic[EventT]):
             self._ask_again()
 
     def on_lost(self, reason: str) -> None:
-        """End the stream because this host's own part of it is gone."""
+        """End the stream because its local end is gone."""
         self._fail_as_broken(reason)
 
     def _send_open(self) -> None:

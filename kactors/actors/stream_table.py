@@ -242,7 +242,7 @@ class StreamTable:
     # -- timers ------------------------------------------------------------------
 
     async def keep(self) -> None:
-        """Check all ends until cancelled: the busy ones often, the others now and then."""
+        """Check all ends until cancelled: the busy ones often, the others once per round."""
         while True:
             timer = self._timer = waiter()
             await timer.wait_for(max(0.0, min(self._retry_at, self._round_at) - self.now()), None)

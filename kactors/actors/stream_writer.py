@@ -200,7 +200,7 @@ class StreamWriter(Generic[EventT]):
 
     @property
     def _full(self) -> bool:
-        """True if the reader has to consume something before it gets more."""
+        """True if the reader's window is full."""
         return self._sent >= self._granted or self._kept_bytes >= KEPT_BYTES_MAX
 
     def _put(self, payload: bytes) -> bool:
@@ -219,7 +219,7 @@ class StreamWriter(Generic[EventT]):
         raise StreamBrokenError(address=str(self.reader), problem=self._broken or "it has ended")
 
     async def _send_parts(self, payload: bytes) -> None:
-        """Send a large event, as fast as it is read; a reader that takes nothing is given up."""
+        """Send a large event in parts; break the stream if the reader consumes nothing."""
         left = len(payload)
         patience = self._streams.timing.silence
         for part in parts_of(payload):

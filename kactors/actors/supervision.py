@@ -18,7 +18,7 @@ Validator = Callable[[Any, Any, Any], None]
 
 
 def at_least(least: float) -> Validator:
-    """Accept finite numbers from ``least`` on."""
+    """Return a validator for finite numbers of at least ``least``."""
 
     def check(instance: object, field: Any, value: Any) -> None:
         if not (isinstance(value, (int, float)) and least <= value < math.inf):
@@ -28,7 +28,7 @@ def at_least(least: float) -> Validator:
 
 
 def above(bound: float) -> Validator:
-    """Accept numbers above ``bound``."""
+    """Return a validator for numbers above ``bound``."""
 
     def check(instance: object, field: Any, value: Any) -> None:
         if not (isinstance(value, (int, float)) and value > bound):
@@ -38,7 +38,7 @@ def above(bound: float) -> Validator:
 
 
 def share(instance: object, field: Any, value: Any) -> None:
-    """Accept numbers from 0 to 1."""
+    """Validate that a number is between 0 and 1."""
     if not (isinstance(value, (int, float)) and 0 <= value <= 1):
         raise _invalid_field_error(instance, field, value, "a number from 0 to 1")
 

@@ -389,7 +389,7 @@ class Ref:
     target: Address
 
     def send(self, message: object) -> None:
-        """Send one way: at most once, maybe never."""
+        """Send a one-way message, which is delivered at most once."""
         self.system.outgoing.send(self.source, self.target, message)
 
     def request(

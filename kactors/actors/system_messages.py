@@ -59,7 +59,7 @@ class DeadLetter:
 
 @message("kactors.system-report")
 class SystemReport:
-    """The actors of one life of one host, and what they have exchanged.
+    """The actors of one incarnation of a host, and their message counts.
 
     Attributes:
         sent: the number of sent messages, requests and stream requests by tag.

@@ -128,7 +128,7 @@ class World:
 
     @property
     def seed(self) -> int:
-        """The seed from which everything follows, from now on."""
+        """The present seed of the world."""
         return self.simulation.seed
 
     def reseed(self, seed: int) -> None:

@@ -55,7 +55,7 @@ _HORIZON: Final = timedelta(days=5 * 366)
 
 
 class MalformedSchedule(KactorsError, ValueError):
-    """Text that is no schedule of cron's."""
+    """A text is not a valid cron schedule."""
 
     def __init__(self, text: str, why: str) -> None:
         self.why = why

@@ -275,7 +275,7 @@ class Expired(ApiError):
 
 
 class RequestEntityTooLarge(ApiError):
-    """413: too many bytes."""
+    """413: the request body is too large."""
 
     code, reason = 413, "RequestEntityTooLarge"
 

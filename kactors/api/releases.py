@@ -54,7 +54,7 @@ _STABLE_SINCE: Final = {
 
 
 def minor_of(release: object) -> int:
-    """Return the second number of a release.
+    """Return the minor version of a release.
 
     Raises:
         ValueError: clusters cannot have this release.

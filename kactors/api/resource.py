@@ -192,7 +192,7 @@ class Resource:
 
     @property
     def minor(self) -> int:
-        """The second number of the release whose fields and rules the resource has."""
+        """The minor version of the release whose fields and rules the resource has."""
         return self.strategy.minor
 
     @property

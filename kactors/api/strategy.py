@@ -140,7 +140,7 @@ class Strategy:
         return [invalid("metadata.name", name, fault) for fault in is_path_segment_name(name)]
 
     def validate_object(self, obj: Object) -> list[FieldError]:
-        """Return the errors in an object beside its metadata."""
+        """Return the errors in an object, except those in its metadata."""
         return self.rules.create(obj)
 
     def early_warnings(self, obj: Object) -> list[str]:
@@ -186,7 +186,7 @@ class Strategy:
         return errors + self.validate_object_update(new, old)
 
     def validate_object_update(self, new: Object, old: Object) -> list[FieldError]:
-        """Return the errors in a change beside that of the metadata."""
+        """Return the errors in an update, except those in the metadata."""
         update = self.rules.update
         return self.validate_object(new) if update is None else update(new, old)
 
@@ -205,7 +205,7 @@ class Strategy:
         return errors + self.validate_status(new, old)
 
     def validate_status(self, new: Object, old: Object) -> list[FieldError]:
-        """Return the errors in the status itself, or with its change."""
+        """Return the errors in the status itself, or in its change."""
         status = self.rules.status
         return [] if status is None else status(new, old)
 

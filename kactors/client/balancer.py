@@ -211,7 +211,7 @@ class _Replica:
 
 @attrs.define(eq=False)
 class Attempt:
-    """One request on its way to one replica.
+    """One request to one replica.
 
     Attributes:
         sent_at: the time at which it was sent.

@@ -43,7 +43,7 @@ def _require_replicas(config: object, attribute: object, replicas: tuple[Address
 
 @attrs.frozen(kw_only=True)
 class ClientConfig:
-    """The way to the apiservers for one program.
+    """The settings with which a client connects to the apiservers.
 
     Attributes:
         replicas: their addresses, at least one.

@@ -98,11 +98,11 @@ class ControllerExpectations:
         self.raise_expectations(key, -additions, -deletions)
 
     def creation_observed(self, key: str) -> None:
-        """Cross off a creation: it was seen, or it certainly failed."""
+        """Decrease the expected creations by one: it was observed, or it certainly failed."""
         self.lower_expectations(key, 1, 0)
 
     def deletion_observed(self, key: str) -> None:
-        """Cross off a deletion: it was seen, or it certainly failed."""
+        """Decrease the expected deletions by one: it was observed, or it certainly failed."""
         self.lower_expectations(key, 0, 1)
 
     def delete_expectations(self, key: str) -> None:
@@ -126,13 +126,13 @@ class UIDTrackingControllerExpectations(ControllerExpectations):
         return tuple(self._uids.get(key, ()))
 
     def expect_deletions_of(self, key: str, uids: Iterable[str], additions: int = 0) -> None:
-        """Expect these deletions and so many creations, in place of all earlier expectations."""
+        """Set the expected deletions and creations, replacing earlier expectations."""
         expected = dict.fromkeys(uids)
         self._uids[key] = expected
         self.set_expectations(key, additions, len(expected))
 
     def deletion_observed_of(self, key: str, uid: str) -> None:
-        """Cross off the deletion of the object with this uid, if it is expected."""
+        """Remove the expected deletion of the object with this uid, if there is one."""
         expected = self._uids.get(key)
         if expected is not None and uid in expected:
             del expected[uid]
@@ -188,7 +188,7 @@ def namespace_terminates(problem: Exception) -> bool:
 async def slow_start_batch(
     count: int, work: Callable[[int], Awaitable[None]]
 ) -> tuple[int, Exception | None]:
-    """Call ``work(index)`` so many times, in batches that double while nothing fails.
+    """Call ``work(index)`` for each index, in batches that double while nothing fails.
 
     So if the first of a thousand creations is refused, because of a quota for instance, the others
     are not requested.
@@ -353,7 +353,7 @@ class PodControl:
         owner: Object,
         count: int,
     ) -> None:
-        """Create so many pods, and expect to see them.
+        """Create a number of pods, and record them as expected.
 
         Raises:
             ApiError, ClientError: the first problem; the others were not tried, or were created.
@@ -369,7 +369,7 @@ class PodControl:
         *,
         creations: int = 0,
     ) -> None:
-        """Delete these pods at once, and expect to see that.
+        """Delete pods concurrently, and record the deletions as expected.
 
         Args:
             key: the key of the owner.

@@ -70,7 +70,7 @@ class ControllerContext:
 
 @message("client.controller-report")
 class ControllerReport:
-    """The state of a controller: what it waits for.
+    """The state of a controller, for diagnosis.
 
     Attributes:
         state: ``waiting for caches``, ``waiting to lead`` or ``working``.
@@ -91,7 +91,7 @@ class ControllerReport:
 
 @message("client.inspect-controller")
 class InspectController(Request[ControllerReport]):
-    """Asks a controller what it waits for."""
+    """A request for a `ControllerReport`."""
 
 
 class Controller(Actor):

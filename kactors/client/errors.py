@@ -11,7 +11,7 @@ class ClientError(KactorsError):
 
 
 class OutcomeUnknown(ClientError):
-    """A write was sent and not answered: it may have happened, may happen yet, or never will.
+    """A write was sent but not answered; it may or may not take effect.
 
     Read the object to find out, or repeat the write if that is harmless.
     """
@@ -22,7 +22,7 @@ class Unavailable(ClientError):
 
 
 class WatchBroken(ClientError):
-    """A watch ended before its time: nothing is known of later changes, all earlier ones came."""
+    """A watch ended early; all changes before that were delivered."""
 
 
 class NotLeading(ClientError):

@@ -22,7 +22,7 @@ BY_CONTROLLER: Final = "controller"
 
 
 def index_by_namespace(obj: Object) -> tuple[str, ...]:
-    """Return the namespace."""
+    """Return the namespace of an object, as its index value."""
     return (namespace_of(obj),)
 
 
@@ -33,7 +33,7 @@ def index_by_node(obj: Object) -> tuple[str, ...]:
 
 
 def index_by_controller(obj: Object) -> tuple[str, ...]:
-    """Return the uid of the object's controller; empty text if it has none: it is an orphan."""
+    """Return the uid of the object's controller; an empty string for an orphan."""
     owner = owner_of_controller(obj)
     return ("" if owner is None else owner["uid"],)
 

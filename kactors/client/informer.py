@@ -68,7 +68,7 @@ def _ignore(*_: Object) -> None:
 
 @attrs.frozen(kw_only=True)
 class ResourceEventHandlerFuncs:
-    """A handler of up to three functions; what is left out is ignored."""
+    """An event handler made of up to three functions; other events are ignored."""
 
     add: Callable[[Object], None] = _ignore
     update: Callable[[Object, Object], None] = _ignore
@@ -114,7 +114,7 @@ class Registration:
 
 
 class SharedInformer:
-    """One copy of one selection of a resource, shared within a process.
+    """A cache of selected objects of one resource, shared within a process.
 
     Args:
         random: a stream of chance of its own.
@@ -140,12 +140,12 @@ class SharedInformer:
 
     @property
     def revision(self) -> int:
-        """The revision up to which the copy is complete; 0 before the first list."""
+        """The revision up to which the cache is complete; 0 before the first list."""
         return self._reflector.revision
 
     @property
     def problem(self) -> Exception | None:
-        """The reason for which the copy makes no progress, if it makes none."""
+        """The reason why the cache makes no progress, if any."""
         return self._reflector.problem
 
     @property
@@ -354,7 +354,7 @@ class SharedInformerFactory:
 
 @runtime_checkable
 class HasInformers(Protocol):
-    """An actor whose copies can be compared with the original.
+    """An actor with informers, whose caches can be compared with the stored objects.
 
     Attributes:
         informers: the informers since the latest start.

@@ -211,7 +211,7 @@ class LeaderElector:
         sometimes(_LOST, term.cancelled_caught)
 
     async def _renew(self) -> None:
-        """Renew until another candidate holds the Lease; the term's deadline does the rest.
+        """Renew the Lease until another candidate holds it.
 
         The first renewal is immediate, because acquiring the Lease may have taken long.
         """

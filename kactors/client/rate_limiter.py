@@ -106,7 +106,7 @@ class BucketRateLimiter:
 
 @attrs.frozen
 class MaxOfRateLimiter(Generic[ItemT]):
-    """The longest of several pauses."""
+    """A rate limiter that returns the longest delay of several others."""
 
     limiters: tuple[RateLimiter[ItemT], ...]
 
@@ -127,7 +127,7 @@ class MaxOfRateLimiter(Generic[ItemT]):
 def default_controller_rate_limiter(
     base_delay: float = 0.005, max_delay: float = 1000.0
 ) -> RateLimiter[str]:
-    """Return 5 ms to 1000 s per item, and 10 a second with bursts of 100 overall.
+    """Return the default rate limiter: 5 ms to 1000 s per item, 10 a second overall.
 
     Args:
         base_delay: seconds after an item's first failure.

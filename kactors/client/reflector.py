@@ -90,7 +90,7 @@ class Store(Protocol):
         ...
 
     def apply(self, event: WatchEvent) -> None:
-        """Change by one event; bookmarks are not passed on."""
+        """Apply one watch event; bookmarks are not passed on."""
         ...
 
 

@@ -226,7 +226,7 @@ class ResourceClient:
         return Watch(self._session, request, self._record_revision)
 
     def nobody_serves(self) -> bool:
-        """Return whether every replica has failed lately: the next try should wait a little."""
+        """Return whether all replicas have failed recently, so that a retry should wait."""
         return self._session.balancer.all_suspected()
 
     # -- writing -----------------------------------------------------------------------------
@@ -374,7 +374,7 @@ class ResourceClient:
     async def delete(
         self, name: str, namespace: str = "", *, options: Mapping[str, Any] | None = None
     ) -> Object:
-        """Delete an object; return it as it is while it goes, or a ``Status`` if it is gone.
+        """Delete an object; return it if it is terminating, or a Status if it is gone.
 
         Args:
             options: fields of ``DeleteOptions``: ``gracePeriodSeconds``, ``preconditions``,

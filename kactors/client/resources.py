@@ -36,7 +36,7 @@ class GroupVersionResource:
 
 @lru_cache(maxsize=1024)
 def find_resource(word: str) -> GroupVersionResource:
-    """Return the resource that is called so: ``deployments``, ``deployments.apps``.
+    """Return the resource with a name such as ``deployments`` or ``deployments.apps``.
 
     Raises:
         UnknownKind: the registry has no such resource.
@@ -104,7 +104,7 @@ def delete_options(options: Mapping[str, Any] | None) -> Object:
 
 
 def binding(pod: Object, node: str) -> Object:
-    """Return the ``Binding`` that lets a pod, and no other of its name, run on a node."""
+    """Return the Binding of a pod, identified by its uid, to a node."""
     metadata = {"name": name_of(pod), "namespace": namespace_of(pod), "uid": pod["metadata"]["uid"]}
     target = {"apiVersion": "v1", "kind": "Node", "name": node}
     return {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}

@@ -84,7 +84,7 @@ _BY_HEART: Final = {"resourceVersion": "0"}
 
 
 class Session:
-    """The way from one client to the apiservers; may be shared by all that a program does.
+    """A client's connection to the apiservers, which may be shared within a program.
 
     Args:
         requester: sends the requests.
@@ -218,7 +218,7 @@ class Session:
     async def _send_copy(
         self, first: Attempt, request: ApiRequest, patience: float, settle: _Settle
     ) -> None:
-        """Send a read once more, to another replica, if the first keeps silent for too long."""
+        """Send a read to a second replica if the first does not answer in time."""
         while (seconds := first.silent_in) > MOMENT:
             await sleep(seconds)
         if self.balancer.all_suspected():
@@ -288,7 +288,7 @@ class _Again(Exception):  # control flow within this module; never seen outside
 async def _accompanied(
     work: Callable[[], Awaitable[ApiResponse]], companions: list[_Companion]
 ) -> ApiResponse:
-    """Return the response of ``work``, or of a companion beside it that has one earlier.
+    """Return the response of ``work``, or of a companion task that finishes earlier.
 
     Raises: as ``work``, not in a group.
     """

@@ -94,7 +94,7 @@ class Watch:
         return self._events.pop(0)
 
     async def receive(self) -> tuple[WatchEvent, ...] | None:
-        """Return events that came together, not empty; ``None`` if the watch has ended.
+        """Return the next non-empty batch of events; ``None`` if the watch has ended.
 
         Do not use it together with ``async for``. It raises the same errors as the iteration.
         """

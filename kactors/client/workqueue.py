@@ -34,7 +34,7 @@ ItemT = TypeVar("ItemT", bound=Hashable)
 
 @attrs.frozen
 class WorkQueueStatistics:
-    """Statistics of a queue; counts since its beginning, but for the first three.
+    """Statistics of a queue; all except the first three are cumulative.
 
     Attributes:
         depth: items that are ready to be taken.
@@ -107,7 +107,7 @@ class WorkQueue(Generic[ItemT]):
             self._wake_one()
 
     def add_after(self, item: ItemT, seconds: float) -> None:
-        """Add the item in so many seconds; if it is delayed already, the earlier time counts."""
+        """Add the item after a delay; if it is delayed already, the earlier time counts."""
         if self._shutting_down:
             return
         if seconds <= 0:

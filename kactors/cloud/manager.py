@@ -75,7 +75,7 @@ class CloudControllerManager(Actor):
         self.start_soon(self._run, name="election")
 
     async def _run(self) -> None:
-        """Wait for the caches, then stand for election again and again."""
+        """Wait for the caches, then take part in leader elections until cancelled."""
         await self.informers.wait_for_cache_sync()
         while True:
             await self.elector.run(self._lead)

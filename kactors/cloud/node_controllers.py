@@ -26,7 +26,7 @@ def is_uninitialised(node: Object) -> bool:
 
 
 def initialised(node: Object, instance: Instance) -> Object:
-    """Return ``node`` with the data of its instance, and without the taint that kept pods away."""
+    """Return ``node`` with the data of its instance, and without the uninitialized taint."""
     updated: Object = deep_copy(node)
     labels = updated["metadata"].setdefault("labels", {})
     labels["node.kubernetes.io/instance-type"] = instance.type

@@ -295,7 +295,7 @@ class ControllerManager(Actor):
         self._led_by_another |= leader not in {"", self._elector.identity}
 
     async def _run(self) -> None:
-        """Stand for election again and again, and run the controllers while leading."""
+        """Take part in leader elections, and run the controllers while leading."""
         while True:
             await self._elector.run(self._lead)
             await self._until_stopped()

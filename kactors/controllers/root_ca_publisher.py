@@ -93,7 +93,7 @@ class TrustBundlePublisher(ObjectController):
         self.bundles = self.observes(_BUNDLES, lambda _: (SERVING_SIGNER,)).lister
 
     def on_leading(self) -> None:
-        """Look at the signer even if it has no bundle."""
+        """Queue the signer even if it has no bundle."""
         self.queue.add(SERVING_SIGNER)
 
     async def reconcile(self, key: str) -> float | None:

@@ -45,7 +45,7 @@ def _has_ended(migration: Object) -> bool:
 
 
 class StorageVersionMigrator(ObjectController):
-    """Carries out StorageVersionMigrations; those of one resource take turns."""
+    """Executes StorageVersionMigrations, one at a time for each resource."""
 
     component: ClassVar[str] = "storage-version-migrator-controller"
 

@@ -181,7 +181,7 @@ class TaintEvictionController(ObjectController):
     # -- evictions ---------------------------------------------------------------------------
 
     async def reconcile(self, key: str) -> float | None:
-        """Delete a pod if its time has come, or return when that will be."""
+        """Delete a pod if its eviction is due; otherwise return the seconds until then."""
         known, pod = self._pending.get(key), self.pods.get_by_key(key)
         if known is None or known.done or pod is None or uid_of(pod) != known.uid:
             return None

@@ -39,7 +39,7 @@ _SET_CHILD_SUBREAPER: Final = 36
 
 @attrs.define(eq=False)
 class WaitingCopy(Generic[T]):
-    """A copy that waits.
+    """A forked process that waits for calls.
 
     Attributes:
         about: what it said of itself when it was left.
@@ -77,7 +77,7 @@ class WaitingCopy(Generic[T]):
 
 
 class CopyServer:
-    """Accepts the copies that processes leave; a context manager that ends them all.
+    """Accepts waiting forks of other processes; a context manager that ends them all.
 
     Attributes:
         address: to be given to `leave_copy`.

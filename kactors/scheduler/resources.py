@@ -94,7 +94,7 @@ class Scored:
 
 
 def pod_requests(spec: Object) -> tuple[Resources, Scored, Scored]:
-    """Return a pod's requests, and what it counts for in the scores of NodeResourcesFit.
+    """Return a pod's requests, and those on which NodeResourcesFit bases its scores.
 
     Filters subtract the first. For scores, the second is that of a pod on a node, and the third
     that of the pod being scheduled, for which upstream ignores the requests of the pod as a whole.

@@ -29,7 +29,7 @@ def _announce(instance: "DiskFaults", field: "attrs.Attribute[bool]", value: boo
 
 @attrs.define(kw_only=True, eq=False)
 class DiskFaults:
-    """The faults from now on; every attribute may be set at any time.
+    """The present faults of a disk; every attribute may be set at any time.
 
     Rates are per million operations of the respective kind. `SimDisk.felt` counts how often each
     fault had an effect, under the names in quotes.

@@ -293,7 +293,7 @@ def _sync(descriptor: int) -> float:
 
 
 def _write_all(descriptor: int, data: bytes, offset: int) -> None:
-    """Write everything, also if the system takes it in pieces."""
+    """Write all bytes, repeating partial writes."""
     written = os.pwrite(descriptor, data, offset)
     while written < len(data):
         written += os.pwrite(descriptor, memoryview(data)[written:], offset + written)
@@ -313,7 +313,7 @@ def _write_through(descriptor: int, data: bytes, offset: int) -> None:
 
 
 def _read_all(descriptor: int, offset: int, size: int) -> bytes:
-    """Read everything up to the file's end, also if the system gives it in pieces."""
+    """Read up to the end of the file, repeating partial reads."""
     pieces = [os.pread(descriptor, size, offset)]
     left = size - len(pieces[0])
     while left and pieces[-1]:

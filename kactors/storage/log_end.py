@@ -232,7 +232,7 @@ class LogEnd:
         return self.written < self.segments[-1].first
 
     async def write(self, records: Sequence[Record]) -> None:
-        """Write records behind the last one, in one call; zeros behind them where the file ends."""
+        """Append records in one write, followed by zeros at the end of the file."""
         if records:
             await self._file.write(*self._framed(records))
             self._note_written(records)
@@ -317,7 +317,7 @@ class LogEnd:
 
 
 async def _mend_tail(file: File, log: FoundLog) -> None:
-    """Rewrite the frames that are not proven durable, and zero the debris after them.
+    """Rewrite the frames that are not proven durable, and zero the bytes after them.
 
     After a failed sync, the page cache contains data that no further sync would write, so records
     that may not be durable are written again. While the rest is overwritten with zeros, a note
@@ -338,7 +338,7 @@ async def _mend_tail(file: File, log: FoundLog) -> None:
 
 
 class Turn:
-    """A lock that can also be watched: tasks can wait for the end of the present turn.
+    """A lock whose release tasks can also wait for without acquiring it.
 
     Group commit needs this. A task that finds a sync in progress waits for its end, and then checks
     whether its own records are durable; only if they are not, it takes the next turn.
@@ -352,23 +352,23 @@ class Turn:
 
     @property
     def busy(self) -> bool:
-        """True if a task has the turn."""
+        """True if a task holds the lock."""
         return self._busy
 
     async def wait_over(self) -> None:
-        """Return once the present turn, if there is one, is over."""
+        """Wait until the present holder, if any, releases the lock."""
         if self._busy:
             if self._over is None:
                 self._over = Event()
             await self._over.wait()
 
     def begin(self) -> None:
-        """Acquire the turn, which must be free; `end` must follow."""
+        """Acquire the lock, which must be free; `end` must follow."""
         assert not self._busy, "one task at a time: wait until the turn is over"
         self._busy = True
 
     def end(self) -> None:
-        """Pass the turn to the next task."""
+        """Release the lock to the next task."""
         self._busy = False
         over, self._over = self._over, None
         if over is not None:

@@ -16,7 +16,7 @@ from kactors.storage.medium import Content
 
 @attrs.frozen
 class NameChange:
-    """One change of names on its way to the medium.
+    """A change of file names that is not durable yet.
 
     Attributes:
         number: counts the changes on this disk.

@@ -118,7 +118,7 @@ def check_closed(
 
 
 def judge_tail(path: str, data: bytes, header: SegmentHeader, scanned: Scan) -> int:
-    """Return the offset at which the debris behind the last frame of a log ends.
+    """Return the offset at which the invalid bytes after the last frame of a log end.
 
     If there is none, that is the end of the last frame.
 
@@ -186,7 +186,7 @@ def _has_blank_sector(data: bytes, offset: int, frame: FrameHeader) -> bool:
 
 
 def _later_proof(data: bytes, begin: int, end: int, doubtful: int, seed: int) -> int | None:
-    """Return the place of a valid header that proves ``doubtful`` durable, or None."""
+    """Return the offset of a valid header that proves ``doubtful`` durable, or ``None``."""
     for sector in range(begin // SECTOR_BYTES * SECTOR_BYTES, end, SECTOR_BYTES):
         if not any(data[sector : sector + SECTOR_BYTES]):
             continue
@@ -224,7 +224,7 @@ class Recovery:
 
 @attrs.frozen(kw_only=True)
 class FoundLog:
-    """A log as it lies on the disk.
+    """A log as it was read from the disk.
 
     Attributes:
         segments: every segment's header, the oldest first.

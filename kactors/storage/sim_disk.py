@@ -121,7 +121,7 @@ class SimDisk:
         return position
 
     def paths(self) -> tuple[str, ...]:
-        """Return the paths of all files, sorted; asks nothing of the disk."""
+        """Return the paths of all files, sorted, without latency or faults."""
         seen = self._names.seen
         return tuple(sorted(name for name, node in seen.items() if node is not None))
 
@@ -209,7 +209,7 @@ class SimDisk:
         self._maybe_fail(kind, rate, name)
 
     def _check_room(self, name: str) -> None:
-        """Raise ``ENOSPC`` if the disk is full to the last byte: no name can be made."""
+        """Raise ``ENOSPC`` if the disk is completely full, so that no file can be created."""
         if self.faults.capacity_bytes is not None and self._free_bytes() <= 0:
             self.felt["full"] += 1
             raise _os_error(errno.ENOSPC, name)
@@ -229,7 +229,7 @@ class SimDisk:
 
     @property
     def _just_writes(self) -> bool:
-        """True if a write to a file takes no time and nothing can happen to it."""
+        """True if writes to files have neither latency nor faults."""
         return self._buffers_writes and self._observer is None and self.faults.spares_writes
 
     @property
@@ -419,7 +419,7 @@ class SimFile:
         await self._disk._take_time(DiskOperation.WRITE, len(data))
 
     def _put_or_fail(self, offset: int, data: bytes) -> None:
-        """Write, or a part of it if the disk fails or is full."""
+        """Write the data; only a part of it if the disk fails or is full."""
         disk, faults = self._disk, self._disk.faults
         if disk._strikes("write_error", faults.write_error_per_million):
             # A write that fails may have changed its first sectors, as on real disks.

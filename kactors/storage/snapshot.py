@@ -26,7 +26,7 @@ from kactors.storage.snapshot_reader import (
 
 
 class SnapshotWriter:
-    """A snapshot in the making; made by `SnapshotStore`. An async context manager.
+    """A snapshot being written; created by `SnapshotStore`. An async context manager.
 
     Without `commit`, the data is kept for `SnapshotStore.resume`.
 
@@ -124,7 +124,7 @@ class SnapshotWriter:
             await self._file.close()
 
     async def take_over(self, old: File) -> None:
-        """Copy the good blocks of an interrupted attempt.
+        """Copy the valid blocks of an interrupted attempt.
 
         They are copied because the earlier attempt may have ended with a failed sync, after which
         the cache contains blocks that no further sync would write.
@@ -175,7 +175,7 @@ _SUFFIXES: Final = (WHOLE, PARTIAL, RESUMED, CORRUPT)
 
 
 class SnapshotStore:
-    """The snapshots in one directory, called by their index.
+    """The snapshots in one directory, identified by their index.
 
     Created by `SnapshotStore.open`. A file with the suffix ``.snap`` is complete, unless the disk
     has damaged it since; ``.part`` is incomplete; ``.corrupt`` was complete once.
@@ -240,7 +240,7 @@ class SnapshotStore:
             return await writer.commit()
 
     async def indices(self) -> tuple[int, ...]:
-        """Return the indices of the snapshots that are in place, ascending; nothing is read.
+        """Return the indices of the committed snapshots, ascending, without reading them.
 
         Raises:
             OSError: the disk failed.
@@ -365,7 +365,7 @@ class SnapshotStore:
             await writer.take_over(old)
 
     async def _files(self) -> list[tuple[int, str]]:
-        """Return ``(index, suffix)`` of every file of ours, ascending."""
+        """Return ``(index, suffix)`` of every snapshot file, ascending."""
         files: list[tuple[int, str]] = []
         for name in await self._disk.list(self._directory):
             stem, dot, suffix = name.rpartition(".")

@@ -82,12 +82,12 @@ class SnapshotHeader:
         return self.size + number * (CRC_BYTES + self.block_bytes)
 
     def file_bytes(self, data_bytes: int) -> int:
-        """Return the size of the whole file if it holds so much data."""
+        """Return the size of the whole file for a given size of data."""
         blocks = -(-data_bytes // self.block_bytes)
         return self.size + blocks * CRC_BYTES + data_bytes + TRAILER_BYTES
 
     def check(self, number: int, data: bytes) -> int:
-        """Return the check of block ``number``."""
+        """Return the checksum of block ``number``."""
         return crc32c(data, crc32c(number.to_bytes(8, "little"), self.seed))
 
     def encode_block(self, number: int, data: bytes) -> bytes:
@@ -206,7 +206,7 @@ _CHUNK_BYTES = 1 << 20
 
 @attrs.frozen(kw_only=True)
 class Snapshot:
-    """A snapshot file that is in place.
+    """A committed snapshot file.
 
     Attributes:
         index: the index of the last log entry that it covers, which is also its name.

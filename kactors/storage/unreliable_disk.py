@@ -18,7 +18,7 @@ from kactors.storage.disk_faults import MILLION, DiskFaults
 
 
 class UnreliableDisk:
-    """A disk before which faults can be put; see `kactors.runtime.Disk` for the operations.
+    """A disk wrapper that injects faults; see `kactors.runtime.Disk` for the operations.
 
     Args:
         inner: the disk with the files.
@@ -44,12 +44,12 @@ class UnreliableDisk:
         return self._used_bytes()
 
     def wipe(self) -> None:
-        """Refuse: a disk whose host runs is not emptied."""
+        """Raise an error, because the disk of a running host cannot be erased."""
         raise NotImplementedError("empty the directory when the host is down")
 
     @property
     def healthy(self) -> bool:
-        """True if nothing can happen to an operation."""
+        """True if no fault is active."""
         faults = self.faults
         return faults.spares_writes and faults.slowdown == 1 and not faults.sync_error_per_million
 

@@ -165,7 +165,7 @@ class Wal:
 
     @property
     def segments(self) -> tuple[SegmentHeader, ...]:
-        """The headers of the segments, the oldest first: `SegmentHeader.first` is what counts."""
+        """The headers of the segments, the oldest first."""
         return tuple(self._end.segments)
 
     def statistics(self) -> WalStatistics:
@@ -198,7 +198,7 @@ class Wal:
         return self._last
 
     def quick(self, size_bytes: int) -> bool:
-        """True if `write_through` of so much may be called now: there is nothing to wait for.
+        """True if `write_through` may be called now for this size, without waiting.
 
         The conditions are: the disk confirms at once (`kactors.runtime.disk.File.quick`), no task
         uses it, nothing else waits to be written, and no new segment is needed.

@@ -154,7 +154,7 @@ class RecordShape:
 
     @property
     def kinds(self) -> tuple[str, ...]:
-        """The kinds of msgpack values that can stand for this shape: arrays."""
+        """The msgpack types of this shape: arrays."""
         return ("array",)
 
     def __str__(self) -> str:

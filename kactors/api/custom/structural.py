@@ -83,7 +83,7 @@ def find_unsupported(schema: Object) -> str:
 
 
 def validate_structural(schema: Object, path: str) -> list[FieldError]:
-    """Return what is not structural in a schema, in the order of upstream's messages."""
+    """Return the errors of a schema that is not structural, in upstream's order."""
     errors = [*_invariant_errors(schema, "root", path), *_completeness(schema, schema, path, path)]
     return sorted(errors, key=str)
 

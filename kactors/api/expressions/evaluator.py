@@ -67,7 +67,7 @@ class Run:
         self.cost = 0
 
     def spend(self, cost: int) -> None:
-        """Count a cost. Raises: CostLimitExceeded, if that is too much."""
+        """Add to the cost; raise `CostLimitExceeded` above the limit."""
         self.cost += cost
         if self.cost > self.limit:
             raise CostLimitExceeded

@@ -61,7 +61,7 @@ class Timestamp:
 
     @property
     def moment(self) -> datetime:
-        """The time as Python has it, cut to microseconds."""
+        """The time as a `datetime`, truncated to microseconds."""
         return _EPOCH + timedelta(microseconds=self.nanos // 1000)
 
     def __str__(self) -> str:

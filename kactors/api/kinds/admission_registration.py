@@ -23,7 +23,7 @@ from kactors.api.validation.webhooks import (
 
 
 def _default_match(match: Object) -> None:
-    """Set the defaults of what a policy or webhook matches."""
+    """Set the defaults of the match rules of a policy or webhook."""
     match.setdefault("namespaceSelector", {})
     match.setdefault("objectSelector", {})
     fill(match, matchPolicy="Equivalent")
@@ -83,7 +83,7 @@ class MutatingAdmissionPolicyStrategy(Strategy):
     has_generation = True
 
     def default(self, obj: Object) -> None:
-        """Set the failure policy, and the defaults of what is matched."""
+        """Set the failure policy, and the defaults of the match rules."""
         spec = part(obj, "spec")
         fill(spec, failurePolicy="Fail")
         if (match := spec.get("matchConstraints")) is not None:

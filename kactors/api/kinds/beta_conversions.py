@@ -224,7 +224,7 @@ def definition_to_stable(definition: Object) -> None:
 
 
 def definition_from_stable(definition: Object) -> None:
-    """Move what all versions of a CustomResourceDefinition have in common to its ``spec``."""
+    """Move the fields that all versions of a CustomResourceDefinition share to its spec."""
     spec = definition["spec"]
     versions = spec["versions"]
     spec["version"] = versions[0]["name"]
@@ -248,7 +248,7 @@ def _columns_of(spec: Object) -> Iterator[Object]:
 
 
 def _as_unchanged(validate_update: Callable[[Object, Object], list[FieldError]]) -> dict[str, Any]:
-    """Return rules that accept in every write what the present ones only ratchet.
+    """Return rules that accept in every write the errors that others accept only if unchanged.
 
     Those exceptions exist for objects that were created through the beta version.
     """

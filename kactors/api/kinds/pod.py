@@ -118,7 +118,7 @@ class PodStrategy(Strategy):
         self.count_generation(new, old)
 
     def validate_subresource_update(self, name: str, new: Object, old: Object) -> list[FieldError]:
-        """Return the errors in the ephemeral containers, or with the resources."""
+        """Return the errors in the ephemeral containers, or in the resources."""
         if name == "resize":
             return validate_resize(new, old)
         return validate_ephemeral_containers(new, old)

@@ -130,7 +130,7 @@ class ResourceSliceStrategy(Strategy):
         self.set_times(obj, {}, obj["metadata"]["creationTimestamp"])
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
-        """Drop the same, unless it was there before."""
+        """Remove the fields of features that are off by default, unless they were set before."""
         _drop_disabled_fields(new, old)
         super().prepare_for_update(new, old)
 
@@ -158,7 +158,7 @@ class DeviceTaintRuleStrategy(Strategy):
         fill(_taint_of_rule(obj), timeAdded=obj["metadata"]["creationTimestamp"])
 
     def set_times(self, new: Object, old: Object, now: str) -> None:
-        """Set that time again for another effect, because tolerations count from it."""
+        """Reset the taint's time when its effect changes, because tolerations count from it."""
         taint, before = _taint_of_rule(new), old["spec"]["taint"]
         fill(taint, timeAdded=now)
         if taint.get("effect") != before["effect"] and taint["timeAdded"] == before["timeAdded"]:

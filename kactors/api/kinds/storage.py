@@ -190,7 +190,7 @@ class CSIDriverStrategy(Strategy):
             (obj.get("spec") or {}).pop(_PREVENTS_SCHEDULING, None)
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
-        """Remove the same field, unless it was set before."""
+        """Remove ``preventPodSchedulingIfMissing`` in releases without it, unless it was set."""
         super().prepare_for_update(new, old)
         was_set = _PREVENTS_SCHEDULING in (old.get("spec") or {})
         if not was_set and not enabled("VolumeLimitScaling", self.minor):

@@ -227,7 +227,7 @@ def _obey_items(
 
 
 def _without_directives(value: Any) -> Any:
-    """Return a new value of a patch without its directives and without ``null``."""
+    """Return a new value of a patch without its directives and without null."""
     if isinstance(value, list):
         return _items_without_directives(value)
     if not isinstance(value, dict):

@@ -105,7 +105,7 @@ def wide(name: str, cell: Cell) -> Column:
 
 
 def number(name: str, cell: Cell) -> Column:
-    """Return a column of whole numbers."""
+    """Return a column of integers."""
     return Column(name, cell, type="integer")
 
 

@@ -117,7 +117,7 @@ class PodCertificateSigning(_SignerRights):
     verb = "sign"
 
     async def validate(self, request: AdmissionRequest) -> None:
-        """Refuse an answer of another than the signer, and a certificate that does not begin now.
+        """Refuse a status that is not from the signer, or a certificate that does not begin now.
 
         Raises:
             Invalid: the user lacks the right, or the time is wrong.

@@ -160,7 +160,7 @@ _READERS: Final[Mapping[str, tuple[str, Callable[["_Values"], Any]]]] = {
 
 @attrs.frozen
 class _Values:
-    """An object of a configuration, and its place for error messages."""
+    """An object of a configuration, with its path for error messages."""
 
     value: dict[str, Any] = attrs.field()
     place: str

@@ -129,7 +129,7 @@ class NodeRestriction(Plugin):
                 )
 
     async def _pod_certificate(self, request: AdmissionRequest, node: str) -> None:
-        """Refuse a PodCertificateRequest that does not describe a pod of the node truly."""
+        """Refuse a PodCertificateRequest that does not match a pod of the node."""
         if request.operation is not Operation.CREATE:
             raise request.refusal(f"unexpected operation {request.operation.value}")
         spec: Object = request.new["spec"]

@@ -62,7 +62,7 @@ class Follower(Protocol):
 
 
 def _ignore(_prefix: bytes, _revision: int) -> None:
-    """Follow no further prefixes."""
+    """Ignore all arguments; a placeholder for a callback."""
 
 
 class EtcdReflector:

@@ -42,7 +42,7 @@ _STATUSES: Final = ("containerStatuses", "initContainerStatuses", "ephemeralCont
 
 
 class _KubeletRefused(Exception):
-    """A request is refused; has the status code, and the text of the response."""
+    """A refused request, with the status code and the text of the response."""
 
     def __init__(self, status: int, text: str) -> None:
         super().__init__(text)
@@ -60,7 +60,7 @@ class KubeletFront:
     containers: Containers
 
     async def serve(self, exchange: Exchange, node: str, target: str) -> Response | None:
-        """Serve a request that a client may make.
+        """Serve an authorized request.
 
         Args:
             exchange: the client's request.
@@ -141,7 +141,7 @@ class KubeletFront:
         return next((p for p in pods if (namespace_of(p), name_of(p)) == (namespace, name)), None)
 
     async def _run(self, target: Object, command: list[str]) -> Response:
-        """Run a command without input; respond with what it has printed.
+        """Run a command without input, and respond with its output.
 
         Source: ``getRun``, ``RunInContainer``.
         """
@@ -167,7 +167,7 @@ class KubeletFront:
 
 
 def _options_of(kind: str, query: Query) -> Query:
-    """Return a query with the names that the API has for its options.
+    """Return a query whose options have the names of the API.
 
     Raises:
         _Refused: the request has no options.
@@ -211,6 +211,6 @@ def _all_containers(pod: Object) -> list[Object]:
 
 
 def _running(pod: Object) -> set[str]:
-    """Return the names of the containers that run."""
+    """Return the names of the running containers."""
     statuses = [status for part in _STATUSES for status in field(pod, "status", part, default=())]
     return {status["name"] for status in statuses if "running" in status.get("state", {})}

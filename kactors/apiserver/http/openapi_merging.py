@@ -15,7 +15,7 @@ _KINDS: Final = "x-kubernetes-group-version-kind"
 
 
 def merge_specs(whole: Object, spec: Object, prefix: str) -> Object:
-    """Return an OpenAPI v2 document with the paths of another one, and what these refer to.
+    """Return an OpenAPI v2 document with the paths of another one, and their references.
 
     A definition or a parameter whose name is taken by another one gets a new name.
 
@@ -82,7 +82,7 @@ def _find_references(value: Any) -> Iterator[str]:
 
 
 def _free_name(name: str, value: Any, taken: Mapping[str, Any], others: Mapping[str, Any]) -> str:
-    """Return a name that has this value already, or that nothing has."""
+    """Return a name that is unused, or that already has this value."""
     if name not in taken or _same(taken[name], value):
         return name
     for number in count(2):

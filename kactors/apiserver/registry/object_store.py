@@ -202,7 +202,7 @@ class ObjectStore:
             write.retried = True
 
     async def plan(self, write: Write, obj: Object) -> Planned | None:
-        """Return what `create` would write; None if it would write other keys as well.
+        """Return the write that `create` would make; ``None`` if it involves other keys.
 
         Raises: as `create`.
         """
@@ -216,7 +216,7 @@ class ObjectStore:
         return Planned(write.key, 0, body, await self._lease(write))
 
     async def plan_update(self, write: Write, attempt: Attempt) -> Planned | None:
-        """Return what `guaranteed` would write first; None if it would write other keys as well.
+        """Return the first write of `guaranteed`; ``None`` if it involves other keys.
 
         Raises: as ``attempt``.
         """

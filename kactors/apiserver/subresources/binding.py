@@ -41,7 +41,7 @@ async def bind(store: ObjectStore, write: Write, binding: Object) -> Written:
 
 
 async def plan_binding(store: ObjectStore, write: Write, binding: Object) -> Planned | None:
-    """Return what `bind` would write; see `ObjectStore.plan_update`. Raises as `bind`."""
+    """Return the write that `bind` would make; see `ObjectStore.plan_update`. Raises as `bind`."""
     return await store.plan_update(write, await _admitted(store, write, binding))
 
 

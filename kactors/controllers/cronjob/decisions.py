@@ -102,7 +102,7 @@ def job_of(cron_job: Object, scheduled_ns: int) -> Object:
 
 
 def _in_its_zone(cron_job: Object, time_ns: int) -> str:
-    """Return a time as the clocks of the CronJob's zone show it."""
+    """Convert a time to the CronJob's time zone."""
     zone = field(cron_job, "spec", "timeZone")
     moment = datetime.fromtimestamp(time_ns // SECOND, ZoneInfo(zone) if zone else UTC)
     return moment.isoformat().replace("+00:00", "Z")

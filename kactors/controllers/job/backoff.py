@@ -71,7 +71,7 @@ def backoff_seconds(pods: Sequence[Object], now_ns: int) -> float:
 
 
 def pause_after(failures: int, last_ns: int, now_ns: int) -> float:
-    """Return the rest of the backoff after so many failures, the last of them at ``last_ns``."""
+    """Return the remaining backoff after a number of failures, the last at ``last_ns``."""
     if not failures:
         return 0.0
     pause: float = min(FIRST * 2.0 ** min(failures - 1, 16), LONGEST)

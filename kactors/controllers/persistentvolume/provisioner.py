@@ -97,7 +97,7 @@ def provisioned_volume(claim: Object, storage_class: Object, zone: str = "") -> 
 
 
 def zone_by_name(claim_name: str, zones: Sequence[str]) -> str:
-    """Return the zone for a claim whose pod is not known; those of a StatefulSet take turns.
+    """Return the zone for a claim whose pod is not known; round-robin for a StatefulSet.
 
     Source: kubernetes-csi/external-provisioner pkg/controller/topology.go
     (getPVCNameHashAndIndexOffset).

@@ -186,6 +186,7 @@ class SimCancelScope:
 
     @shield.setter
     def shield(self, value: bool) -> None:
+        """True if cancellation of enclosing scopes does not affect this one."""
         self._shield = value
         self.refresh()
 

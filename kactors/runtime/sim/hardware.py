@@ -70,7 +70,7 @@ class MemoryKill:
 
     @property
     def text(self) -> str:
-        """A sentence for people."""
+        """A description of the kill."""
         return (
             f"{self.process} on {self.host} was killed for lack of memory: "
             f"{self.purpose_bytes / _GIB:.1f} of {self.limit_bytes / _GIB:g} GiB "

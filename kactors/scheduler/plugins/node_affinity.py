@@ -89,7 +89,7 @@ class NodeAffinity(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlugin):
     def pre_score(
         self, _state: CycleState, pod: PodInfo, _nodes: Sequence[NodeInfo], /
     ) -> Status | None:
-        """Return a skip if the pod prefers no nodes."""
+        """Return Skip if the pod has no preferred node affinity."""
         if pod.needs.preferred_nodes.terms or self.added_preferences.terms:
             return None
         return _SKIP

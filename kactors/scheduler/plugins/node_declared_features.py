@@ -28,7 +28,7 @@ _SKIP = Status(Code.SKIP)
 
 
 class NodeDeclaredFeatures(PreFilterPlugin, FilterPlugin):
-    """Refuses nodes that lack a feature which the pod needs."""
+    """Rejects nodes that lack a feature which the pod needs."""
 
     name = "NodeDeclaredFeatures"
 

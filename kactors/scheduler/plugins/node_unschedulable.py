@@ -37,7 +37,7 @@ class NodeUnschedulable(FilterPlugin):
     )
 
     def filter(self, _state: CycleState, pod: PodInfo, node: NodeInfo, /) -> Status | None:
-        """Refuse the node if it is cordoned and the pod does not tolerate that."""
+        """Reject the node if it is cordoned and the pod does not tolerate that."""
         if not node.known.unschedulable or tolerates_cordon(pod):
             return None
         return self.REFUSED

@@ -190,13 +190,13 @@ class PodTopologySpread(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlug
         return None
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: PodInfo, node: NodeInfo, /) -> None:
-        """Count a pod again that was not preempted after all."""
+        """Add a pod to the counts again, because it is not preempted after all."""
         self._update_counts(state, pod, added, node, 1)
 
     def remove_pod(
         self, state: CycleState, pod: PodInfo, removed: PodInfo, node: NodeInfo, /
     ) -> None:
-        """Count a pod no longer that may be preempted."""
+        """Remove a pod that may be preempted from the counts."""
         self._update_counts(state, pod, removed, node, -1)
 
     def _update_counts(

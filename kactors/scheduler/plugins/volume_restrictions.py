@@ -77,13 +77,13 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
         return None
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: PodInfo, _node: NodeInfo, /) -> None:
-        """Count a pod again that was not preempted after all."""
+        """Add a pod to the counts again, because it is not preempted after all."""
         self._update_counts(state, pod, added, 1)
 
     def remove_pod(
         self, state: CycleState, pod: PodInfo, removed: PodInfo, _node: NodeInfo, /
     ) -> None:
-        """Count a pod no longer that may be preempted."""
+        """Remove a pod that may be preempted from the counts."""
         self._update_counts(state, pod, removed, -1)
 
     def _update_counts(self, state: CycleState, pod: PodInfo, other: PodInfo, sign: int) -> None:

@@ -215,12 +215,12 @@ class RowStatuses(NodeStatuses):
         return self.table.known[int(self.rows[node_info.row])]
 
     def set(self, node: str, status: Status) -> None:
-        """Write down why a node was refused."""
+        """Set the status of a node."""
         super().set(node, status)
         self.rows = None
 
     def discard(self, node: str) -> None:
-        """Forget why a node was refused, if it was."""
+        """Remove the status of a node; no error if it has none."""
         super().discard(node)
         self.rows = None
 
