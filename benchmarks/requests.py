@@ -306,7 +306,7 @@ def bare_notes(count: int) -> float:
 
 def rows(quick: bool) -> Iterable[Row]:
     """Measure everything; a small part of it if ``quick``."""
-    count, rounds = (500, 3) if quick else (20_000, 7)
+    count, rounds = (1_000, 3) if quick else (20_000, 7)
     yield _against_bare("request and reply, one asker", Ping, count, 1, rounds)
     yield _against_bare(f"request and reply, {ASKERS} askers", Ping, count, ASKERS, rounds)
     yield _against_bare("request and reply, async handler", AsyncPing, count, ASKERS, rounds)

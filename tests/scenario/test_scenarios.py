@@ -15,7 +15,7 @@ from kactors.scenario.runner.run import run
 FOLDER = Path(scenarios.__file__).parent
 FILES = find_files([FOLDER])
 #: Some seconds of CPU time each.
-CHEAP = ("garbage_collected", "jobs_exactly_once", "namespace_deleted")
+CHEAP = ("garbage_collected", "jobs_exactly_once")
 
 
 def test_there_are_scenarios() -> None:

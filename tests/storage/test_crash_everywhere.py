@@ -232,6 +232,12 @@ PLANTED = {
     "segments are released at once": (Wal, "release", release_at_once),
     "no frame proves what is durable": (Framer, "frame", without_proof),
 }
+#: The searches for the bugs that need more than a stop in the story.
+SEARCHES = {
+    "a write goes through to the cache": lambda: after_the_story(space=THROUGH),
+    "a tail is cut without a note": lambda: after_a_recovery(after_the_story(space=GROWING)),
+    "no frame proves what is durable": lambda: after_a_lie("lost_write", space=GROWING),
+}
 
 
 @pytest.mark.parametrize("name", PLANTED)
@@ -240,13 +246,7 @@ def test_a_planted_bug_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(*PLANTED[name])
 
     def search() -> None:
-        for situation in after_the_story(space=FILLED):
-            examine(situation)
-        for situation in after_a_lie("lost_write", space=GROWING):
-            examine(situation)
-        for situation in after_the_story(space=THROUGH):
-            examine(situation)
-        for situation in after_a_recovery(after_the_story(space=GROWING)):
+        for situation in SEARCHES.get(name, lambda: after_the_story(space=FILLED))():
             examine(situation)
 
     with pytest.raises(Violation):
