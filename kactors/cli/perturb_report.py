@@ -108,9 +108,10 @@ def _show_finding(finding: Found, file: Path | None) -> None:
         f"It crashed {'between these writes' if between[1:] else 'after this write'}", between
     )
     if evidence.history != evidence.usual or evidence.subject:
-        _show_lines("The object", evidence.history)
-        _show_lines("The object without faults", evidence.usual)
-    _show_lines("The log", evidence.log)
+        subject = evidence.subject or "The object"
+        _show_lines(f"{subject} in this run", evidence.history)
+        _show_lines(f"{subject} without faults", evidence.usual)
+    _show_lines("The log around the fault, and later lines that are unusual", evidence.log)
     click.echo(f"    {outcome.scenario.plan!r}" if file is None else f"    {_replay_command(file)}")
 
 

@@ -21,7 +21,10 @@ Line = tuple[float, str]
 
 _HISTORY_MAX: Final = 8
 _LOG_BEFORE: Final = 4
-_LOG_AFTER: Final = 8
+_LOG_AFTER: Final = 3
+_LOG_UNUSUAL: Final = 6
+#: Words with digits, such as times and identifiers.
+_VARIABLE: Final = re.compile(r"\b(?=\w*\d)\w+")
 _LOG_RECENT_S: Final = 5.0
 _LOG_FIELDS: Final = ("level", "log.level", "msg", "message", "error")
 #: Lines with the level of errors, in the formats of zap, logfmt and klog.
@@ -102,9 +105,12 @@ class Perturbation:
 def evidence_of(perturbed: Perturbed, trial: Trial, faultless: Observed) -> Evidence:
     """Return the evidence for the violation of a run."""
     observed, violation = trial.observed, trial.outcome.violations[0]
-    subject = trial.differences[0].title if trial.differences else ""
-    # For other violations, the write that the crash has prevented is the best guess.
-    title = subject or (perturbed.between[-1].title if perturbed.between else "")
+    titles = [difference.title for difference in trial.differences]
+    # The write that a crash has prevented is the likeliest cause, also of other violations.
+    prevented = perturbed.between[-1].title if perturbed.between else ""
+    is_cause = prevented in titles and trial.differences[0].topic != "data"
+    subject = prevented if is_cause else next(iter(titles), "")
+    title = subject or prevented
     at_s = violation.at_s if violation.by == "program" else perturbed.at_s
     if trial.differences and trial.differences[0].topic == "data":
         deletions = [
@@ -113,7 +119,9 @@ def evidence_of(perturbed: Perturbed, trial: Trial, faultless: Observed) -> Evid
         at_s = next((deletion.at_s for deletion in deletions if deletion.at_s >= at_s), at_s)
     steps = sorted((step.at_s, _step_summary(step)) for step in trial.outcome.scenario.script)
     history, usual = _history(observed, title), _history(faultless, title)
-    return Evidence(subject, tuple(steps), history, usual, _around(observed.log, at_s))
+    return Evidence(
+        subject, tuple(steps), history, usual, _around(observed.log, at_s, faultless.log)
+    )
 
 
 def _step_summary(step: AnyStep) -> str:
@@ -172,13 +180,16 @@ def lasting_error(observed: Observed) -> str:
     return last if len(last) <= _ERROR_MAX else f"{last[:half]} ... {last[-half:]}"
 
 
-def _around(log: Sequence[Line], at_s: float) -> tuple[Line, ...]:
-    """Return the lines of a log around a time."""
+def _around(log: Sequence[Line], at_s: float, usual_log: Sequence[Line]) -> tuple[Line, ...]:
+    """Return the lines of a log around a time, and the last ones that the usual log lacks."""
     lines = readable(log)
     middle = bisect_left(lines, round(at_s, 3) + 0.001, key=lambda line: line[0])
     before = [line for line in lines[:middle][-_LOG_BEFORE:] if line[0] >= at_s - _LOG_RECENT_S]
     firsts: dict[str, Line] = {}  # operators repeat an error with each attempt
     for line in lines[middle:]:
-        if len(firsts) < _LOG_AFTER:
-            firsts.setdefault(line[1], line)
-    return (*before, *firsts.values())
+        firsts.setdefault(_VARIABLE.sub("", line[1]), line)
+    # After a restart, the first lines only say that the program starts.
+    usual = {_VARIABLE.sub("", text) for _, text in readable(usual_log)}
+    after = list(firsts.items())
+    unusual = [line for text, line in after[_LOG_AFTER:] if text not in usual]
+    return (*before, *(line for _, line in after[:_LOG_AFTER]), *unusual[-_LOG_UNUSUAL:])

@@ -37,6 +37,7 @@ def test_a_crash_is_tried_between_all_objects_and_random_values_raise_no_alarm()
         "Secret db-tls-internal created by manager",
     ]
     assert "It crashed between these writes" in done.stdout
+    assert "Secret db-tls-internal without faults:" in done.stdout
     assert "files without manifests were left out (1): deploy/values.yaml" in done.stderr
     replayed = kactors("replay", failure["file"])
     assert replayed.exit_code == 1
