@@ -19,6 +19,7 @@ from kactors.scenario.script.steps import Patch
 Line = tuple[float, str]
 """A text with its scenario time."""
 
+_FIELD: Final = re.compile(r" has (?:no )?([^ ,]+)")
 _HISTORY_MAX: Final = 8
 _LOG_BEFORE: Final = 4
 _LOG_AFTER: Final = 3
@@ -43,6 +44,7 @@ class Evidence:
         history: the changes of the object.
         usual: its changes in the run without faults.
         log: the lines that programs have printed around the disturbance.
+        field: the path in the object that differs, if the violation is about one.
     """
 
     subject: str = ""
@@ -50,6 +52,7 @@ class Evidence:
     history: tuple[Line, ...] = ()
     usual: tuple[Line, ...] = ()
     log: tuple[Line, ...] = ()
+    field: str = ""
 
 
 @attrs.frozen
@@ -71,8 +74,8 @@ class Found:
 
     @property
     def kind(self) -> tuple[str, str, str]:
-        """The scenario, signature and object, by which equal findings are merged."""
-        subject = re.sub(r"\d+", "0", self.evidence.subject)
+        """The scenario, signature, object and field, by which equal findings are merged."""
+        subject = re.sub(r"\d+", "0", f"{self.evidence.subject} {self.evidence.field}".strip())
         return self.outcome.scenario.name, self.outcome.signature, subject
 
 
@@ -119,9 +122,9 @@ def evidence_of(perturbed: Perturbed, trial: Trial, faultless: Observed) -> Evid
         at_s = next((deletion.at_s for deletion in deletions if deletion.at_s >= at_s), at_s)
     steps = sorted((step.at_s, _step_summary(step)) for step in trial.outcome.scenario.script)
     history, usual = _history(observed, title), _history(faultless, title)
-    return Evidence(
-        subject, tuple(steps), history, usual, _around(observed.log, at_s, faultless.log)
-    )
+    field = _FIELD.match(trial.differences[0].text.removeprefix(subject)) if subject else None
+    log = _around(observed.log, at_s, faultless.log)
+    return Evidence(subject, tuple(steps), history, usual, log, field[1] if field else "")
 
 
 def _step_summary(step: AnyStep) -> str:

@@ -106,7 +106,8 @@ class _Moment:
         if event.effect == following.effect == "created":
             # One check often guards several objects with similar names.
             common = _words_of(event.family) & _words_of(following.family) - self.usual_words
-            likeliest = event.resource == following.resource and bool(common)
+            kind = {event.resource.removesuffix("s")}
+            likeliest = event.resource == following.resource and bool(common - kind)
         elif event.effect == "deleted":
             # A deletion removes what is checked; but a finalizer repeats its work until the end.
             likeliest = not self.dismantling
