@@ -57,7 +57,9 @@ _COUNT_MAX: Final = 9
 _FIRST_S: Final = 1
 #: The time between steps is that which the creation took, plus this, within the bounds.
 _MARGIN_S: Final = 6
-_GAP_S: Final = (10, 90)
+_GAP_S: Final = (10, 120)
+#: An operator that has waited long for its pods has backed off, and notices them late.
+_SLACK: Final = 1.25
 
 _SOURCE: Final = """\
 {summary!r}
@@ -152,7 +154,8 @@ class Samples:
     def _follow_up_workloads(self, sample: Object, seen: Observed) -> Iterator[Workload]:
         if self._may_use_cert_manager():
             yield self._workload(sample, _CERTIFIED, "is created where cert-manager is installed")
-        gap_s = min(max(ceil(seen.quiet_s) - _FIRST_S + _MARGIN_S, _GAP_S[0]), _GAP_S[1])
+        needed_s = ceil((seen.quiet_s - _FIRST_S) * _SLACK) + _MARGIN_S
+        gap_s = min(max(needed_s, _GAP_S[0]), _GAP_S[1])
         times = [_FIRST_S + gap_s * number for number in range(3)]
         kind = self.installation.resource_of(sample)
         target: dict[str, Any] = {"kind": kind, "namespace": namespace_of(sample)}
