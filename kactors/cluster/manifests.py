@@ -5,6 +5,7 @@ changed ones stay changed, deleted ones come back. All replicas work, as all do 
 twice.
 """
 
+import json
 from collections.abc import Iterable
 from typing import Any, Final
 
@@ -286,6 +287,30 @@ _START_SECONDS: Final = 3.0
 #: Maximum wait for nodes that start with the masters to accept pods.
 _NODES_SECONDS: Final = 10
 _NODES_LOOKED_AT: Final = 100
+
+
+def authentication_config_map(client_ca: str, proxy_ca: str, proxies: list[str]) -> Object:
+    """Return the ConfigMap from which extension servers learn whose certificates to trust.
+
+    Args:
+        client_ca: the authority of clients, in PEM.
+        proxy_ca: the authority of the apiservers that pass requests on.
+        proxies: the names in their certificates.
+    """
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {"name": "extension-apiserver-authentication", "namespace": "kube-system"},
+        "data": {
+            "client-ca-file": client_ca,
+            "requestheader-allowed-names": json.dumps(proxies),
+            "requestheader-client-ca-file": proxy_ca,
+            "requestheader-extra-headers-prefix": json.dumps(["X-Remote-Extra-"]),
+            "requestheader-group-headers": json.dumps(["X-Remote-Group"]),
+            "requestheader-uid-headers": json.dumps(["X-Remote-Uid"]),
+            "requestheader-username-headers": json.dumps(["X-Remote-User"]),
+        },
+    }
 
 
 def default_storage_class(name: str) -> Object:

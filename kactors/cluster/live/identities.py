@@ -19,6 +19,7 @@ from kactors.api.objects import Object
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.authentication.user import admin_user
 from kactors.cluster.live.errors import DataDirectoryBroken
+from kactors.cluster.manifests import authentication_config_map
 from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.transport.ca import CA_CERTIFICATE, CA_KEY, LOOPBACK, Authority, write_file
 from kactors.transport.tls import load_certificate, load_key
@@ -169,20 +170,7 @@ def authentication_config(pki: Path) -> Object:
     pkg/controlplane/controller/clusterauthenticationtrust.
     """
     front = (pki / _DIRECTORY / CA_CERTIFICATE).read_text("ascii")
-    return {
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": {"name": "extension-apiserver-authentication", "namespace": "kube-system"},
-        "data": {
-            "client-ca-file": (pki / CA_CERTIFICATE).read_text("ascii"),
-            "requestheader-allowed-names": json.dumps([_CLIENT]),
-            "requestheader-client-ca-file": front,
-            "requestheader-extra-headers-prefix": json.dumps(["X-Remote-Extra-"]),
-            "requestheader-group-headers": json.dumps(["X-Remote-Group"]),
-            "requestheader-uid-headers": json.dumps(["X-Remote-Uid"]),
-            "requestheader-username-headers": json.dumps(["X-Remote-User"]),
-        },
-    }
+    return authentication_config_map((pki / CA_CERTIFICATE).read_text("ascii"), front, [_CLIENT])
 
 
 def https_context(pki: Path, name: str = SERVING) -> ssl.SSLContext:

@@ -11,7 +11,12 @@ from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.cluster.cert_manager import GROUP, CertManager, cert_manager_definitions
 from kactors.cluster.custom_components import CustomProgram
-from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class
+from kactors.cluster.manifests import (
+    DEFAULT_STORAGE_CLASS,
+    authentication_config_map,
+    default_storage_class,
+)
+from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.images.names import invalid_reference
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import files_in, objects_in
@@ -28,6 +33,8 @@ _HANDED_OVER: Final = (*_WORKLOADS, "CronJob", "DaemonSet", "Ingress", "Job", "P
 _WITH_POD: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "Service")
 _GLOBAL: Final = (_DEFINITION, "Namespace", "PriorityClass", *_WITH_POD[:2])
 _PLACEMENT: Final = ("affinity", "nodeSelector", "runtimeClassName", "topologySpreadConstraints")
+#: Operators that serve an API of their own get this role, to read one ConfigMap at their start.
+_TRUST_READER: Final = "extension-apiserver-authentication-reader"
 _RBAC: Final = "rbac.authorization.k8s.io"
 
 
@@ -91,6 +98,9 @@ class Installation:
             self.notes.append(
                 "the program is an administrator: --deployment gives it its own rights"
             )
+        if any(field(obj, "roleRef", "name") == _TRUST_READER for obj in installed):
+            authority = SigningAuthority.from_seed(0).pem
+            installed.append(authentication_config_map(authority, authority, []))
         self._aliases = tuple(
             f"{name_of(obj)}.{namespace_of(obj)}.svc" for obj in installed if self._selects_pod(obj)
         )

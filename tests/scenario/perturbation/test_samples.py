@@ -66,6 +66,17 @@ subjects: [{kind: ServiceAccount, name: operator, namespace: charts}]
     assert not any("all rights" in note for note in installation.notes)
 
 
+def test_an_operator_that_may_read_the_trusted_authorities_finds_them(deploy: Path) -> None:
+    (deploy / "rights.yaml").write_text(
+        "{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: reader}, "
+        "roleRef: {name: extension-apiserver-authentication-reader}}"
+    )
+    objects = Installation("./manager", [str(deploy)]).objects
+
+    (trust,) = (obj for obj in objects if obj["kind"] == "ConfigMap")
+    assert "BEGIN CERTIFICATE" in trust["data"]["requestheader-client-ca-file"]
+
+
 def test_manifests_are_read_as_kubectl_reads_them(tmp_path: Path) -> None:
     """``yaml.safe_load`` refuses the plain ``=`` in the definitions of Prometheus' operator."""
     (tmp_path / "a.yaml").write_text("{apiVersion: v1, kind: X, metadata: {name: x}, enum: [=]}")
