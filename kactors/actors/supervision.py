@@ -20,21 +20,21 @@ Validator = Callable[[Any, Any, Any], None]
 def at_least(least: float) -> Validator:
     """Return a validator for finite numbers of at least ``least``."""
 
-    def check(instance: object, field: Any, value: Any) -> None:
+    def validate_field(instance: object, field: Any, value: Any) -> None:
         if not (isinstance(value, (int, float)) and least <= value < math.inf):
             raise _invalid_field_error(instance, field, value, f"a number from {least} on")
 
-    return check
+    return validate_field
 
 
 def above(bound: float) -> Validator:
     """Return a validator for numbers above ``bound``."""
 
-    def check(instance: object, field: Any, value: Any) -> None:
+    def validate_field(instance: object, field: Any, value: Any) -> None:
         if not (isinstance(value, (int, float)) and value > bound):
             raise _invalid_field_error(instance, field, value, f"a number above {bound}")
 
-    return check
+    return validate_field
 
 
 def share(instance: object, field: Any, value: Any) -> None:

@@ -293,7 +293,7 @@ def is_generated(name: str, base: str) -> bool:
 def prefix_of(validate: Callable[[str], Faults]) -> Callable[[str], Faults]:
     """Return the check for a ``generateName``, which may also end in a dash."""
 
-    def check(value: str) -> Faults:
+    def validate_prefix(value: str) -> Faults:
         return validate(f"{value[:-2]}a" if len(value) > 1 and value[-1] == "-" else value)
 
-    return check
+    return validate_prefix

@@ -276,7 +276,7 @@ def _selinux(*types: str) -> Check:
         known = (options.get("type") or "") in types
         return not known or bool(options.get("user") or options.get("role"))
 
-    def check(pod: _Pod) -> str:
+    def check_selinux(pod: _Pod) -> str:
         if not (offenders := pod.setters(is_bad)):
             return ""
         parts = []
@@ -289,7 +289,7 @@ def _selinux(*types: str) -> Check:
         ]
         return f"{offenders} set forbidden securityContext.seLinuxOptions: {'; '.join(parts)}"
 
-    return check
+    return check_selinux
 
 
 def _seccomp_annotations(pod: _Pod) -> str:
@@ -323,11 +323,11 @@ def _sysctls(minor: int) -> Check:
     """Return the check of sysctls of a minor version."""
     allowed = {name for name, since in _SYSCTLS.items() if since <= minor}
 
-    def check(pod: _Pod) -> str:
+    def check_sysctls(pod: _Pod) -> str:
         names = [sysctl["name"] for sysctl in _security_context(pod.spec).get("sysctls") or ()]
         return ", ".join(name for name in names if name not in allowed)
 
-    return check
+    return check_sysctls
 
 
 def _check_host_process(pod: _Pod) -> str:

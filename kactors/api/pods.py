@@ -137,20 +137,26 @@ def _resize_stages(pod: Object, part: str) -> list[Callable[[Object], Quantities
         for condition in status.get("conditions") or ()
     )
 
-    def requested(container: Object) -> Quantities:
+    def requested_amounts(container: Object) -> Quantities:
         return (
             {} if infeasible else _parse_quantities(field(container, "resources", part, default={}))
         )
 
-    def reserved(container: Object) -> Quantities:
+    def reserved_amounts(container: Object) -> Quantities:
         texts = field(statuses, container.get("name") or "", "allocatedResources")
-        return _parse_quantities(texts) if texts and part == "requests" else requested(container)
+        return (
+            _parse_quantities(texts)
+            if texts and part == "requests"
+            else requested_amounts(container)
+        )
 
-    def present(container: Object) -> Quantities:
+    def present_amounts(container: Object) -> Quantities:
         texts = field(statuses, container.get("name") or "", "resources", part)
-        return _parse_quantities(texts) if texts else reserved(container)
+        return _parse_quantities(texts) if texts else reserved_amounts(container)
 
-    return [requested, reserved, present] if statuses else [requested]
+    return (
+        [requested_amounts, reserved_amounts, present_amounts] if statuses else [requested_amounts]
+    )
 
 
 def _parse_quantities(texts: Mapping[str, str]) -> Quantities:

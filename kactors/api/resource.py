@@ -29,7 +29,7 @@ PROXIED = ("create", "delete", "get", "patch", "update")
 def text_at(*path: str, absent: str = "") -> Getter:
     """Return a function that reads the field at ``path`` as text, for field selectors."""
 
-    def get(obj: Object) -> str:
+    def read_field(obj: Object) -> str:
         value: Any = obj
         for name in path:
             value = value.get(name) if isinstance(value, dict) else None
@@ -42,7 +42,7 @@ def text_at(*path: str, absent: str = "") -> Getter:
             return "true" if value else "false"
         return str(value)
 
-    return get
+    return read_field
 
 
 _COMMON_FIELDS: dict[str, Getter] = {

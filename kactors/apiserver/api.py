@@ -323,7 +323,7 @@ class Api:
             return user
         sender, asked = user, request
 
-        def check(prefix: str) -> None:
+        def check_impersonation(prefix: str) -> None:
             if isinstance(asked, CheckPath):
                 self.authorizer.check_path(sender, prefix + asked.verb, asked.path)
                 return
@@ -331,7 +331,7 @@ class Api:
             attributes = attributes_of(sender, verb, asked)
             self.authorizer.check(attrs.evolve(attributes, verb=prefix + verb))
 
-        return impersonate(self.authorizer, user, request.impersonation, check)
+        return impersonate(self.authorizer, user, request.impersonation, check_impersonation)
 
     # What it is about -------------------------------------------------------------------------
 
@@ -473,10 +473,10 @@ class Api:
         await self.store.admission.validate(asked)
 
     def _create_permission_check(self, write: Write, request: ApiRequest) -> Callable[[], None]:
-        def check() -> None:
+        def check_permission() -> None:
             self.authorizer.check(attributes_of(write.user, "create", request))
 
-        return check
+        return check_permission
 
 
 def attributes_of(user: User, verb: str, request: ApiRequest | ApiWatch) -> Attributes:

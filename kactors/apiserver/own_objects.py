@@ -109,13 +109,13 @@ class KubernetesService:
                 await self._ensure(wanted)  # another replica was faster, and its view may be older
         elif any(existing.get(name) != value for name, value in parts.items()):
 
-            def change(old: Object | None) -> Object:
+            def update_parts(old: Object | None) -> Object:
                 if old is None:
                     raise write.not_found()
                 updated: Object = deep_copy(old)
                 return {**updated, **deep_copy(parts)}
 
-            await self._store.update(write, change)
+            await self._store.update(write, update_parts)
 
 
 #: The fields that are reconciled; the Service only has to exist.

@@ -43,11 +43,11 @@ def allocate_claims(
         while left and devices is None:
             facts = left[0]
 
-            def reaches(device: Device, facts: NodeFacts = facts) -> bool:
+            def is_accessible(device: Device, facts: NodeFacts = facts) -> bool:
                 return device.place.reaches(facts)
 
             inventory.refresh()
-            search = Allocator(inventory, inventory.pools_for(facts), class_of, reaches)
+            search = Allocator(inventory, inventory.pools_for(facts), class_of, is_accessible)
             devices = search.allocate([claim])
             if devices is None:
                 left.pop(0)  # nothing is given back, so it stays full

@@ -45,7 +45,7 @@ def watch_plugins(core: SchedulerCore) -> PluginTimes:
 def _time_method(owner: object, method: str, point: str, name: str, times: PluginTimes) -> None:
     inner: Callable[..., Any] = getattr(owner, method)
 
-    def watched(*arguments: Any, **more: Any) -> Any:
+    def timed_method(*arguments: Any, **more: Any) -> Any:
         times.enter()
         began = wall_ns()
         try:
@@ -53,7 +53,7 @@ def _time_method(owner: object, method: str, point: str, name: str, times: Plugi
         finally:
             times.leave(point, name, wall_ns() - began)
 
-    setattr(owner, method, watched)
+    setattr(owner, method, timed_method)
 
 
 class MeasuredCore(SchedulerCore):

@@ -84,24 +84,24 @@ class Record:
         name = f"{self.workload.title}/{self.measured_namespace}"
         labels = {"Name": name, "meter": self.meter}
 
-        def item(metric: str, data: dict[str, float], unit: str, **more: str) -> DataItem:
+        def data_item(metric: str, data: dict[str, float], unit: str, **more: str) -> DataItem:
             return DataItem(data, unit, {**labels, "Metric": metric, **more})
 
         data = self.throughput.buckets()
         if self.workload.threshold is not None:
             data["AverageThreshold"] = self.workload.threshold
-        yield item("SchedulingThroughput", data, "pods/s")
+        yield data_item("SchedulingThroughput", data, "pods/s")
         if self.cpu_seconds:
             rate = {"Average": self.pods_per_cpu_second}
-            yield item("SchedulingThroughputPerCPUSecond", rate, "pods/s")
-        yield item("SchedulingDuration", {"Duration": self.throughput.seconds}, "s")
+            yield data_item("SchedulingThroughputPerCPUSecond", rate, "pods/s")
+        yield data_item("SchedulingDuration", {"Duration": self.throughput.seconds}, "s")
         for result, histogram in sorted(self.attempts.items()):
             buckets = histogram.milliseconds()
             metric = "scheduler_scheduling_attempt_duration_seconds"
-            yield item(metric, buckets, "ms", result=result)
+            yield data_item(metric, buckets, "ms", result=result)
         if self.waits.count:
             metric = "scheduler_pod_scheduling_sli_duration_seconds"
-            yield item(metric, self.waits.milliseconds(), "ms")
+            yield data_item(metric, self.waits.milliseconds(), "ms")
         if self.baseline is not None:
             rate = {"Average": self.baseline.rate}
-            yield item(self.baseline.metric, rate, self.baseline.unit)
+            yield data_item(self.baseline.metric, rate, self.baseline.unit)

@@ -76,11 +76,11 @@ def _factory(plugin: Any) -> PluginFactory:
     The two are the plugin's arguments and the `Handle`.
     """
 
-    def make(args: Any, handle: Handle) -> Plugin:
+    def make_plugin(args: Any, handle: Handle) -> Plugin:
         try:
             instance: Plugin = plugin(args, handle)
         except TypeError:
             instance = plugin()
         return instance
 
-    return make
+    return make_plugin

@@ -118,14 +118,14 @@ def _cycle_text(steps: Sequence[tuple[Transaction, Dependency]]) -> str:
 def _of_kinds(*kinds: str) -> Callable[[Graph], list[int]]:
     """Return a function that finds cycles of the given kinds of dependencies."""
 
-    def search(graph: Graph) -> list[int]:
+    def find_cycle(graph: Graph) -> list[int]:
         edges = {
             source: [other for other, edge in others.items() if edge.kind in kinds]
             for source, others in graph.edges.items()
         }
         return _shortest_cycle(edges)
 
-    return search
+    return find_cycle
 
 
 def _without_two_unseen(graph: Graph) -> list[int]:

@@ -111,11 +111,11 @@ def lay_out(failure: Failure, most: int) -> Layout:
 def _last(failure: Failure, most: int) -> list[Operation]:
     """Return the ``most`` latest operations by their end, always including the blocked one."""
 
-    def end(operation: Operation) -> int:
+    def end_time(operation: Operation) -> int:
         never = operation.return_ns is None
         return operation.call_ns if never else min(operation.return_ns or 0, failure.until_ns)
 
-    latest = sorted(failure.prefix, key=end)[-most:]
+    latest = sorted(failure.prefix, key=end_time)[-most:]
     if not any(operation is failure.blocked for operation in latest):
         latest[0] = failure.blocked
     chosen = {id(operation) for operation in latest}

@@ -295,7 +295,7 @@ def etcd(
     except KactorsError as problem:
         raise click.UsageError(str(problem)) from problem
 
-    def log(line: str) -> None:
+    def log_line(line: str) -> None:
         now = datetime.now(UTC).strftime("%H:%M:%S.%f")[:-3]  # noqa: TID251 - live only
         click.echo(f"{now} {name}: {line}", err=True)
 
@@ -304,7 +304,7 @@ def etcd(
             config,
             data_dir,
             tls=tls,
-            log=log,
+            log=log_line,
             listen=listen,
             inline_sync=inline_sync,
             front=front,
@@ -316,7 +316,7 @@ def etcd(
         raise click.ClickException(error_text(problem)) from problem
     if why is not None:
         raise click.ClickException(why)
-    log("stopped")
+    log_line("stopped")
 
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])

@@ -105,7 +105,7 @@ def hunt(
         if failures.add(run):
             _announce_failure(run, Path(group.name), failures, images)
 
-    def add(run: Run) -> None:
+    def add_run(run: Run) -> None:
         failure = campaign.add(run)
         if failure is not None:  # the first of several that fail alike is kept
             failure.file = failures.keep(run)
@@ -118,7 +118,7 @@ def hunt(
                 run_file, reference=reference, keep_going=keep_going, futures=futures, images=images
             ),
             _groups(files, seeds, hunting.group_size(len(seeds) * len(files), SHARED)),
-            add,
+            add_run,
             kind=Run,
             what="running scenarios",
             total=len(seeds) * len(files),
@@ -181,7 +181,7 @@ def _shrink(
         for (name, signature), failure in campaign.failures.items()
     }
 
-    def replace(group: Group, smaller: Smaller) -> None:
+    def replace_with_smaller(group: Group, smaller: Smaller) -> None:
         failure = groups[group]
         failure.run = smaller.of(failure.run)
         failure.shrunk_faults = smaller.faults
@@ -191,7 +191,7 @@ def _shrink(
     shrinking.make_runs(
         partial(shrink_seeds, images=images), groups, lambda _: None,
         kind=Smaller, what="shrinking failures", total=len(groups), preload=_PRELOAD,
-        at_once=replace,
+        at_once=replace_with_smaller,
     )  # fmt: skip
     hunting.interrupted = shrinking.interrupted
 

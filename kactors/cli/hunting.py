@@ -60,7 +60,7 @@ def hunting_options(*time_limit: str) -> Callable[[CommandT], CommandT]:
         time_limit: names of the option that limits the time. Default: ``--time-limit``.
     """
 
-    def decorate(command: CommandT) -> CommandT:
+    def add_options(command: CommandT) -> CommandT:
         @wraps(command)
         def call(*arguments: Any, limit_s: float | None, **options: Any) -> Any:
             until = inf if limit_s is None else monotonic() + limit_s
@@ -75,7 +75,7 @@ def hunting_options(*time_limit: str) -> Callable[[CommandT], CommandT]:
             decorated = option(decorated)
         return decorated  # type: ignore[no-any-return]  # the command, with more options
 
-    return decorate
+    return add_options
 
 
 @attrs.frozen

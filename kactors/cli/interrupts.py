@@ -60,7 +60,7 @@ def sigterm_as_ctrl_c() -> Generator[None]:
     """Treat SIGTERM like Ctrl-C: CI systems, `timeout` and service managers send it."""
     requests = Requests()
 
-    def terminate(_number: int, frame: FrameType | None) -> None:
+    def handle_sigterm(_number: int, frame: FrameType | None) -> None:
         if not requests.is_new():
             return
         interrupt = signal.getsignal(signal.SIGINT)
@@ -69,7 +69,7 @@ def sigterm_as_ctrl_c() -> Generator[None]:
         interrupt(signal.SIGINT, frame)
 
     try:
-        before = signal.signal(signal.SIGTERM, terminate)
+        before = signal.signal(signal.SIGTERM, handle_sigterm)
     except ValueError:  # not the main thread, to which signals go
         yield
         return

@@ -336,7 +336,7 @@ def maelstrom(
                 err=True,
             )
 
-    def show() -> None:
+    def show_results() -> None:
         if outcome is None:
             return
         click.echo(_as_text(outcome, campaign.runs))
@@ -347,7 +347,7 @@ def maelstrom(
         if failure is not None and log_stderr:
             click.echo(_logs(outcome.settings))
 
-    hunting.write(campaign, as_json(campaign, outcome, hunting.wall_s), show)
+    hunting.write(campaign, as_json(campaign, outcome, hunting.wall_s), show_results)
     context.exit(0 if failure is None and campaign.runs == test_count else 1)
 
 

@@ -123,7 +123,7 @@ class BugHunt(Generic[T, RowT]):
         results: dict[int, T] = {}
         problem: Exception | None = None
 
-        def rows() -> list[RowT]:
+        def result_rows() -> list[RowT]:
             return self.rows([results[index] for index in sorted(results)])
 
         def take(group: Group, result: T) -> None:
@@ -131,9 +131,9 @@ class BugHunt(Generic[T, RowT]):
             results[places[group]] = result
             self.save(result)
             if not is_stdout(hunting.json_file):
-                write_json(self.as_json(rows()), hunting.json_file)
+                write_json(self.as_json(result_rows()), hunting.json_file)
             if not is_stdout(self.markdown):
-                write_text(self.as_markdown(rows()), self.markdown)
+                write_text(self.as_markdown(result_rows()), self.markdown)
 
         try:
             hunting.make_runs(
@@ -145,7 +145,7 @@ class BugHunt(Generic[T, RowT]):
             raise
         except Exception as bug:  # noqa: BLE001 - raised again once the results are written
             problem = bug
-        table_rows = rows()
+        table_rows = result_rows()
         count = sum(map(self.is_found, table_rows))
         self._write_results(
             hunting, table_rows, list(results.values()), f"{count} of {total} {label}"
@@ -161,7 +161,7 @@ class BugHunt(Generic[T, RowT]):
 
         from kactors.testing.engine.campaign import Campaign
 
-        def show() -> None:
+        def show_results() -> None:
             if is_stdout(self.markdown):
                 write_text(self.as_markdown(rows), self.markdown)
             else:
@@ -173,7 +173,7 @@ class BugHunt(Generic[T, RowT]):
             campaign.add(self.run_of(result))
         if not is_stdout(self.markdown):
             write_text(self.as_markdown(rows), self.markdown)
-        hunting.write(campaign, self.as_json(rows), show)
+        hunting.write(campaign, self.as_json(rows), show_results)
 
     def as_table(self, rows: Sequence[RowT]) -> Table:
         """Return a table for a terminal; bugs that were not found are red."""

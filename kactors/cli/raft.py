@@ -153,7 +153,7 @@ def hunt_command(
     schedules = hunting.number_of(schedules)
     explanation = ""
 
-    def save(number: int, schedule: Schedule, *, shrunk: bool) -> str:
+    def save_failure(number: int, schedule: Schedule, *, shrunk: bool) -> str:
         nonlocal explanation
         command = _replay_command(implementation, seed, number, scope)
         explanation = _save_failure(schedule, implementation, pages, command, shrunk=shrunk)
@@ -167,7 +167,7 @@ def hunt_command(
         (implementation, scope),
         seed=seed,
         schedules=schedules,
-        save=save,
+        save=save_failure,
         shrinks=shrink,
         options=Path(source).read_text(encoding="utf-8", errors="replace") if source else "",
         preload=["kactors.testing.raft", *filter(None, [implementation.partition(":")[0]])],
@@ -290,11 +290,13 @@ def replay(
     subject = RaftSubject(implementation, scope)
     schedule = subject.draw(seed, number)
 
-    def write(event: TraceEvent) -> None:
+    def write_event(event: TraceEvent) -> None:
         if trace is not None:
             trace.write(ndjson(event) + "\n")
 
-    outcome = run(schedule, subject.implementation, observe=write if trace is not None else None)
+    outcome = run(
+        schedule, subject.implementation, observe=write_event if trace is not None else None
+    )
     if trace is not None and (unknown := unknown_to_the_specification(schedule)):
         click.echo(
             f"warning: the trace specification does not support: {', '.join(unknown)}", err=True

@@ -76,7 +76,7 @@ def shrink(
     path = out or folder / f"{scenario.stem}_shrunk.py"
     with broken_files_end(context), StatusLine() as line:
 
-        def save(smaller: Smaller) -> None:
+        def save_smaller(smaller: Smaller) -> None:
             saved = _write(path, smaller.source, first=smaller.runs == 1)
             if smaller.runs == 1:
                 line.clear()
@@ -89,7 +89,7 @@ def shrink(
                 seed,
                 runs_max,
                 images=images,
-                on_smaller=save,
+                on_smaller=save_smaller,
                 progress=lambda text: line.show(f"shrinking: {text}"),
             )
         except KeyboardInterrupt:

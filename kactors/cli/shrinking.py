@@ -85,7 +85,7 @@ def shrink_file(
         if on_smaller is not None:
             on_smaller(smallest_yet[-1])
 
-    def show(environment: RunEnvironment) -> bool:
+    def show_progress(environment: RunEnvironment) -> bool:
         if progress is not None:
             so_far = "making the whole run"
             if smallest_yet:
@@ -93,7 +93,7 @@ def shrink_file(
             progress(f"{so_far}; {environment.progress}")
         return False
 
-    options = Options(reference=loaded.reference, each_second=show)
+    options = Options(reference=loaded.reference, each_second=show_progress)
     with located(loaded.path, loaded.source), Branches(options) as branches:
         attempt = partial(_attempt, branches)
         scenario = loaded.scenario

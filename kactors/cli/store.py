@@ -100,7 +100,7 @@ def store(
 
     files = FailureFiles(replays)
 
-    def save(_number: int, schedule: Any, *, shrunk: bool) -> str:
+    def save_failure(_number: int, schedule: Any, *, shrunk: bool) -> str:
         del shrunk  # the smaller one replaces the first
         file = files.write_text(f"{Path(name).stem}_{schedule.seed}.json", schedule.to_json())
         return "" if file is None else _replay_command(name, file)
@@ -119,7 +119,7 @@ def store(
                 (name,),
                 seed=seed,
                 schedules=schedules,
-                save=save,
+                save=save_failure,
                 shrinks=shrink,
                 shrinking_runs=_SHRINKING_RUNS,
                 preload=["kactors.testing.stores.run"],
@@ -147,13 +147,13 @@ def store(
         write_history(outcome.history, lines)
         write_text(lines.getvalue(), history)
 
-    def show() -> None:
+    def show_results() -> None:
         click.echo(_as_text(body))
         if logs and outcome is not None:
             for member, log in outcome.logs.items():
                 click.echo(f"--- {member}\n{log}")
 
-    hunting.write(campaign, body, show)
+    hunting.write(campaign, body, show_results)
     context.exit(0 if campaign.complete and failed is None and body["enough_answers"] else 1)
 
 

@@ -111,7 +111,7 @@ def hunt_subject(
             known.append(run.seed)
             save(run.seed, run.outcome.schedule, shrunk=False)
 
-    def add(run: Run) -> bool:
+    def add_run(run: Run) -> bool:
         campaign.add(run)
         see(run)
         return bool(run.signature)
@@ -124,7 +124,7 @@ def hunt_subject(
     )
     try:
         hunting.make_runs(
-            run_schedules, groups, add,
+            run_schedules, groups, add_run,
             kind=Run, total=schedules, options=options, preload=preload, at_once=at_once,
         )  # fmt: skip
     except EndlessLoop as problem:
@@ -197,13 +197,13 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
             click.echo(f"{outcome.violation or 'No violation.'}\n{outcome.schedule}")
             context.exit(0 if outcome.violation is None else 1)
 
-        def save(number: int, _schedule: Any, *, shrunk: bool) -> str:
+        def save_failure(number: int, _schedule: Any, *, shrunk: bool) -> str:
             del shrunk
             python = "python " if context.command_path.endswith(".py") else ""
             return f"{python}{context.command_path} --seed {seed} --replay {number}"
 
         campaign, failure = hunt_subject(
-            hunting, make, (), seed=seed, schedules=schedules, save=save, shrinks=shrink
+            hunting, make, (), seed=seed, schedules=schedules, save=save_failure, shrinks=shrink
         )
         text = f"No violation in {campaign.runs} runs."
         if failure is not None:

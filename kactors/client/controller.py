@@ -178,7 +178,7 @@ class Controller(Actor):
             batch_seconds: see `observes`.
         """
 
-        def keys(obj: Object) -> Iterable[str]:
+        def owner_keys(obj: Object) -> Iterable[str]:
             owner = owner_of_controller(obj)
             if owner is None or owner["kind"] != owner_kind:
                 return ()
@@ -187,7 +187,7 @@ class Controller(Actor):
 
         return self.observes(
             resource,
-            keys,
+            owner_keys,
             namespace,
             {BY_CONTROLLER: index_by_controller},
             batch_seconds=batch_seconds,

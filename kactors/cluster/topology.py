@@ -35,7 +35,9 @@ def _as_sorted_pairs(settings: Mapping[str, Any]) -> tuple[tuple[str, Any], ...]
 
 
 def _minimum_validator(least: float) -> Any:
-    def check(instance: object, attribute: "attrs.Attribute[float]", value: object) -> None:
+    def validate_field(
+        instance: object, attribute: "attrs.Attribute[float]", value: object
+    ) -> None:
         del instance
         if (
             isinstance(value, bool)
@@ -44,7 +46,7 @@ def _minimum_validator(least: float) -> Any:
         ):
             raise InvalidTopology(f"{attribute.name} is {value!r}: give a number from {least:g} on")
 
-    return check
+    return validate_field
 
 
 @attrs.frozen(kw_only=True)

@@ -56,22 +56,22 @@ def find_waste(
     by_name = {name_of(node): node for node in nodes}
     by_key: dict[str, Waste] = {}
 
-    def add(waste: Waste) -> None:
+    def add_waste(waste: Waste) -> None:
         by_key.setdefault(key_of(waste.pod), waste)
 
     ended = [pod for pod in pods if is_terminal(pod)]
     ended.sort(key=lambda pod: (not _is_evicted(pod), creation_time_of(pod), key_of(pod)))
     surplus = len(ended) - threshold if threshold > 0 else 0
     for pod in ended[: max(0, surplus)]:
-        add(Waste(pod))
+        add_waste(Waste(pod))
     for pod in pods:
         name = node_of(pod)
         if is_being_deleted(pod) and not name:
-            add(Waste(pod))
+            add_waste(Waste(pod))
         elif is_being_deleted(pod) and _is_out_of_service(by_name.get(name)):
-            add(Waste(pod))  # without a condition, unlike those of lost nodes
+            add_waste(Waste(pod))  # without a condition, unlike those of lost nodes
         elif name in gone:
-            add(Waste(pod, "DeletionByPodGC", "PodGC: node no longer exists"))
+            add_waste(Waste(pod, "DeletionByPodGC", "PodGC: node no longer exists"))
     return list(by_key.values())
 
 

@@ -150,7 +150,7 @@ def deletion_order(on_node: dict[str, int], now_ns: int) -> Callable[[Object], A
             return -1
         return max(0, now_ns - since_ns).bit_length()
 
-    def key(pod: Object) -> Any:
+    def sort_key(pod: Object) -> Any:
         ready = is_ready(pod)
         return (
             bool(node_of(pod)),
@@ -164,7 +164,7 @@ def deletion_order(on_node: dict[str, int], now_ns: int) -> Callable[[Object], A
             uid_of(pod),
         )
 
-    return key
+    return sort_key
 
 
 def deletion_cost(pod: Object) -> int:

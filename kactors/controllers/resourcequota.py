@@ -118,20 +118,20 @@ class ResourceQuotaController(ObjectController):
     def _replenisher(self, kind: GroupResource) -> ResourceEventHandlerFuncs:
         """Return an event handler for a resource that reacts to decreasing usage."""
 
-        def deleted(obj: Object) -> None:
+        def on_deleted(obj: Object) -> None:
             self._replenish(kind, namespace_of(obj))
 
         gives_back = _GIVES_BACK.get(kind)
         if gives_back is None:
-            return ResourceEventHandlerFuncs(delete=deleted)
+            return ResourceEventHandlerFuncs(delete=on_deleted)
 
-        def updated(old: Object, new: Object) -> None:
+        def on_updated(old: Object, new: Object) -> None:
             if gives_back(old, new):
-                deleted(new)
+                on_deleted(new)
             elif kind == _PODS and is_being_deleted(new) and not is_being_deleted(old):
                 self._replenish(kind, namespace_of(new), self._seconds_of(new))
 
-        return ResourceEventHandlerFuncs(update=updated, delete=deleted)
+        return ResourceEventHandlerFuncs(update=on_updated, delete=on_deleted)
 
     def _replenish(self, kind: GroupResource, namespace: str, seconds: float = 0.0) -> None:
         """Queue the quotas that limit a resource, in one namespace or in all."""

@@ -99,7 +99,7 @@ def _of_module(
 def _alias_of(module: ModuleType, names: Mapping[str, str]) -> Callable[[str], Any]:
     """Return a ``__getattr__`` for a module, which resolves deprecated names."""
 
-    def find(name: str) -> Any:
+    def find_alias(name: str) -> Any:
         if name in names:
             module_name, _, today = names[name].rpartition(":")
             return getattr(import_module(_ROOT + module_name) if module_name else module, today)
@@ -108,7 +108,7 @@ def _alias_of(module: ModuleType, names: Mapping[str, str]) -> Callable[[str], A
             return import_module(_ROOT + MODULES[path])
         raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
 
-    return find
+    return find_alias
 
 
 def _forward(new: str) -> property:
@@ -127,13 +127,13 @@ def _accept(module: ModuleType, qualname: str, arguments: Mapping[str, str]) -> 
     function = member.__func__ if kind else member
 
     @wraps(function)
-    def call(*args: Any, **kwargs: Any) -> Any:
+    def call_with_new_names(*args: Any, **kwargs: Any) -> Any:
         for old, new in arguments.items():
             if old in kwargs:
                 kwargs[new] = kwargs.pop(old)
         return function(*args, **kwargs)
 
-    setattr(owner, name, kind(call) if kind else call)
+    setattr(owner, name, kind(call_with_new_names) if kind else call_with_new_names)
 
 
 def install() -> None:

@@ -343,14 +343,14 @@ class Injector:
         """Begin or end a fault when its trigger has fired and its delay has passed."""
         step = self._end_fault if phase == _ENDS_FIRST else self._begin_fault
 
-        def fired() -> None:
+        def on_fired() -> None:
             if when.delay_ns:
                 at_ns = self._target.now_ns() + when.delay_ns
                 self._schedule.add(at_ns, (phase, course.order), partial(step, course))
             else:
                 step(course)
 
-        course.watch = self._watcher.watch(when.trigger, when.occurrence, fired)
+        course.watch = self._watcher.watch(when.trigger, when.occurrence, on_fired)
 
     def _resolved(self, fault: Fault) -> Fault | None:
         """Return the fault with hosts for its symbols; nothing if no host plays the part."""

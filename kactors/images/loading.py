@@ -154,7 +154,7 @@ def _archived(path: Path, progress: Progress | None) -> list[Image]:
         if path.is_file() and all(Path(image.root).is_dir() for image in images):
             return images
 
-    def unpack() -> None:
+    def unpack_archive() -> None:
         try:
             with _open_archive(path, note.parent) as archive:
                 roots = [
@@ -168,9 +168,9 @@ def _archived(path: Path, progress: Progress | None) -> list[Image]:
         fresh.replace(note)
 
     if os.getuid() and keeps_owners:
-        as_root(unpack)  # in another process, so the note also carries its error
+        as_root(unpack_archive)  # in another process, so the note also carries its error
     else:
-        unpack()
+        unpack_archive()
     return _read_note(note)
 
 

@@ -90,17 +90,17 @@ class KubeProxy(Actor):
         self._complete = True
 
     def _sync_on_changes(self, informer: SharedInformer, put: Handler, remove: Handler) -> None:
-        def changed(obj: Object) -> None:
+        def on_changed(obj: Object) -> None:
             put(obj)
             self._schedule_sync()
 
-        def removed(obj: Object) -> None:
+        def on_removed(obj: Object) -> None:
             remove(obj)
             self._schedule_sync()
 
         informer.add_handler(
             ResourceEventHandlerFuncs(
-                add=changed, update=lambda _, new: changed(new), delete=removed
+                add=on_changed, update=lambda _, new: on_changed(new), delete=on_removed
             )
         )
 

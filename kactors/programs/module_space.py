@@ -436,10 +436,10 @@ def stock(names: Collection[str], sets: int) -> None:
         tops.setdefault(top, _is_installed(top))
     wanted = [name for name in names if tops[name.partition(".")[0]]]
 
-    def load() -> None:
+    def import_wanted() -> None:
         for name in wanted:
             with suppress(Exception):
                 import_module(name)
 
-    _import_sets(load, sets)
+    _import_sets(import_wanted, sets)
     _remember_shared()

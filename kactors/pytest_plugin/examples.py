@@ -41,14 +41,14 @@ def fork_examples(item: pytest.Item, running: "Running") -> Generator[None]:
     )
     inner = test.hypothesis.inner_test
 
-    def example(*args: Any, **kwargs: Any) -> None:
+    def run_example(*args: Any, **kwargs: Any) -> None:
         result = in_copy(lambda: _call(inner, args, kwargs, running))
         assert not isinstance(result, Death), f"the process of an example {result.why}"
         problem, running.facts = result
         if problem is not None:
             raise problem
 
-    test.hypothesis.inner_test = example
+    test.hypothesis.inner_test = run_example
     try:
         yield
     finally:

@@ -58,7 +58,7 @@ def run_item(item: pytest.Item, nextitem: pytest.Item | None, marker: pytest.Mar
     progress = Progress(item)
     interim: list[Run] = []
 
-    def log(reports: list[pytest.TestReport]) -> None:
+    def log_reports(reports: list[pytest.TestReport]) -> None:
         for report in reports:
             if report.when == "call":
                 report.duration = perf_counter() - began
@@ -80,16 +80,16 @@ def run_item(item: pytest.Item, nextitem: pytest.Item | None, marker: pytest.Mar
     if interrupted:
         if interim:
             campaign = _Campaign(item, options_of(marker.args, dict(marker.kwargs)), progress)
-            log(campaign.failed(interim[-1], interrupted, interim[-1]))
+            log_reports(campaign.failed(interim[-1], interrupted, interim[-1]))
         raise KeyboardInterrupt(interrupted)  # a new one, as pytest describes all frames of it
     if call.excinfo is None:
         assert call.result is not None, "there is a result unless something was raised"
-        log(call.result)
+        log_reports(call.result)
     else:
         report = pytest.TestReport.from_item_and_call(item, call)
         if isinstance(call.excinfo.value, KactorsError):
             report.longrepr = f"{type(call.excinfo.value).__name__}: {call.excinfo.value}"
-        log([report])
+        log_reports([report])
     item.session._setupstate.teardown_exact(nextitem)
     hook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
 
@@ -101,10 +101,10 @@ def _terminated_like_interrupted() -> Generator[None]:
         yield
         return
 
-    def interrupt(*_: object) -> None:
+    def raise_interrupt(*_: object) -> None:
         raise KeyboardInterrupt("SIGTERM")
 
-    before = signal.signal(signal.SIGTERM, interrupt)
+    before = signal.signal(signal.SIGTERM, raise_interrupt)
     try:
         yield
     finally:

@@ -172,7 +172,7 @@ def _faults_checked(item: pytest.Item, running: Running) -> Generator[None]:
         return
     runtest = item.runtest
 
-    def checked() -> None:
+    def run_and_check_faults() -> None:
         __tracebackhide__ = True
         runtest()
         text = ""
@@ -185,7 +185,7 @@ def _faults_checked(item: pytest.Item, running: Running) -> Generator[None]:
         if text:
             pytest.fail(text, pytrace=False)
 
-    item.runtest = checked  # type: ignore[method-assign]
+    item.runtest = run_and_check_faults  # type: ignore[method-assign]
     try:
         yield
     finally:

@@ -34,7 +34,7 @@ def leave_signals_to_parent() -> None:
 def in_fresh_copy(item: pytest.Item, function: Callable[[], Run]) -> Copy[Run]:
     """Start a run in a copy of this process, with its own capture of output."""
 
-    def work() -> Run:
+    def run_in_child() -> Run:
         leave_signals_to_parent()
         capture: Any = item.config.pluginmanager.getplugin("capturemanager")
         if capture is not None and capture._global_capturing is not None:
@@ -45,7 +45,7 @@ def in_fresh_copy(item: pytest.Item, function: Callable[[], Run]) -> Copy[Run]:
             capture.suspend_global_capture(in_=False)
         return function()
 
-    return Copy(work)
+    return Copy(run_in_child)
 
 
 def result_of(copy: Copy[Run], replay: Replay) -> Run:

@@ -407,11 +407,11 @@ def _run_observed(
 ) -> tuple[Outcome, End | None]:
     observers: list[EndObserver] = []
 
-    def observer(scene: Scene) -> Oracle:
+    def make_observer(scene: Scene) -> Oracle:
         observers.append(EndObserver(scene, warnings=not scenario.faults))
         return observers[0]
 
-    options = Options(keep_going=True, oracles=(*ORACLES, observer), each_second=each_second)
+    options = Options(keep_going=True, oracles=(*ORACLES, make_observer), each_second=each_second)
     outcome, _ = run(scenario, seed, options)
     return outcome, observers[0].end
 

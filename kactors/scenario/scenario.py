@@ -109,7 +109,7 @@ def _require_positive(instance: object, attribute: "attrs.Attribute[float]", val
 
 
 def _choice_validator(*choices: str) -> Any:
-    def check(instance: object, attribute: "attrs.Attribute[str]", value: object) -> None:
+    def validate_field(instance: object, attribute: "attrs.Attribute[str]", value: object) -> None:
         del instance
         if value not in choices:
             raise InvalidScenario(
@@ -117,7 +117,7 @@ def _choice_validator(*choices: str) -> Any:
                 literal=str(value),
             )
 
-    return check
+    return validate_field
 
 
 @attrs.frozen(kw_only=True, repr=False)

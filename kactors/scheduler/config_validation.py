@@ -35,11 +35,11 @@ Check = Callable[[str, Any], Iterator[str]]
 
 
 def _type_check(words: str, holds: Callable[[Any], bool]) -> Check:
-    def check(path: str, value: Any) -> Iterator[str]:
+    def check_type(path: str, value: Any) -> Iterator[str]:
         if not holds(value):
             yield f"{path} is {value!r}: write {words}"
 
-    return check
+    return check_type
 
 
 _text: Final = _type_check("text", lambda value: isinstance(value, str))
@@ -58,7 +58,7 @@ _anything: Final = _type_check("a mapping", lambda value: isinstance(value, Mapp
 
 
 def _mapping_check(fields: Mapping[str, Check]) -> Check:
-    def check(path: str, value: Any) -> Iterator[str]:
+    def check_mapping(path: str, value: Any) -> Iterator[str]:
         if not isinstance(value, Mapping):
             yield f"{path or 'the configuration'} is {value!r}: write a mapping of fields"
             return
@@ -69,18 +69,18 @@ def _mapping_check(fields: Mapping[str, Check]) -> Check:
             elif field_value is not None:
                 yield from fields[name](f"{start}{name}", field_value)
 
-    return check
+    return check_mapping
 
 
 def _list_check(item: Check) -> Check:
-    def check(path: str, value: Any) -> Iterator[str]:
+    def check_list(path: str, value: Any) -> Iterator[str]:
         if not isinstance(value, list | tuple):
             yield f"{path} is {value!r}: write a list"
             return
         for index, element in enumerate(value):
             yield from item(f"{path}[{index}]", element)
 
-    return check
+    return check_list
 
 
 _PLUGIN: Final = _mapping_check({"name": _text, "weight": _integer})

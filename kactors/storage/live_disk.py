@@ -121,14 +121,14 @@ class LiveDisk:
         """Wait until creations, renames and deletions in a directory survive a crash."""
         path = self._path(check_directory(name))
 
-        def sync() -> None:
+        def sync_entries() -> None:
             descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
             try:
                 os.fsync(descriptor)
             finally:
                 os.close(descriptor)
 
-        await _in_thread(sync)
+        await _in_thread(sync_entries)
 
     def _path(self, name: str) -> Path:
         """Return the real path of ``name``, unless symbolic links lead out of the root.

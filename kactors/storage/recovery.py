@@ -131,7 +131,7 @@ def judge_tail(path: str, data: bytes, header: SegmentHeader, scanned: Scan) -> 
     if debris_end <= end:
         return end
 
-    def corrupt(expected: str) -> WalCorruptError:
+    def corruption_error(expected: str) -> WalCorruptError:
         return WalCorruptError(
             path,
             end,
@@ -147,14 +147,14 @@ def judge_tail(path: str, data: bytes, header: SegmentHeader, scanned: Scan) -> 
     frame = read_header(data, end, seed)
     if frame is None:
         if any(data[end : end + HEADER_BYTES]):
-            raise corrupt("a frame's header")
+            raise corruption_error("a frame's header")
         if any(data[end : _next_sector_offset(end)]):
-            raise corrupt("a frame's header, as more follows in its sector")
+            raise corruption_error("a frame's header, as more follows in its sector")
     elif frame.end <= len(data) and not _has_blank_sector(data, end, frame):
-        raise corrupt("the frame that its header describes")
+        raise corruption_error("the frame that its header describes")
     proof = _later_proof(data, frame.end if frame else end + UNIT_BYTES, debris_end, end, seed)
     if proof is not None:
-        raise corrupt(f"a frame that was synced before offset {proof} was written")
+        raise corruption_error(f"a frame that was synced before offset {proof} was written")
     return debris_end
 
 

@@ -305,26 +305,32 @@ def decode_header(path: str, data: bytes) -> tuple[SegmentHeader, int]:
     named = parse_name(path.rpartition("/")[2])
     assert named is not None, f"{path!r} was taken for a segment"
 
-    def corrupt(offset: int, expected: str, actual: str) -> WalCorruptError:
+    def corruption_error(offset: int, expected: str, actual: str) -> WalCorruptError:
         return WalCorruptError(path, offset, number=named[1], expected=expected, found=actual)
 
     if len(data) < _HEAD.size:
-        raise corrupt(len(data), f"a header of at least {_HEAD.size} bytes", "the end of the file")
+        raise corruption_error(
+            len(data), f"a header of at least {_HEAD.size} bytes", "the end of the file"
+        )
     magic, version, size, sequence, first, previous, chain, *lengths = _HEAD.unpack_from(data)
     if magic != MAGIC:
-        raise corrupt(0, f"the magic {MAGIC!r}", repr(magic))
+        raise corruption_error(0, f"the magic {MAGIC!r}", repr(magic))
     length = sum(lengths)
     if size != _header_bytes(length) or len(data) < size:
-        raise corrupt(8, f"a header of {_header_bytes(length)} bytes", f"{len(data)} bytes")
+        raise corruption_error(
+            8, f"a header of {_header_bytes(length)} bytes", f"{len(data)} bytes"
+        )
     content = data[: _HEAD.size + length]
     seed = crc32c(content)
     (stored,) = _SEED.unpack_from(data, len(content))
     if seed != stored:
-        raise corrupt(len(content), f"the CRC {seed:#010x}", f"{stored:#010x}")
+        raise corruption_error(len(content), f"the CRC {seed:#010x}", f"{stored:#010x}")
     if version != VERSION:
-        raise corrupt(8, f"version {VERSION}", f"version {version}")
+        raise corruption_error(8, f"version {VERSION}", f"version {version}")
     if named != (sequence, first):
-        raise corrupt(16, f"segment {named[0]} from record {named[1]}", f"{sequence}, {first}")
+        raise corruption_error(
+            16, f"segment {named[0]} from record {named[1]}", f"{sequence}, {first}"
+        )
     header = SegmentHeader(
         sequence=sequence,
         first=first,

@@ -35,10 +35,10 @@ def interrupted_after(
         timer: ``ITIMER_PROF`` for CPU time, ``ITIMER_REAL`` for real time.
     """
 
-    def stop(_number: int, _frame: Any) -> None:
+    def raise_error(_number: int, _frame: Any) -> None:
         raise error
 
-    before = signal.signal(_SIGNALS[timer], stop)
+    before = signal.signal(_SIGNALS[timer], raise_error)
     signal.setitimer(timer, seconds, _AGAIN_S)
     try:
         yield

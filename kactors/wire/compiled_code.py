@@ -95,8 +95,8 @@ def keep_compiled(name: str) -> None:
         attr._make.hash = _hash_of_name
     process = os.getpid()
 
-    def save() -> None:
+    def save_at_exit() -> None:
         if os.getpid() == process:
             compiled.save()
 
-    atexit.register(save)
+    atexit.register(save_at_exit)

@@ -42,7 +42,7 @@ def message(
         Greet(whom='world', times=2)
     """
 
-    def decorate(cls: type[T]) -> type[T]:
+    def declare_message(cls: type[T]) -> type[T]:
         _refuse_constructor(cls)
         frozen = attrs.frozen(cls, slots=True, weakref_slot=False)
         registry.add(frozen, tag)
@@ -50,7 +50,7 @@ def message(
             allow_sharing(frozen)
         return frozen
 
-    return decorate
+    return declare_message
 
 
 @dataclass_transform(field_specifiers=(attrs.field,))
@@ -79,7 +79,7 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
         "Only the leader accepts proposals (leader_hint='etcd-1')"
     """
 
-    def decorate(cls: type[E]) -> type[E]:
+    def declare_error(cls: type[E]) -> type[E]:
         if not issubclass(cls, Exception):
             raise DeclarationError(f"{cls.__qualname__} is no exception: use @message")
         _refuse_constructor(cls)
@@ -89,7 +89,7 @@ def remote_error(tag: str, *, registry: Registry = REGISTRY) -> Callable[[type[E
         registry.add(exception, tag)
         return exception
 
-    return decorate
+    return declare_error
 
 
 def evolve(message: T, /, **changes: Any) -> T:

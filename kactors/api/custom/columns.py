@@ -67,8 +67,8 @@ def label_of(path: str) -> Getter:
     """Return a function that reads a selectable field as field selectors compare it."""
     compiled = compile_path(path)
 
-    def get(obj: Object) -> str:
+    def read_label(obj: Object) -> str:
         matches = compiled.find(obj)
         return printed(matches[0]) if matches and matches[0] is not None else ""
 
-    return get
+    return read_label

@@ -53,7 +53,7 @@ def number_checker(schema: Object) -> Callable[[Any, str], Iterator[NumberFault]
     form = form if form in {"int32", "int64", "float", "double"} and kind else ""
     step, most, least = (schema.get(name) for name in ("multipleOf", "maximum", "minimum"))
 
-    def check(value: Any, path: str) -> Iterator[NumberFault]:
+    def number_errors(value: Any, path: str) -> Iterator[NumberFault]:
         if fault := _range_fault(value, kind, form, "Checked"):
             yield None, fault + path
         if step is not None:
@@ -79,7 +79,7 @@ def number_checker(schema: Object) -> Callable[[Any, str], Iterator[NumberFault]
                 message.format(path),
             )
 
-    return check
+    return number_errors
 
 
 def _bound_check(limit: float, exclusive: bool, *, upper: bool) -> Callable[[Any, bool], str]:

@@ -104,7 +104,7 @@ def _list_converter(schema: Object) -> Convert | None:
     if inner is None and kind not in {"set", "map"}:
         return None
 
-    def convert(value: Any) -> Any:
+    def convert_list(value: Any) -> Any:
         if not isinstance(value, list):
             return value
         converted = (
@@ -114,7 +114,7 @@ def _list_converter(schema: Object) -> Convert | None:
             return SetList(converted)
         return CorrelatedList(converted, keys) if kind == "map" else converted
 
-    return convert
+    return convert_list
 
 
 def _object_converter(schema: Object) -> Convert | None:
@@ -147,12 +147,12 @@ def _map_converter(inner: Convert | None) -> Convert | None:
     if inner is None:
         return None
 
-    def convert(value: Any) -> Any:
+    def convert_map(value: Any) -> Any:
         if not isinstance(value, dict):
             return value
         return {key: None if item is None else inner(item) for key, item in value.items()}
 
-    return convert
+    return convert_map
 
 
 def key_of(item: Any, keys: tuple[str, ...]) -> str | None:

@@ -284,7 +284,7 @@ def _text_checks(schema: Object, form: str) -> Check:
     pattern = schema.get("pattern") or ""
     holds = FORMATS.get(form.replace("-", "")) if form else None
 
-    def check(value: Any, location: Place, result: Result) -> None:
+    def check_text(value: Any, location: Place, result: Result) -> None:
         if longest is not None and len(value) > longest:
             path = text_of(location)
             message = f"{path} in body should be at most {longest} chars long"
@@ -304,7 +304,7 @@ def _text_checks(schema: Object, form: str) -> Check:
                 detail = f"{path} in body must be of type {form}: {quoted(value)}"
                 result.add(detail, type_invalid(path, value, detail))
 
-    return check
+    return check_text
 
 
 def _unlike(pattern: str, value: str) -> str:
@@ -330,7 +330,7 @@ def _compile_choices(schema: Object) -> Choices | None:
     if not (any_of or one_of or all_of or refused):
         return None
 
-    def check(value: Any, location: Place, result: Result, old: OldValue | None) -> None:
+    def check_choices(value: Any, location: Place, result: Result, old: OldValue | None) -> None:
         def judged(choices: Sequence[Validator]) -> Iterator[Result]:
             """Yield the result of validating the value against each schema."""
             for choice in choices:
@@ -348,7 +348,7 @@ def _compile_choices(schema: Object) -> Choices | None:
             _add_error(result, location, "must not validate the schema (not)")
         result.count += 1
 
-    return check
+    return check_choices
 
 
 def _add_error(result: Result, location: Place, message: str) -> None:

@@ -110,19 +110,21 @@ def _structures() -> dict[str, Declared]:
     texts = list_of(STRING)
     structures: dict[str, Declared] = {}
 
-    def declare(name: str, /, **fields: Type) -> Type:
+    def declare_structure(name: str, /, **fields: Type) -> Type:
         kind = struct(f"kubernetes.{name}")
         structures[kind.name] = Declared(
             kind, fields={field: Declared(field_type) for field, field_type in fields.items()}
         )
         return kind
 
-    kind = declare("GroupVersionKind", group=STRING, version=STRING, kind=STRING)
-    resource = declare("GroupVersionResource", group=STRING, version=STRING, resource=STRING)
-    user = declare(
+    kind = declare_structure("GroupVersionKind", group=STRING, version=STRING, kind=STRING)
+    resource = declare_structure(
+        "GroupVersionResource", group=STRING, version=STRING, resource=STRING
+    )
+    user = declare_structure(
         "UserInfo", username=STRING, uid=STRING, groups=texts, extra=map_of(STRING, texts)
     )
-    declare(
+    declare_structure(
         "AdmissionRequest",
         kind=kind,
         resource=resource,
@@ -137,7 +139,7 @@ def _structures() -> dict[str, Declared]:
         dryRun=BOOL,
         options=DYN,
     )
-    condition = declare(
+    condition = declare_structure(
         "NamespaceCondition",
         status=STRING,
         type=STRING,
@@ -145,7 +147,7 @@ def _structures() -> dict[str, Declared]:
         message=STRING,
         reason=STRING,
     )
-    metadata = declare(
+    metadata = declare_structure(
         "NamespaceMetadata",
         name=STRING,
         generateName=STRING,
@@ -160,11 +162,11 @@ def _structures() -> dict[str, Declared]:
         resourceVersion=STRING,
         finalizers=texts,
     )
-    declare(
+    declare_structure(
         "Namespace",
         metadata=metadata,
-        spec=declare("NamespaceSpec", finalizers=texts),
-        status=declare("NamespaceStatus", conditions=list_of(condition), phase=STRING),
+        spec=declare_structure("NamespaceSpec", finalizers=texts),
+        status=declare_structure("NamespaceStatus", conditions=list_of(condition), phase=STRING),
     )
     return structures
 

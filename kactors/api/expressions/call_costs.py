@@ -88,11 +88,11 @@ Estimator: TypeAlias = Callable[[Sequence[Operand]], Estimate]
 def _read(factor: float = 1, *, keeps_size: bool = False) -> Estimator:
     """Return the estimator for calls that traverse their first operand."""
 
-    def estimate(operands: Sequence[Operand]) -> Estimate:
+    def estimate_traversal(operands: Sequence[Operand]) -> Estimate:
         size = operands[0].size
         return Estimate(scaled(size.most, BYTE * factor), size if keeps_size else None)
 
-    return estimate
+    return estimate_traversal
 
 
 def _estimate_list_scan(operands: Sequence[Operand]) -> Estimate:
@@ -156,13 +156,13 @@ def _estimate_matches(operands: Sequence[Operand]) -> Estimate:
 
 
 def _ip_contains_estimator(parsed: str, base: int) -> Estimator:
-    def estimate(operands: Sequence[Operand]) -> Estimate:
+    def estimate_contains(operands: Sequence[Operand]) -> Estimate:
         cost = base
         if operands[1].type.name == parsed:
             cost = added(cost, scaled(operands[1].size.most, BYTE))
         return Estimate(cost)
 
-    return estimate
+    return estimate_contains
 
 
 def _estimate_ip(operands: Sequence[Operand]) -> Estimate:
@@ -211,11 +211,11 @@ def _estimate_sort(operands: Sequence[Operand]) -> Estimate:
 
 
 def _set_estimator(factor: float) -> Estimator:
-    def estimate(operands: Sequence[Operand]) -> Estimate:
+    def estimate_set_call(operands: Sequence[Operand]) -> Estimate:
         size = operands[0].size.times(operands[1].size)
         return Estimate(added(scaled(size.most, factor), 1))
 
-    return estimate
+    return estimate_set_call
 
 
 def _estimate_contains(operands: Sequence[Operand]) -> Estimate:

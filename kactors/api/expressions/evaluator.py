@@ -114,7 +114,7 @@ def _compile_identifier(name: str, kind: Type) -> Step:
         return _accumulated
     known = kind.parameters[0] if kind.kind == "type" and kind.parameters else None
 
-    def ident(run: Run) -> Any:
+    def evaluate_identifier(run: Run) -> Any:
         run.spend(1)
         try:
             return run.values[name]
@@ -123,7 +123,7 @@ def _compile_identifier(name: str, kind: Type) -> Step:
                 return Type(known.kind, known.name)
             raise ExpressionError(f"no such attribute(s): {name}") from None
 
-    return ident
+    return evaluate_identifier
 
 
 def _accumulated(run: Run) -> Any:
@@ -144,7 +144,7 @@ def _compile_selection(node: Select) -> Step:
         return lambda run: Type(known.kind, known.name)  # noqa: ARG005 - common signature
     operand, name = compile_node(node.operand), node.field
 
-    def select(run: Run) -> Any:
+    def evaluate_selection(run: Run) -> Any:
         value = operand(run)
         run.spend(1)
         if value.__class__ is dict:
@@ -160,14 +160,14 @@ def _compile_selection(node: Select) -> Step:
             return value[name]
         raise ExpressionError("no such overload")
 
-    return select
+    return evaluate_selection
 
 
 def _compile_presence_test(node: Select) -> Step:
     operand, name = compile_node(node.operand), node.field
     nothing = None if node.operand.type.kind == "struct" else _ABSENT
 
-    def test(run: Run) -> bool:
+    def evaluate_presence(run: Run) -> bool:
         value = operand(run)
         if isinstance(value, Optional):
             value = value.value if value.present else {}
@@ -177,7 +177,7 @@ def _compile_presence_test(node: Select) -> Step:
             raise ExpressionError("no such overload")
         return value.get(name, nothing) is not nothing
 
-    return test
+    return evaluate_presence
 
 
 # -- calls --------------------------------------------------------------------------------------
@@ -197,7 +197,7 @@ def _compile_call(node: Call) -> Step:
         raise ExpressionError(f"undeclared reference to '{node.function}' (in container '')")
     expensive = RUN_COSTS.get(node.function)
 
-    def call(run: Run) -> Any:
+    def evaluate_call(run: Run) -> Any:
         values = [operand(run) for operand in operands]
         try:
             result = function(*values)
@@ -210,7 +210,7 @@ def _compile_call(node: Call) -> Step:
         return result
 
     if len(operands) != 2 or expensive is not None or node.function != "_[_]":
-        return call
+        return evaluate_call
     of, at = operands
 
     def item(run: Run) -> Any:
@@ -250,7 +250,7 @@ def _growth(node: Call) -> Step:
     """Compile an append to the accumulator of a loop, without copying it."""
     rest = [compile_node(arg) for arg in node.args[1:]]
 
-    def grow(run: Run) -> Any:
+    def evaluate_append(run: Run) -> Any:
         collected = _accumulated(run)
         values = [step(run) for step in rest]
         run.spend(1)
@@ -263,7 +263,7 @@ def _growth(node: Call) -> Step:
             collected[key] = value
         return collected
 
-    return grow
+    return evaluate_append
 
 
 def _and_or(absorbing: bool) -> Callable[[Step, Step], Step]:
@@ -272,7 +272,7 @@ def _and_or(absorbing: bool) -> Callable[[Step, Step], Step]:
     def logical(left: Step, right: Step) -> Step:
         """Compile a logical operator from its operands."""
 
-        def decide(run: Run) -> bool:
+        def evaluate_logical(run: Run) -> bool:
             problem: ExpressionError | None = None
             for side in (left, right):
                 try:
@@ -290,13 +290,13 @@ def _and_or(absorbing: bool) -> Callable[[Step, Step], Step]:
                 raise problem
             return not absorbing
 
-        return decide
+        return evaluate_logical
 
     return logical
 
 
 def _compile_conditional(condition: Step, yes: Step, no: Step) -> Step:
-    def decide(run: Run) -> Any:
+    def evaluate_conditional(run: Run) -> Any:
         chosen = condition(run)
         if chosen is True:
             return yes(run)
@@ -304,11 +304,11 @@ def _compile_conditional(condition: Step, yes: Step, no: Step) -> Step:
             return no(run)
         raise ExpressionError("no such overload")
 
-    return decide
+    return evaluate_conditional
 
 
 def _not_strictly_false(inner: Step) -> Step:
-    def holds(run: Run) -> bool:
+    def evaluate_not_false(run: Run) -> bool:
         run.spend(1)
         try:
             return inner(run) is not False
@@ -317,14 +317,14 @@ def _not_strictly_false(inner: Step) -> Step:
         except ExpressionError:
             return True
 
-    return holds
+    return evaluate_not_false
 
 
 def _or_else_compiler(*, unwraps: bool) -> Callable[[Step, Step], Step]:
     def otherwise(left: Step, right: Step) -> Step:
         """Compile an alternative for an empty optional."""
 
-        def choose(run: Run) -> Any:
+        def evaluate_alternative(run: Run) -> Any:
             value = left(run)
             if not isinstance(value, Optional):
                 raise ExpressionError("no such overload")
@@ -332,7 +332,7 @@ def _or_else_compiler(*, unwraps: bool) -> Callable[[Step, Step], Step]:
                 return right(run)
             return value.value if unwraps else value
 
-        return choose
+        return evaluate_alternative
 
     return otherwise
 
@@ -353,7 +353,7 @@ _SPECIAL: Final[Mapping[str, Callable[..., Step]]] = {
 def _compile_list(node: CreateList) -> Step:
     items = [(compile_node(item), at in node.optional) for at, item in enumerate(node.items)]
 
-    def create(run: Run) -> list[Any]:
+    def evaluate_list(run: Run) -> list[Any]:
         run.spend(LIST)
         values = []
         for item, optional in items:
@@ -364,7 +364,7 @@ def _compile_list(node: CreateList) -> Step:
                 values.append(value.value)
         return values
 
-    return create
+    return evaluate_list
 
 
 def _compile_map(node: CreateMap) -> Step:
@@ -373,7 +373,7 @@ def _compile_map(node: CreateMap) -> Step:
         for entry in node.entries
     ]
 
-    def create(run: Run) -> dict[Any, Any]:
+    def evaluate_map(run: Run) -> dict[Any, Any]:
         run.spend(MAP)
         mapping = {}
         for key, value, optional in entries:
@@ -386,14 +386,14 @@ def _compile_map(node: CreateMap) -> Step:
                 mapping[name] = item.value
         return mapping
 
-    return create
+    return evaluate_map
 
 
 def _structure(node: CreateStruct) -> Step:
     """Compile the creation of a structure."""
     fields = [(entry.key, compile_node(entry.value), entry.optional) for entry in node.entries]
 
-    def create(run: Run) -> Made:
+    def evaluate_structure(run: Run) -> Made:
         run.spend(STRUCT)
         evaluated = {name: (value(run), optional) for name, value, optional in fields}
         present = {
@@ -403,13 +403,13 @@ def _structure(node: CreateStruct) -> Step:
         }
         return Made(node.name, present)
 
-    return create
+    return evaluate_structure
 
 
 def _compile_binding(node: Comprehension) -> Step:
     start, result, name = compile_node(node.start), compile_node(node.result), node.accumulator
 
-    def bind(run: Run) -> Any:
+    def evaluate_binding(run: Run) -> Any:
         run.spend(LIST)
         before = run.values
         run.values = {**before, name: start(run)}
@@ -418,7 +418,7 @@ def _compile_binding(node: Comprehension) -> Step:
         finally:
             run.values = before
 
-    return bind
+    return evaluate_binding
 
 
 def _compile_comprehension(node: Comprehension) -> Step:
@@ -427,7 +427,7 @@ def _compile_comprehension(node: Comprehension) -> Step:
     result, name = compile_node(node.result), node.accumulator
     first, two = node.variable, node.variable2
 
-    def loop(run: Run) -> Any:
+    def evaluate_loop(run: Run) -> Any:
         items = over(run)
         before = run.values
         values = run.values = {**before, name: start(run)}
@@ -452,4 +452,4 @@ def _compile_comprehension(node: Comprehension) -> Step:
         finally:
             run.values = before
 
-    return loop
+    return evaluate_loop

@@ -36,7 +36,7 @@ def _sum(items: list[Any]) -> Any:
 
 
 def _min_or_max_function(name: str) -> Callable[[list[Any]], Any]:
-    def extreme(items: list[Any]) -> Any:
+    def find_extreme(items: list[Any]) -> Any:
         if not items:
             raise ExpressionError(f"{name} called on empty list")
         best = items[0]
@@ -45,7 +45,7 @@ def _min_or_max_function(name: str) -> Callable[[list[Any]], Any]:
                 best = item
         return best
 
-    return extreme
+    return find_extreme
 
 
 def _slice(items: list[Any], start: int, end: int) -> list[Any]:
@@ -307,7 +307,7 @@ _RAISED: Final = str.maketrans("-0123456789", "⁻⁰¹²³⁴⁵⁶⁷⁸⁹")
 
 
 def _float_formatter(kind: str) -> Callable[[Any, int], str]:
-    def write(value: Any, precision: int) -> str:
+    def format_float(value: Any, precision: int) -> str:
         if isinstance(value, str) and value in {"NaN", "Infinity", "-Infinity"}:
             return value
         if isinstance(value, bool) or not isinstance(value, int | float):
@@ -319,11 +319,11 @@ def _float_formatter(kind: str) -> Callable[[Any, int], str]:
         digits, _, power = written.partition("e")
         return f"{digits}\u00d710{power.removeprefix('+').translate(_RAISED)}"
 
-    return write
+    return format_float
 
 
 def _radix_formatter(kind: str) -> Callable[[Any, int], str]:
-    def write(value: Any, precision: int) -> str:
+    def format_in_radix(value: Any, precision: int) -> str:
         del precision
         if kind == "b" and isinstance(value, bool):
             return str(int(value))
@@ -335,7 +335,7 @@ def _radix_formatter(kind: str) -> Callable[[Any, int], str]:
             raise _clause_type_error(names.get(kind, "hex"), "integers", value)
         return format(int(value), kind)
 
-    return write
+    return format_in_radix
 
 
 _WRITERS: Final[Mapping[str, Callable[[Any, int], str]]] = {

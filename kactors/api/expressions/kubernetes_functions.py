@@ -35,14 +35,14 @@ _PART: Final = re.compile(r"0|[1-9]\d*|\d*[A-Za-z-][0-9A-Za-z-]*", re.ASCII)
 
 
 def _as_predicate(check: Callable[..., object]) -> Callable[..., bool]:
-    def holds(*args: Any) -> bool:
+    def passes_check(*args: Any) -> bool:
         try:
             check(*args)
         except ExpressionError:
             return False
         return True
 
-    return holds
+    return passes_check
 
 
 # -- quantities ---------------------------------------------------------------------------------

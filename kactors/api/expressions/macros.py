@@ -77,7 +77,7 @@ def _names(args: list[Node], count: int, why: str) -> tuple[str, str] | Issue:
 
 
 def _quantifier_macro(kind: str, count: int) -> Macro:
-    def expand(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
+    def expand_quantifier(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
         assert target is not None
         names = _names(args, count, "argument must be a simple name")
         if isinstance(names, Issue):
@@ -96,14 +96,14 @@ def _quantifier_macro(kind: str, count: int) -> Macro:
         exactly_one = make.call("_==_", make.result, make.literal(1))
         return make.loop(target, names, make.literal(0), make.literal(True), step, exactly_one)
 
-    return expand
+    return expand_quantifier
 
 
 def _transform(into: str, count: int) -> Macro:
     """Return the macro that transforms a list or map, optionally with a filter."""
     why = "argument is not an identifier" if count == 1 else "argument must be a simple name"
 
-    def expand(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
+    def expand_transform(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
         assert target is not None
         names = _names(args, count, why)
         if isinstance(names, Issue):
@@ -123,7 +123,7 @@ def _transform(into: str, count: int) -> Macro:
             step = make.call("_?_:_", chosen, step, make.result)
         return make.loop(target, names, start, make.literal(True), step)
 
-    return expand
+    return expand_transform
 
 
 def _expand_has(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
@@ -161,7 +161,7 @@ def _sort_by(offset: int, target: Node | None, args: list[Node]) -> Node | Issue
 def _optional_map_macro(*, flat: bool) -> Macro:
     function = "optFlatMap" if flat else "optMap"
 
-    def expand(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
+    def expand_optional_map(offset: int, target: Node | None, args: list[Node]) -> Node | Issue:
         assert target is not None
         name, result = args
         if not isinstance(name, Ident):
@@ -175,7 +175,7 @@ def _optional_map_macro(*, flat: bool) -> Macro:
         there = make.method(target, "hasValue")
         return make.call("_?_:_", there, mapped, make.call("optional.none"))
 
-    return expand
+    return expand_optional_map
 
 
 #: Macros by name (with a leading dot for methods) and number of arguments.

@@ -148,7 +148,7 @@ def _not(value: Any) -> bool:
 
 
 def _comparison_operator(compare: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
-    def compared(left: Any, right: Any) -> bool:
+    def compare_operands(left: Any, right: Any) -> bool:
         numbers = _is_number(left) and _is_number(right)
         if not numbers and (type(left) is not type(right) or not isinstance(left, _ORDERED)):
             raise no_overload()
@@ -156,7 +156,7 @@ def _comparison_operator(compare: Callable[[Any, Any], bool]) -> Callable[[Any, 
             raise ExpressionError("NaN values cannot be ordered")
         return compare(left, right)
 
-    return compared
+    return compare_operands
 
 
 def index(value: Any, key: Any) -> Any:

@@ -67,13 +67,13 @@ def _membership_cost(values: Sequence[Any], result: Any) -> int:
 
 
 def _cidr_contains_cost(extra: int) -> RunCost:
-    def cost(values: Sequence[Any], result: Any) -> int:
+    def contains_cost(values: Sequence[Any], result: Any) -> int:
         del result
         size = size_of(values[0])
         base = math.ceil(2 * size * BYTE) + (math.ceil(size * BYTE) + extra if extra else 0)
         return base + (math.ceil(len(values[1]) * BYTE) if isinstance(values[1], str) else 0)
 
-    return cost
+    return contains_cost
 
 
 def _converted(values: Sequence[Any], result: Any) -> int:

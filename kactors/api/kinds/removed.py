@@ -77,13 +77,13 @@ def _version(
 
 
 def _version_converter(api_version: str, change: beta.Change | None) -> Callable[[Object], Object]:
-    def convert(obj: Object) -> Object:
+    def convert_object(obj: Object) -> Object:
         if change is not None:
             obj = deep_copy(obj)
             change(obj)
         return {**obj, "apiVersion": api_version}
 
-    return convert
+    return convert_object
 
 
 def _events() -> RemovedVersion:

@@ -112,12 +112,12 @@ def number(name: str, cell: Cell) -> Column:
 def at(*path: str, default: Any = NONE) -> Cell:
     """Return a cell function for the value at a path."""
 
-    def cell(obj: Object, now_ns: int) -> Value:
+    def value_cell(obj: Object, now_ns: int) -> Value:
         del now_ns
         value: Value = field(obj, *path, default=default)
         return default if value == "" else value
 
-    return cell
+    return value_cell
 
 
 def text_at(*path: str, default: str) -> Cell:
@@ -128,13 +128,13 @@ def text_at(*path: str, default: str) -> Cell:
 def marked_name(*annotations: str) -> Column:
     """Return the column of names, which marks the default class according to its annotations."""
 
-    def cell(obj: Object, now_ns: int) -> str:
+    def name_cell(obj: Object, now_ns: int) -> str:
         del now_ns
         present = annotations_of(obj)
         is_default = any(present.get(annotation) == "true" for annotation in annotations)
         return f"{name_of(obj)} (default)" if is_default else name_of(obj)
 
-    return Column("Name", cell, format="name")
+    return Column("Name", name_cell, format="name")
 
 
 def age(obj: Object, now_ns: int) -> str:
@@ -154,12 +154,12 @@ def labels_text(labels: Any) -> str:
 
 def _container_field_cell(name: str) -> Callable[..., Cell]:
     def of_template(*path: str) -> Cell:
-        def cell(obj: Object, now_ns: int) -> str:
+        def containers_cell(obj: Object, now_ns: int) -> str:
             del now_ns
             containers = field(obj, *path, "spec", "containers", default=())
             return ",".join(container.get(name, "") for container in containers)
 
-        return cell
+        return containers_cell
 
     return of_template
 

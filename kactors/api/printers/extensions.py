@@ -191,7 +191,7 @@ RUNTIME_CLASS: Table = (NAME, Column("Handler", at("handler", default="")), AGE)
 
 
 def _subjects_cell(kind: str) -> Cell:
-    def cell(obj: Object, now_ns: int) -> str:
+    def subjects_cell(obj: Object, now_ns: int) -> str:
         del now_ns
         subjects = (subject for subject in obj.get("subjects") or () if subject["kind"] == kind)
         if kind == "ServiceAccount":
@@ -200,7 +200,7 @@ def _subjects_cell(kind: str) -> Cell:
             )
         return ", ".join(subject["name"] for subject in subjects)
 
-    return cell
+    return subjects_cell
 
 
 def _role_cell(obj: Object, now_ns: int) -> str:
@@ -275,14 +275,14 @@ def _min_replicas_cell(autoscaler: Object, now_ns: int) -> str:
 def _used(*, limits: bool) -> Cell:
     """Return a cell function for used and allowed amounts of a quota: its limits, or the rest."""
 
-    def cell(quota: Object, now_ns: int) -> str:
+    def usage_cell(quota: Object, now_ns: int) -> str:
         del now_ns
         used = field(quota, "status", "used", default={})
         hard = field(quota, "status", "hard", default={})
         names = (name for name in sorted(hard) if name.startswith("limits.") == limits)
         return ", ".join(f"{name}: {used.get(name, 0)}/{hard[name]}" for name in names)
 
-    return cell
+    return usage_cell
 
 
 HORIZONTAL_POD_AUTOSCALER: Table = (

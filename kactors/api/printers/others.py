@@ -52,14 +52,14 @@ def _roles_cell(node: Object, now_ns: int) -> str:
 
 
 def _address_cell(kind: str) -> Cell:
-    def cell(node: Object, now_ns: int) -> str:
+    def address_cell(node: Object, now_ns: int) -> str:
         del now_ns
         addresses = field(node, "status", "addresses", default=())
         return next(
             (str(address["address"]) for address in addresses if address["type"] == kind), NONE
         )
 
-    return cell
+    return address_cell
 
 
 def _node_info_cell(name: str) -> Cell:
@@ -125,12 +125,12 @@ def _event_count_cell(event: Object, now_ns: int) -> int:
 
 
 def _access_modes_cell(*path: str) -> Cell:
-    def cell(obj: Object, now_ns: int) -> str:
+    def modes_cell(obj: Object, now_ns: int) -> str:
         del now_ns
         modes = field(obj, *path, default=())
         return ",".join(short for mode, short in _MODES.items() if mode in modes)
 
-    return cell
+    return modes_cell
 
 
 def _claim_cell(volume: Object, now_ns: int) -> str:
@@ -215,10 +215,10 @@ def _health_cell(component: Object, _now_ns: int) -> str:
 
 
 def _health_field_cell(name: str) -> Cell:
-    def cell(component: Object, _now_ns: int) -> str:
+    def health_cell(component: Object, _now_ns: int) -> str:
         return str(_healthy(component).get(name) or "")
 
-    return cell
+    return health_cell
 
 
 COMPONENT_STATUS: Table = (

@@ -38,7 +38,7 @@ _JOB_CONDITIONS = ("Suspended", "FailureTarget", "SuccessCriteriaMet")
 def selector(*path: str) -> Cell:
     """Return a cell function for a label selector; it returns `NONE` if everything is selected."""
 
-    def cell(obj: Object, now_ns: int) -> str:
+    def selector_cell(obj: Object, now_ns: int) -> str:
         del now_ns
         selector = field(obj, *path, default={})
         parts = [
@@ -52,15 +52,15 @@ def selector(*path: str) -> Cell:
         parts += [(expression.key, str(expression)) for expression in expressions]
         return joined(text for _, text in sorted(parts, key=lambda part: part[0]))
 
-    return cell
+    return selector_cell
 
 
 def _ratio_cell(part: tuple[str, ...], whole: tuple[str, ...]) -> Cell:
-    def cell(obj: Object, now_ns: int) -> str:
+    def ratio_cell(obj: Object, now_ns: int) -> str:
         del now_ns
         return f"{field(obj, *part, default=0)}/{field(obj, *whole, default=0)}"
 
-    return cell
+    return ratio_cell
 
 
 def _job_status_cell(job: Object, now_ns: int) -> str:

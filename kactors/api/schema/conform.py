@@ -183,14 +183,14 @@ def _check_bool(value: Any, location: Place | None, _: list[str]) -> Any:
 def _int_checker(bits: int) -> Checker:
     low, high = -(2 ** (bits - 1)), 2 ** (bits - 1) - 1
 
-    def check(value: Any, location: Place | None, _: list[str]) -> Any:
+    def check_integer(value: Any, location: Place | None, _: list[str]) -> Any:
         if value.__class__ is not int:
             raise _Mistyped(json_type(value), f"int{bits}", location)
         if not low <= value <= high:
             raise _Mistyped(f"number {value}", f"int{bits}", location)
         return value
 
-    return check
+    return check_integer
 
 
 def _check_float(value: Any, location: Place | None, _: list[str]) -> Any:
@@ -228,7 +228,7 @@ def _check_quantity(value: Any, location: Place | None, _: list[str]) -> Any:
 def _time_checker(write: Callable[[int], str], wanted: str) -> Checker:
     micro = wanted == "v1.MicroTime"
 
-    def check(value: Any, location: Place | None, _: list[str]) -> Any:
+    def check_time(value: Any, location: Place | None, _: list[str]) -> Any:
         if value.__class__ is not str:
             raise _Mistyped(json_type(value), wanted, location)
         try:
@@ -236,7 +236,7 @@ def _time_checker(write: Callable[[int], str], wanted: str) -> Checker:
         except MalformedTime:
             raise BadRequest(time_fault(value, micro=micro)) from None
 
-    return check
+    return check_time
 
 
 def _int_or_string(value: Any, location: Place | None, _: list[str]) -> Any:
@@ -275,7 +275,7 @@ def _list_checker(kind: str, minor: int) -> Checker:
     item = _checker(kind[1:], minor)
     zero = _ZEROES.get(kind[1], {})
 
-    def check(value: Any, location: Place | None, unknown: list[str]) -> Any:
+    def check_list(value: Any, location: Place | None, unknown: list[str]) -> Any:
         if value.__class__ is not list:
             raise _Mistyped(json_type(value), _go_type(kind), location)
         return [
@@ -283,14 +283,14 @@ def _list_checker(kind: str, minor: int) -> Checker:
             for index, element in enumerate(value)
         ]
 
-    return check
+    return check_list
 
 
 def _map_checker(kind: str, minor: int) -> Checker:
     item = _checker(kind[1:], minor)
     zero = _ZEROES.get(kind[1], {})
 
-    def check(value: Any, location: Place | None, unknown: list[str]) -> Any:
+    def check_map(value: Any, location: Place | None, unknown: list[str]) -> Any:
         if value.__class__ is not dict:
             raise _Mistyped(json_type(value), _go_type(kind), location)
         return {
@@ -298,7 +298,7 @@ def _map_checker(kind: str, minor: int) -> Checker:
             for key, element in value.items()
         }
 
-    return check
+    return check_map
 
 
 #: The fields of features that are off by default. Upstream's strategies drop them without a
@@ -356,7 +356,7 @@ def _struct_checker(name: str, minor: int) -> Checker:
         checks = fields[key] = (_checker(field.type, minor), _may_be_empty(field))
         return checks
 
-    def check(value: Any, location: Place | None, unknown: list[str]) -> Any:
+    def check_struct(value: Any, location: Place | None, unknown: list[str]) -> Any:
         if value.__class__ is not dict:
             raise _Mistyped(json_type(value), _go_type(f"@{name}"), location)
         conformed: Object = {}
@@ -382,7 +382,7 @@ def _struct_checker(name: str, minor: int) -> Checker:
                 conformed[key] = item
         return conformed
 
-    return check
+    return check_struct
 
 
 def _has_value(value: Any) -> bool:

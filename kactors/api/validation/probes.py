@@ -42,12 +42,12 @@ def _check_hook(hook: Object, path: str, spec: Object) -> list[FieldError]:
     grace_s = spec.get("terminationGracePeriodSeconds")
     detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_s})"
 
-    def sleep(action: Object, sleep_path: str) -> list[FieldError]:
+    def check_sleep(action: Object, sleep_path: str) -> list[FieldError]:
         seconds = action.get("seconds") or 0
         fits = grace_s is None or 0 <= seconds <= grace_s
         return [] if fits else [invalid(sleep_path, seconds, detail)]
 
-    return _handler(hook, path, {**_ACTIONS, "sleep": sleep})
+    return _handler(hook, path, {**_ACTIONS, "sleep": check_sleep})
 
 
 _ACTIONS: Final = {"exec": _EXEC, "httpGet": _HTTP_GET, "tcpSocket": _TCP_SOCKET}

@@ -247,8 +247,8 @@ def _totals(spec: Object, kind: str) -> Mapping[str, Quantity]:
 
 
 def _amounts_of(kind: str) -> Callable[[Object], Amounts]:
-    def amounts(container: Object) -> Amounts:
+    def container_amounts(container: Object) -> Amounts:
         quantities = (container.get("resources") or {}).get(kind) or {}
         return {name: parse_quantity(text).nanos for name, text in quantities.items()}
 
-    return amounts
+    return container_amounts

@@ -77,7 +77,7 @@ def table(*checks: Check) -> Rule:
     # Most fields of most structs are absent, so the rules that apply are looked up by the keys.
     plans: dict[tuple[str, ...], list[_Step]] = {}
 
-    def apply(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
+    def apply_table(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
         keys = tuple(value) if has_rows else ()
         if (steps := plans.get(keys)) is None:
             if len(plans) >= _MAX_PLANS:
@@ -87,7 +87,7 @@ def table(*checks: Check) -> Rule:
             if accepts is None or not ((inner := value.get(name)) and accepts(inner)):
                 step(value, path, options, errors)
 
-    whole = Rule(apply)
+    whole = Rule(apply_table)
     whole.parts = rules
     return whole
 
@@ -100,14 +100,16 @@ def first(*checks: Check) -> Rule:
     """Apply rules in order, and stop after the first that fails."""
     steps = [table(check).apply for check in checks]
 
-    def apply(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
+    def apply_until_error(
+        value: Any, path: str, options: _Options, errors: list[FieldError]
+    ) -> None:
         count = len(errors)
         for step in steps:
             step(value, path, options, errors)
             if len(errors) > count:
                 return
 
-    return Rule(apply)
+    return Rule(apply_until_error)
 
 
 # Rows. They differ in what an absent or empty field means, as the types of Go's fields do.
@@ -171,7 +173,7 @@ def _field_rule(
     shown = name if at is None else at
     suffix = f".{shown}" if shown else ""
 
-    def apply(parent: Object, path: str, options: _Options, errors: list[FieldError]) -> None:
+    def check_field(parent: Object, path: str, options: _Options, errors: list[FieldError]) -> None:
         value = parent.get(name)
         if value is None:
             value = zero
@@ -180,7 +182,7 @@ def _field_rule(
         elif missing is not None:
             errors.append(field_errors.required(path + suffix if path else shown, missing))
 
-    row = Rule(apply, name if zero is None and missing is None else "")
+    row = Rule(check_field, name if zero is None and missing is None else "")
     row.shortcut = name, rule.accepts if checks else bool
     return row
 
@@ -203,47 +205,55 @@ def when(name: str, values: object, *checks: Check, otherwise: Check | None = No
     choices = values if isinstance(values, tuple) else (values,)
     matching, other = table(*checks).apply, None if otherwise is None else table(otherwise).apply
 
-    def apply(parent: Object, path: str, options: _Options, errors: list[FieldError]) -> None:
+    def apply_if_matching(
+        parent: Object, path: str, options: _Options, errors: list[FieldError]
+    ) -> None:
         if parent.get(name, "") in choices:
             matching(parent, path, options, errors)
         elif other is not None:
             other(parent, path, options, errors)
 
-    return Rule(apply, "" if other is not None or "" in choices else name)
+    return Rule(apply_if_matching, "" if other is not None or "" in choices else name)
 
 
 def having(name: str, *checks: Check) -> Rule:
     """Apply rules to a struct in which a field is present."""
     check = table(*checks).apply
 
-    def apply(parent: Object, path: str, options: _Options, errors: list[FieldError]) -> None:
+    def apply_if_present(
+        parent: Object, path: str, options: _Options, errors: list[FieldError]
+    ) -> None:
         if parent.get(name) is not None:
             check(parent, path, options, errors)
 
-    return Rule(apply, name)
+    return Rule(apply_if_present, name)
 
 
 def unless(option: str, *checks: Check) -> Rule:
     """Apply rules unless an option is true, mostly because the old object broke them already."""
     rule = table(*checks)
 
-    def apply(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
+    def apply_unless_option(
+        value: Any, path: str, options: _Options, errors: list[FieldError]
+    ) -> None:
         if not options.get(option):
             rule.apply(value, path, options, errors)
 
-    return Rule(apply, rule.needs)
+    return Rule(apply_unless_option, rule.needs)
 
 
 def using(function: Callable[..., Iterable[FieldError]], *wanted: str) -> Rule:
     """Call a function with the value, its path and the named options; None for a missing one."""
 
-    def plain(value: Any, path: str, _: _Options, errors: list[FieldError]) -> None:
+    def call_without_options(value: Any, path: str, _: _Options, errors: list[FieldError]) -> None:
         errors += function(value, path)
 
-    def apply(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
+    def call_with_options(
+        value: Any, path: str, options: _Options, errors: list[FieldError]
+    ) -> None:
         errors += function(value, path, *map(options.get, wanted))
 
-    return Rule(apply if wanted else plain)
+    return Rule(call_with_options if wanted else call_without_options)
 
 
 # Lists.
@@ -253,13 +263,15 @@ def items(*checks: Check, indexed: bool = True) -> Rule:
     """Check the items of a list (``+k8s:eachVal``); some of upstream's errors have no index."""
     check = table(*checks).apply
 
-    def apply(values: list[Any], path: str, options: _Options, errors: list[FieldError]) -> None:
+    def check_items(
+        values: list[Any], path: str, options: _Options, errors: list[FieldError]
+    ) -> None:
         outer, options[_SEEN] = options.get(_SEEN), set()
         for index, value in enumerate(values):
             check(value, f"{path}[{index}]" if indexed else path, options, errors)
         options[_SEEN] = outer
 
-    return Rule(apply)
+    return Rule(check_items)
 
 
 def items_of(name: str, *checks: Check) -> Rule:
@@ -273,15 +285,15 @@ def unique(detail: str = "") -> Rule:
     The error is a duplicate, or with a ``detail`` an invalid value.
     """
 
-    def apply(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
-        if (apply, value) not in options[_SEEN]:
-            options[_SEEN].add((apply, value))
+    def check_unique(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
+        if (check_unique, value) not in options[_SEEN]:
+            options[_SEEN].add((check_unique, value))
         elif detail:
             errors.append(invalid(path, value, detail))
         else:
             errors.append(field_errors.duplicate(path, value))
 
-    return Rule(apply)
+    return Rule(check_unique)
 
 
 def max_items(limit: int, detail: str = "") -> Rule:
@@ -298,13 +310,13 @@ def max_items(limit: int, detail: str = "") -> Rule:
 def satisfies(test: _Test, error: str | Callable[[str, Any], FieldError]) -> Rule:
     """Refuse a value for which a test is false, with a detail or a function of path and value."""
 
-    def apply(value: Any, path: str, _: _Options, errors: list[FieldError]) -> None:
+    def check_predicate(value: Any, path: str, _: _Options, errors: list[FieldError]) -> None:
         if not test(value):
             errors.append(
                 invalid(path, value, error) if isinstance(error, str) else error(path, value)
             )
 
-    return Rule(apply, accepts=test)
+    return Rule(check_predicate, accepts=test)
 
 
 def enum(*values: str, detail: str = "") -> Rule:
@@ -375,11 +387,11 @@ def formatted(find_faults: Callable[[Any], Iterable[str]]) -> Rule:
     """Report each fault that a function of `kactors.api.names` finds (``+k8s:format``)."""
     accepts = lru_cache(maxsize=4096)(lambda value: not find_faults(value))
 
-    def apply(value: Any, path: str, _: _Options, errors: list[FieldError]) -> None:
+    def check_format(value: Any, path: str, _: _Options, errors: list[FieldError]) -> None:
         if not accepts(value):
             errors += [invalid(path, value, fault) for fault in find_faults(value)]
 
-    return Rule(apply, accepts=accepts)
+    return Rule(check_format, accepts=accepts)
 
 
 DNS_LABEL: Final = formatted(names.is_dns1123_label)

@@ -280,7 +280,7 @@ def validate_pod_template_update(new: Object, old: Object) -> list[FieldError]:
 def _within_replicas(*names: str, ready: str = "readyReplicas") -> k8s.Check:
     """Return the rule that counts do not exceed the total; errors call the ready ones ``ready``."""
 
-    def check(status: Object, path: str) -> list[FieldError]:
+    def check_counts(status: Object, path: str) -> list[FieldError]:
         errors = [
             invalid(f"{path}.{name}", count, "cannot be greater than status.replicas")
             for name in names
@@ -292,7 +292,7 @@ def _within_replicas(*names: str, ready: str = "readyReplicas") -> k8s.Check:
             errors.append(invalid(f"{path}.availableReplicas", available, detail))
         return errors
 
-    return check
+    return check_counts
 
 
 def _check_collisions(status: Object, path: str, old: Object) -> list[FieldError]:

@@ -249,12 +249,12 @@ async def converted(
     if converter is None:
         return request
 
-    async def shown(obj: Object | None) -> Object | None:
+    async def convert_object(obj: Object | None) -> Object | None:
         if obj is None or obj.get("kind") != request.resource.kind:  # a Scale, an Eviction
             return obj
         return (await converter.from_stored([obj]))[0]
 
-    new, old = await shown(request.object), await shown(request.old)
+    new, old = await convert_object(request.object), await convert_object(request.old)
     return attrs.evolve(request, resource=form, object=new, old=old)
 
 

@@ -101,14 +101,14 @@ class BoundPolicy:
             for variable in self.spec.get("variables") or ()
         }
 
-        def compute(name: str) -> Any:
+        def evaluate_variable(name: str) -> Any:
             try:
                 return evaluate(texts[name], variables, spend=budget.spend)
             except ExpressionError as problem:
                 why = f'composited variable "{name}" fails to evaluate: {problem}'
                 raise ExpressionError(why) from problem
 
-        variables = {**known, "variables": Computed(texts, compute)}
+        variables = {**known, "variables": Computed(texts, evaluate_variable)}
         return variables
 
 

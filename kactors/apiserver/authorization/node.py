@@ -108,7 +108,7 @@ class NodeAuthorizer:
     def _read_related(
         self, names_of: Callable[[Object], Iterator[str]]
     ) -> Callable[[str, Attributes], str]:
-        def decide(node: str, asked: Attributes) -> str:
+        def authorize_read(node: str, asked: Attributes) -> str:
             if asked.verb not in _READ:
                 return "can only read resources of this type"
             if asked.subresource:
@@ -117,7 +117,7 @@ class NodeAuthorizer:
                 return "can only read namespaced object of this type"
             return self._related(node, asked, names_of)
 
-        return decide
+        return authorize_read
 
     def _related(
         self, node: str, asked: Attributes, names_of: Callable[[Object], Iterator[str]]

@@ -288,11 +288,11 @@ def _selector_predicate(
     if labels.everything:
         return lambda entry: fields.matches_object(entry.object, getters)
 
-    def matches(entry: Entry) -> bool:
+    def matches_entry(entry: Entry) -> bool:
         obj = entry.object
         return labels.matches(labels_of(obj)) and fields.matches_object(obj, getters)
 
-    return matches
+    return matches_entry
 
 
 def check_fields(resource: Resource, fields: FieldSelector) -> None:

@@ -91,11 +91,11 @@ class Writes:
         if name_of(sent[0]):
             check_name(sent[0], write.name)
 
-        def change(_old: Object | None) -> Object:
+        def sent_state(_old: Object | None) -> Object:
             # What was sent is used up by an attempt; most need only one.
             return sent.pop() if sent else _object(write, request, options)
 
-        written = await self.store.update(write, change, check_create=check_create)
+        written = await self.store.update(write, sent_state, check_create=check_create)
         return _write_response(write, written)
 
     async def patch(
@@ -115,10 +115,10 @@ class Writes:
         form = resource.structure or resource.schema
         patched = self._patch_function(write, request, resource.kind, resource.api_version, form)
 
-        def change(old: Object | None) -> Object:
+        def patch_object(old: Object | None) -> Object:
             return patched(None if old is None else to_served(resource, old))
 
-        return _write_response(write, await self.store.update(write, change))
+        return _write_response(write, await self.store.update(write, patch_object))
 
     def _patch_function(
         self,
@@ -142,14 +142,14 @@ class Writes:
             write.resource.minor,
         )
 
-        def change(old: Object | None) -> Object:
+        def patch_object(old: Object | None) -> Object:
             if old is None:
                 raise write.not_found()
             patched = patch.apply(old)
             check_name(patched, write.name)
             return patched
 
-        return change
+        return patch_object
 
     # Subresources -----------------------------------------------------------------------------
 

@@ -238,7 +238,7 @@ def _log_options(query: Mapping[str, list[str]], target: Object, now_ns: int) ->
         BadRequest: a number or a time is malformed.
     """
 
-    def number(name: str) -> int | None:
+    def integer_option(name: str) -> int | None:
         text = query.get(name, [""])[0]
         if not text:
             return None
@@ -248,7 +248,7 @@ def _log_options(query: Mapping[str, list[str]], target: Object, now_ns: int) ->
             raise BadRequest(f'{name}: "{text}" is no number') from None
 
     since_ns = 0
-    seconds = number("sinceSeconds")
+    seconds = integer_option("sinceSeconds")
     if seconds is not None:
         since_ns = now_ns - seconds * _SECOND
     elif moment := query.get("sinceTime", [""])[0]:
@@ -261,10 +261,10 @@ def _log_options(query: Mapping[str, list[str]], target: Object, now_ns: int) ->
         target["container"],
         follow=_query_flag(query, "follow"),
         previous=_query_flag(query, "previous"),
-        tail_lines=number("tailLines"),
+        tail_lines=integer_option("tailLines"),
         since_ns=since_ns,
         timestamps=_query_flag(query, "timestamps"),
-        limit_bytes=number("limitBytes") or 0,
+        limit_bytes=integer_option("limitBytes") or 0,
     )
 
 

@@ -204,13 +204,13 @@ def v2_to_protobuf(document: Object) -> bytes:
 def _or_reference(write: Write) -> Write:
     """Return an encoder for a message with either an object (field 1) or a reference (2)."""
 
-    def written(value: Object) -> bytes:
+    def encode_or_reference(value: Object) -> bytes:
         if "$ref" not in value:
             return _part(1, write(value))
         about = _text_writer(3)(value["description"]) if "description" in value else b""
         return _part(2, _text_writer(1)(value["$ref"]) + about)
 
-    return written
+    return encode_or_reference
 
 
 def _nested_writer(number: int, write: Write) -> Write:

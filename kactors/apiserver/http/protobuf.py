@@ -141,7 +141,7 @@ def _message(name: str, within: str = "") -> Callable[[Wire, int], Object]:
     """
     steps = None
 
-    def read(value: Wire, depth: int) -> Object:
+    def decode_message(value: Wire, depth: int) -> Object:
         nonlocal steps
         if steps is None:
             steps = _field_readers(name, within or name)  # not before: messages contain each other
@@ -163,7 +163,7 @@ def _message(name: str, within: str = "") -> Callable[[Wire, int], Object]:
                 obj[step.name] = decoded
         return obj
 
-    return read
+    return decode_message
 
 
 def _field_readers(name: str, structure: str) -> dict[int, _FieldReader]:
@@ -199,23 +199,23 @@ def _reader(kind: str) -> Read:
 
 
 def _list_reader(read: Read) -> Read:
-    def items(value: Wire, depth: int) -> list[Any]:
+    def decode_items(value: Wire, depth: int) -> list[Any]:
         return [
             read(encoded, depth + 1) for number, _, encoded in _fields(_some(value)) if number == 1
         ]
 
-    return items
+    return decode_items
 
 
 def _entry(read: Read, kind: str) -> Read:
     """Return a decoder for map entries, in which a zero value may be absent."""
     zero: Wire = 0 if kind[0] in "ilb" else b""
 
-    def entry(value: Wire, depth: int) -> tuple[str, Any]:
+    def decode_entry(value: Wire, depth: int) -> tuple[str, Any]:
         parts = {number: encoded for number, _, encoded in _fields(_some(value))}
         return _read_text(parts.get(1, b""), depth), read(parts.get(2, zero), depth + 1)
 
-    return entry
+    return decode_entry
 
 
 # -- values -------------------------------------------------------------------------------------

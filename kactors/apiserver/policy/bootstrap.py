@@ -145,7 +145,7 @@ class Bootstrap:
                     await self._create_or_restore(obj)
 
     async def _add_missing_items(self, write: Write, part: str, missing: list[Object]) -> None:
-        def change(old: Object | None) -> Object:
+        def add_missing(old: Object | None) -> Object:
             if old is None:
                 raise write.not_found()
             new: Object = deep_copy(old)
@@ -153,7 +153,7 @@ class Bootstrap:
             new[part] = [*present, *(item for item in missing if item not in present)]
             return new
 
-        await self._store.update(write, change)
+        await self._store.update(write, add_missing)
 
 
 def _is_auto_updated(stored: Object) -> bool:

@@ -100,7 +100,7 @@ async def _mark_and_delete(store: ObjectStore, write: Write, options: DeleteOpti
         LOOPBACK, write.resource, write.namespace, write.name, subresource="status"
     )
 
-    async def attempt(current: Stored | None) -> WriteDecision:
+    async def decide_marking(current: Stored | None) -> WriteDecision:
         if current is None:
             raise write.not_found()
         pod = decode(current.body, current.revision)
@@ -123,7 +123,7 @@ async def _mark_and_delete(store: ObjectStore, write: Write, options: DeleteOpti
         return WriteDecision(encode_checked(marked))
 
     if not write.dry_run:
-        written = await store.guaranteed(status_write, attempt)
+        written = await store.guaranteed(status_write, decide_marking)
         if options.resource_version:
             options = attrs.evolve(options, resource_version=str(written.revision))
     await delete(store, write, options)
@@ -176,7 +176,7 @@ async def _take_from(store: ObjectStore, write: Write, name: str) -> None:
         LOOPBACK, resource, write.namespace, name, subresource="status", dry_run=write.dry_run
     )
 
-    async def attempt(current: Stored | None) -> WriteDecision:
+    async def decide_budget_update(current: Stored | None) -> WriteDecision:
         if current is None:
             raise budget_write.not_found()
         budget = decode(current.body, current.revision)
@@ -196,7 +196,7 @@ async def _take_from(store: ObjectStore, write: Write, name: str) -> None:
             new["conditions"] = with_condition(status.get("conditions") or (), condition)
         return WriteDecision(encode_checked({**budget, "status": new}))
 
-    await store.guaranteed(budget_write, attempt)
+    await store.guaranteed(budget_write, decide_budget_update)
 
 
 def _disruptions_left(budget: Object) -> int:

@@ -49,12 +49,12 @@ async def update_scale(store: ObjectStore, write: Write, change: Change) -> Writ
         NotFound, Conflict, Invalid, Forbidden: as `ObjectStore.update`.
     """
 
-    def updated(live: Object, manager: FieldManager) -> Object:
+    def update_managers(live: Object, manager: FieldManager) -> Object:
         scaled = change(live)
         manager.update(scaled, live)
         return scaled
 
-    return await _write_scale(store, write, updated)
+    return await _write_scale(store, write, update_managers)
 
 
 async def apply_scale(store: ObjectStore, write: Write, config: Object, *, force: bool) -> Written:
@@ -95,7 +95,7 @@ async def _write_scale(
         form = store.backend.form_in(resource, version)
         return None if form is None else _place(form)
 
-    def scaled(old: Object | None) -> Object:
+    def scale_object(old: Object | None) -> Object:
         if old is None:
             raise write.not_found()
         owners = Managers.read(old["metadata"].get("managedFields") or ())
@@ -118,7 +118,7 @@ async def _write_scale(
             meta["managedFields"] = after.entries()
         return new
 
-    written = await store.update(write, scaled)
+    written = await store.update(write, scale_object)
     body = encode(present_scale(decode(written.body, written.revision), paths))
     return Written(body, written.revision)
 

@@ -272,10 +272,10 @@ class ClusterAutoscaler(Actor):
     # -- shrinking -----------------------------------------------------------------------
 
     def _drain_context(self) -> DrainContext:
-        def find(kind: str, namespace: str, name: str) -> Object | None:
+        def find_owner(kind: str, namespace: str, name: str) -> Object | None:
             return self._owners[kind].get(name, namespace)
 
-        return DrainContext(self.host.clock.wall_ns(), budgets_of(self._budgets.list()), find)
+        return DrainContext(self.host.clock.wall_ns(), budgets_of(self._budgets.list()), find_owner)
 
     async def _shrink(self, groups: Sequence[NodeGroup], coming: Set[str]) -> None:
         """Remove a node that was unneeded, or unready, for long enough."""

@@ -130,12 +130,12 @@ def estimate(model: ClusterModel, group: NodeGroup, pods: Iterable[Object]) -> G
     added: list[str] = []
     helped: list[str] = []
 
-    def size(pod: Object) -> tuple[int, int]:
+    def size_key(pod: Object) -> tuple[int, int]:
         requests = total_requests(pod["spec"])
         return -requests.get("cpu", 0), -requests.get("memory", 0)
 
     empty = ""
-    for pod in sorted(pods, key=size):
+    for pod in sorted(pods, key=size_key):
         if added and model.place(pod, nodes=added):
             helped.append(uid_of(pod))
         elif len(added) < room:

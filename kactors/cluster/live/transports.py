@@ -49,7 +49,7 @@ def transport_of(
         dialled = topology.master_names  # nodes need each other for simulated traffic alone
     peers = {name: endpoints[name] for name in dialled if name != host}
 
-    def make(incarnation: int) -> Transport:
+    def make_transport(incarnation: int) -> Transport:
         return kind(
             host=host,
             incarnation=incarnation,
@@ -58,7 +58,7 @@ def transport_of(
             tls=tls,
         )
 
-    return make
+    return make_transport
 
 
 PRESENCE: Final = "presence"

@@ -91,15 +91,15 @@ def is_progressing(deployment: Object, status: Object) -> bool:
     """Return whether the new status shows progress compared to the old one."""
     old: Object = deployment.get("status") or {}
 
-    def count(of: Object, key: str) -> int:
+    def count_in(of: Object, key: str) -> int:
         number: int = of.get(key) or 0
         return number
 
-    def outdated(of: Object) -> int:
-        return count(of, "replicas") - count(of, "updatedReplicas")
+    def outdated_count(of: Object) -> int:
+        return count_in(of, "replicas") - count_in(of, "updatedReplicas")
 
-    return outdated(status) < outdated(old) or any(
-        count(status, key) > count(old, key)
+    return outdated_count(status) < outdated_count(old) or any(
+        count_in(status, key) > count_in(old, key)
         for key in ("updatedReplicas", "readyReplicas", "availableReplicas")
     )
 
@@ -150,21 +150,21 @@ def _with_progress_condition(
     subject = f'ReplicaSet "{name_of(new)}"' if new else f'Deployment "{name_of(deployment)}"'
     conditions: list[Object] = status["conditions"]
 
-    def condition(value: str, reason: str, message: str) -> Object:
+    def progress_condition(value: str, reason: str, message: str) -> Object:
         return _new_condition("Progressing", value, reason, f"{subject} {message}", now_ns)
 
     if is_complete(deployment, status):
-        done = condition("True", NEW_SET_AVAILABLE, "has successfully progressed.")
+        done = progress_condition("True", NEW_SET_AVAILABLE, "has successfully progressed.")
         return set_condition(conditions, done)
     if is_progressing(deployment, status):
-        going = condition("True", SET_UPDATED, "is progressing.")
+        going = progress_condition("True", SET_UPDATED, "is progressing.")
         # Every step forward is noted, also if it was for the same reason as the one before.
         since = current.get("lastTransitionTime") if current is not None else None
         if since and current is not None and current.get("status") == "True":
             going["lastTransitionTime"] = since
         return [*without_condition(conditions, "Progressing"), going]
     if has_timed_out(deployment, status, now_ns):
-        late = condition("False", TIMED_OUT, "has timed out progressing.")
+        late = progress_condition("False", TIMED_OUT, "has timed out progressing.")
         return set_condition(conditions, late)
     return conditions
 

@@ -296,14 +296,14 @@ class HorizontalPodAutoscalerController(ObjectController):
         """
         text: str = field(scale, "status", "selector", default="")
 
-        def refuse(event: str, reason: str, cause: str, message: str) -> None:
+        def fail_scaling(event: str, reason: str, cause: str, message: str) -> None:
             self.recorder.event(autoscaler, WARNING, event, cause)
             status.set("ScalingActive", "False", reason, message)
             self.recorder.event(autoscaler, WARNING, "FailedComputeMetricsReplicas", cause)
 
         if not text:
             missing = "the HPA target's scale is missing a selector"
-            refuse("SelectorRequired", "InvalidSelector", "selector is required", missing)
+            fail_scaling("SelectorRequired", "InvalidSelector", "selector is required", missing)
             return None
         try:
             selector = LabelSelector.parse(text)
@@ -312,7 +312,7 @@ class HorizontalPodAutoscalerController(ObjectController):
                 "couldn't convert selector into a corresponding internal selector object: "
                 f"{problem}"
             )
-            refuse("InvalidSelector", "InvalidSelector", cause, cause)
+            fail_scaling("InvalidSelector", "InvalidSelector", cause, cause)
             return None
         namespace = namespace_of(autoscaler)
         self._selectors[key_of(autoscaler)] = selector
@@ -320,7 +320,7 @@ class HorizontalPodAutoscalerController(ObjectController):
         if rivals := self._rivals(autoscaler, pods):
             both = " ".join(f"{{{name} {namespace}}}" for name in rivals)
             cause = f"pods by selector {text} are controlled by multiple HPAs: [{both}]"
-            refuse("AmbiguousSelector", "AmbiguousSelector", cause, cause)
+            fail_scaling("AmbiguousSelector", "AmbiguousSelector", cause, cause)
             return None
         return ScaleTarget(
             namespace=namespace,

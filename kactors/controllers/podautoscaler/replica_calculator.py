@@ -182,7 +182,7 @@ def utilization_replicas(
     if not sum(requests[name] for name in known):
         raise MetricsError("no metrics returned matched known pods")
 
-    def utilization(values: Mapping[str, int]) -> int:
+    def utilization_percent(values: Mapping[str, int]) -> int:
         named = [name for name in values if name in requests]
         asked = sum(requests[name] for name in named)
         if not asked:
@@ -194,10 +194,15 @@ def utilization_replicas(
         return requests[name] * max(100, target) // 100
 
     replicas = _replicas(
-        current, tolerances, used, groups, lambda values: utilization(values) / target, absent
+        current,
+        tolerances,
+        used,
+        groups,
+        lambda values: utilization_percent(values) / target,
+        absent,
     )
     average = sum(used[name] for name in known) // len(known)
-    return Proposal(replicas, average, utilization(used))
+    return Proposal(replicas, average, utilization_percent(used))
 
 
 def usage_replicas(
@@ -214,10 +219,10 @@ def usage_replicas(
     """
     used = _usable_metrics(metrics, groups)
 
-    def ratio(values: Mapping[str, int]) -> float:
+    def usage_ratio(values: Mapping[str, int]) -> float:
         return sum(values.values()) // len(values) / target
 
-    replicas = _replicas(current, tolerances, used, groups, ratio, lambda _: target)
+    replicas = _replicas(current, tolerances, used, groups, usage_ratio, lambda _: target)
     return Proposal(replicas, sum(used.values()) // len(used))
 
 

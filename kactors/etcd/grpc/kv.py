@@ -116,11 +116,11 @@ def unary(
     """
     kind = MESSAGES[f"{name}Request"]
 
-    def serialize(answer: Any) -> bytes:
+    def encode_answer(answer: Any) -> bytes:
         data: bytes = write(answer).SerializeToString()
         return data
 
-    encode = encode or serialize
+    encode = encode or encode_answer
 
     def serve(call: Call, data: bytes) -> None:
         backend.ask(

@@ -119,7 +119,7 @@ class NameServers:
 
         datagrams, stack = Datagrams.of(self.network), self.runtime.networks.target(sandbox)
 
-        def receive(address: str, port: int, packet: bytes) -> None:
+        def on_packet(address: str, port: int, packet: bytes) -> None:
             with suppress(MalformedQuestion):
                 question = read_question(packet)
                 if (server := self.in_pod(sandbox)) is not None:
@@ -132,5 +132,5 @@ class NameServers:
             return DnsAnswer("SERVFAIL") if server is None else server.answer(query)
 
         datagrams.close(stack, DNS_PORT)  # it may be open from an earlier life of the network
-        datagrams.open(stack, DNS_PORT, receive)
+        datagrams.open(stack, DNS_PORT, on_packet)
         self.runtime.networks.serve(sandbox, DNS_PORT, PacketServer(query, _ZONE).serve)

@@ -131,8 +131,8 @@ def coredns(replicas: Iterable[Address], zone: str = "cluster.local") -> Program
     """
     addresses = tuple(replicas)
 
-    def program(context: ProgramContext) -> DnsServer:
+    def make_actor(context: ProgramContext) -> DnsServer:
         token = MountedToken(context)
         return DnsServer(ClientConfig(replicas=addresses, token=token), zone)
 
-    return program
+    return make_actor

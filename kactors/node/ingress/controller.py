@@ -243,8 +243,8 @@ def ingress_program(replicas: Iterable[Address]) -> Program:
     """
     addresses = tuple(replicas)
 
-    def program(context: ProgramContext) -> IngressController:
+    def make_actor(context: ProgramContext) -> IngressController:
         config = ClientConfig(replicas=addresses, token=MountedToken(context))
         return IngressController(context, config)
 
-    return program
+    return make_actor

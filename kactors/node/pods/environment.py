@@ -168,7 +168,7 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
         'a:$(PORT) $(HOST)'
     """
 
-    def value(match: re.Match[str]) -> str:
+    def variable_value(match: re.Match[str]) -> str:
         return "$" if match[1] is None else variables.get(match[1], match[0])
 
-    return _REFERENCE.sub(value, text)
+    return _REFERENCE.sub(variable_value, text)

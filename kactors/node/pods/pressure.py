@@ -101,11 +101,11 @@ def rank(
     priority, and then those with the largest excess.
     """
 
-    def key(pod: Object) -> tuple[bool, int, int]:
+    def sort_key(pod: Object) -> tuple[bool, int, int]:
         excess = _excess(pod, resource, usage_of(pod))
         return excess <= 0, field(pod, "spec", "priority", default=0) or 0, -excess
 
-    return sorted(pods, key=key)
+    return sorted(pods, key=sort_key)
 
 
 def message_of(shortage: Shortage, pod: Object, usage: Usage) -> str:
@@ -268,14 +268,14 @@ def _still_missing(missing: Mapping[str, int], ended: Iterable[Object]) -> Amoun
 def _closest_matches(pods: list[Object], missing: Mapping[str, int]) -> list[Object]:
     """Return pods that free the missing amounts, each time the closest match."""
 
-    def key(pod: Object) -> tuple[float, int, int]:
+    def sort_key(pod: Object) -> tuple[float, int, int]:
         requests = _requests_with_pod_count(pod)
         shares = (max(0.0, 1 - requests.get(name, 0) / amount) for name, amount in missing.items())
         return sum(share**2 for share in shares), requests.get("memory", 0), requests.get("cpu", 0)
 
     left, victims = list(pods), list[Object]()
     while missing:
-        best = min(left, key=key)
+        best = min(left, key=sort_key)
         left.remove(best)
         victims.append(best)
         missing = _still_missing(missing, [best])

@@ -25,24 +25,24 @@ def loader_paths(file: Path) -> list[str]:
 def _paths(stream: BinaryIO) -> list[str]:
     """Return the paths that an ELF file names: its interpreter and library folders."""
 
-    def read(offset: int, size: int) -> bytes:
+    def read_at(offset: int, size: int) -> bytes:
         stream.seek(offset)
         return stream.read(min(size, _MOST_BYTES))
 
     def text_at(offset: int) -> str:
-        return read(offset, _MOST_BYTES).partition(b"\0")[0].decode(errors="surrogateescape")
+        return read_at(offset, _MOST_BYTES).partition(b"\0")[0].decode(errors="surrogateescape")
 
-    if read(0, len(_MAGIC)) != _MAGIC:
+    if read_at(0, len(_MAGIC)) != _MAGIC:
         return []
-    table, count = _HEADER.unpack(read(0, _HEADER.size))
-    segments = list(_SEGMENT.iter_unpack(read(table, count * _SEGMENT.size)))
+    table, count = _HEADER.unpack(read_at(0, _HEADER.size))
+    segments = list(_SEGMENT.iter_unpack(read_at(table, count * _SEGMENT.size)))
     paths: list[str] = []
     entries: dict[int, int] = {}
     for kind, offset, _, size in segments:
         if kind == _PT_INTERP:
             paths.append(text_at(offset))
         elif kind == _PT_DYNAMIC:
-            entries = dict(_ENTRY.iter_unpack(read(offset, size)))
+            entries = dict(_ENTRY.iter_unpack(read_at(offset, size)))
     strings = entries.get(_DT_STRTAB, -1)
     search = entries.get(_DT_RUNPATH, entries.get(_DT_RPATH))
     for kind, offset, address, size in segments:

@@ -54,11 +54,11 @@ class Volume:
         The function must not follow links that programs may have made: they lead to the machine.
         """
 
-        def step() -> None:
+        def change_as_root() -> None:
             path = self.path
             as_root(lambda: function(path))
 
-        self._journal.do(step)
+        self._journal.do(change_as_root)
 
     def clear(self) -> None:
         """Delete the contents of the folder."""

@@ -42,10 +42,10 @@ def _chance_of(thread: "ProgramThread") -> random.Random:
 
 
 def _simulated_method(name: str) -> Callable[..., Any]:
-    def simulated(thread: "ProgramThread", *arguments: Any, **options: Any) -> Any:
+    def method_of_thread(thread: "ProgramThread", *arguments: Any, **options: Any) -> Any:
         return getattr(_chance_of(thread), name)(*arguments, **options)
 
-    return simulated
+    return method_of_thread
 
 
 def _simulated_urandom(thread: "ProgramThread", size: int) -> bytes:

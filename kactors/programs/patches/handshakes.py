@@ -73,7 +73,7 @@ def repeatable(do_handshake: Callable[..., Any]) -> Callable[..., Any]:
     """Return a replacement for a method that takes a step of a handshake without waiting."""
 
     @wraps(do_handshake)
-    def patched(*arguments: Any, **options: Any) -> Any:
+    def repeatable_handshake(*arguments: Any, **options: Any) -> Any:
         thread = current.thread
         if thread is None or (source := _source()) is None:
             return do_handshake(*arguments, **options)
@@ -82,7 +82,7 @@ def repeatable(do_handshake: Callable[..., Any]) -> Callable[..., Any]:
         seed = f"{process.stack.name} {process.monotonic()} {step}"
         return source.call(seed, lambda: do_handshake(*arguments, **options))
 
-    return patched
+    return repeatable_handshake
 
 
 def replacements() -> Iterator[Replacement]:

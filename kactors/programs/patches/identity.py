@@ -64,10 +64,10 @@ def _statistics() -> Iterator[Replacement]:
     owner: Any = import_module("psutil").Process
     make = owner.__init__
 
-    def simulated(thread: "ProgramThread", instance: Any, pid: int | None = None) -> None:
+    def init_with_real_pid(thread: "ProgramThread", instance: Any, pid: int | None = None) -> None:
         make(instance, _real_number() if pid in (None, thread.process.number) else pid)
 
-    yield from replacements_in(owner, {"__init__": simulated})
+    yield from replacements_in(owner, {"__init__": init_with_real_pid})
 
 
 def _load_authorities(_: "ProgramThread", context: ssl.SSLContext) -> None:

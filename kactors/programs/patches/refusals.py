@@ -29,10 +29,10 @@ _PROCESSES: Final = (
 
 
 def _unsupported_function(name: str, instead: str) -> Callable[..., Any]:
-    def simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
+    def raise_not_simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
         raise NotSimulated(f"{thread.process!r} calls {name}: {instead}")
 
-    return simulated
+    return raise_not_simulated
 
 
 def _refuse_functions(
@@ -104,13 +104,13 @@ def _refuse_connections(module: ModuleType) -> None:
 
 
 def _refusing_in_programs(original: Any, name: str, instead: str) -> Any:
-    def simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
+    def raise_not_simulated(thread: "ProgramThread", *_: Any, **__: Any) -> Any:
         raise NotSimulated(
             f"{thread.process!r} calls {name}, which is written in C and would reach real "
             f"addresses: use {instead}"
         )
 
-    return for_programs(original, simulated)
+    return for_programs(original, raise_not_simulated)
 
 
 def refuse_clients_in_c() -> None:

@@ -20,13 +20,13 @@ def for_programs(original: Any, simulated: Callable[..., Any]) -> Any:
     """Return a function that calls ``simulated(thread, ...)`` in programs, else ``original``."""
 
     @wraps(original)
-    def patched(*arguments: Any, **options: Any) -> Any:
+    def dispatch_by_thread(*arguments: Any, **options: Any) -> Any:
         thread = current.thread
         if thread is None:
             return original(*arguments, **options)
         return simulated(thread, *arguments, **options)
 
-    return patched
+    return dispatch_by_thread
 
 
 def replacements_in(owner: Any, functions: dict[str, Callable[..., Any]]) -> Iterator[Replacement]:

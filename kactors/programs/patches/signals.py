@@ -70,10 +70,10 @@ def _simulated_open(thread: "ProgramThread", file: Any, *rest: Any, **options: A
 
 
 def _at_real_path(original: Any) -> Callable[..., Any]:
-    def simulated(thread: "ProgramThread", path: Any, *rest: Any, **options: Any) -> Any:
+    def call_at_real_path(thread: "ProgramThread", path: Any, *rest: Any, **options: Any) -> Any:
         return original(thread.process.files.real(path), *rest, **options)
 
-    return simulated
+    return call_at_real_path
 
 
 def _register_at_exit(

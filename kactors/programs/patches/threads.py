@@ -26,7 +26,7 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
     if new in process.own_threads or new._started.is_set():
         raise RuntimeError("threads can only be started once")
 
-    def run() -> None:
+    def run_thread() -> None:
         try:
             new.run()
         except GreenletExit:
@@ -37,7 +37,7 @@ def _start_thread(thread: "ProgramThread", new: Any) -> None:
             arguments = threading.ExceptHookArgs([*sys.exc_info(), new])
             threading.excepthook(arguments)
 
-    process.own_threads[new] = process.start_thread(run, lambda _: None, new)
+    process.own_threads[new] = process.start_thread(run_thread, lambda _: None, new)
     new._started.set()
 
 

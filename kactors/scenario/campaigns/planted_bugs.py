@@ -210,7 +210,7 @@ class _Bench:
         """Return the same as `try_seeds`, from runs that perturb the component."""
         runs = 0
 
-        def count(*_: object) -> None:
+        def count_run(*_: object) -> None:
             nonlocal runs
             runs += 1
 
@@ -220,7 +220,7 @@ class _Bench:
                     scenario,
                     self.planted.component,
                     seed=seed,
-                    progress=count,
+                    progress=count_run,
                     until=self.planted.is_shown_by,
                 )
             for finding in result.found:

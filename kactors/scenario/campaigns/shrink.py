@@ -145,14 +145,14 @@ def _drop(
     """Remove the unnecessary items of a field."""
     whole = search.best
 
-    def fails(subset: tuple[T, ...]) -> bool:
+    def fails_with_subset(subset: tuple[T, ...]) -> bool:
         try:
             smaller = rebuilt(whole, subset)
         except (InvalidScenario, InvalidTopology):  # such as a fault at a program that was left out
             return False
         return search.tries(smaller)
 
-    minimise(items(whole), fails)
+    minimise(items(whole), fails_with_subset)
 
 
 def _drop_goals(search: Search[Scenario, Outcome], minimise: Minimise) -> None:
@@ -179,14 +179,14 @@ def _drop_unnamed(search: Search[Scenario, Outcome], minimise: Minimise, name: s
         if (called if _is_service(part) else words) & set(_names_of(part))
     }
 
-    def rebuilt(whole: Scenario, subset: tuple[Any, ...]) -> Scenario:
+    def scenario_with(whole: Scenario, subset: tuple[Any, ...]) -> Scenario:
         chosen = {id(part) for part in subset} | named
         values: Any = [part for part in getattr(whole, name) if id(part) in chosen]
         return attrs.evolve(whole, **{name: values})
 
     free = [part for part in getattr(best, name) if id(part) not in named]
     if free:
-        _drop(search, minimise, lambda _: free, rebuilt)
+        _drop(search, minimise, lambda _: free, scenario_with)
 
 
 def _is_service(value: Any) -> bool:

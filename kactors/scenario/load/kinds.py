@@ -28,7 +28,7 @@ _PADDING_MAX: Final = 1_500_000
 
 
 def _number_validator(least: float, most: float = inf, *, whole: bool = False) -> Any:
-    def check(instance: Any, attribute: "attrs.Attribute[float]", value: object) -> None:
+    def validate_field(instance: Any, attribute: "attrs.Attribute[float]", value: object) -> None:
         kinds = int if whole else (int, float)
         if not isinstance(value, kinds) or not least <= value <= most or value == inf:
             span = f"from {least:g} on" if most == inf else f"from {least:g} to {most:,}"
@@ -38,7 +38,7 @@ def _number_validator(least: float, most: float = inf, *, whole: bool = False) -
                 literal=attribute.name,
             )
 
-    return check
+    return validate_field
 
 
 @attrs.frozen(repr=False)

@@ -173,14 +173,14 @@ class _Campaign:
     ) -> Generator[tuple[Perturbed, Outcome | Death]]:
         begun: list[tuple[_Prepared, Perturbed]] = []
 
-        def functions() -> Iterator[Callable[[], Trial]]:
+        def run_functions() -> Iterator[Callable[[], Trial]]:
             for prepared, perturbed in plans:
                 if monotonic() >= self.deadline:
                     return
                 begun.append((prepared, perturbed))
                 yield partial(self._run_trial, prepared, perturbed)
 
-        with closing(in_copies(functions(), self.processes)) as results:
+        with closing(in_copies(run_functions(), self.processes)) as results:
             for number, trial in results:
                 prepared, perturbed = begun[number]
                 self.done += 1

@@ -203,7 +203,7 @@ def without_faults(
             faultless, faults=FaultPlan(tuple(slow)), script=script, chaos_s=chaos_s
         )
 
-    def record() -> EndState | None:
+    def record_end_state() -> EndState | None:
         options = Options(oracles=(EndRecorder,), each_second=each_second)
         with prepare(faultless, seed + SHARED * variant, options) as environment:
             environment.come_up()
@@ -212,7 +212,7 @@ def without_faults(
         assert isinstance(recorder, EndRecorder), recorder
         return recorder.state if failed_steps(environment) == list(failed) else None
 
-    state = in_copy(record)  # the run that asks goes on afterwards
+    state = in_copy(record_end_state)  # the run that asks goes on afterwards
     return None if isinstance(state, Death) else state
 
 

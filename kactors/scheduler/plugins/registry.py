@@ -59,17 +59,17 @@ def default_registry() -> dict[str, PluginFactory]:
 def _checked(name: str, factory: PluginFactory) -> PluginFactory:
     """Return a factory that validates the arguments as upstream does."""
 
-    def checked(args: Object, handle: Handle) -> Plugin:
+    def validate_and_make(args: Object, handle: Handle) -> Plugin:
         check_arguments(name, args)
         return factory(args, handle)
 
-    return checked
+    return validate_and_make
 
 
 def _simple_factory(plugin: type[Plugin]) -> PluginFactory:
     """Return a factory for a plugin that needs neither arguments nor the handle."""
 
-    def factory(_args: Object, _handle: Handle) -> Plugin:
+    def make_plugin(_args: Object, _handle: Handle) -> Plugin:
         return plugin()
 
-    return factory
+    return make_plugin

@@ -94,34 +94,34 @@ class VectorProfile:
         if any(type(plugin) not in _KNOWN for plugin in involved):
             return None
 
-        def filtering(kind: type[P]) -> P | None:
+        def find_filter(kind: type[P]) -> P | None:
             return next((plugin for plugin in table.filter if isinstance(plugin, kind)), None)
 
-        def scoring(kind: type[P]) -> tuple[P, int] | None:
+        def find_scorer(kind: type[P]) -> tuple[P, int] | None:
             scorers = (
                 (plugin, weight) for plugin, weight in table.score if isinstance(plugin, kind)
             )
             return next(scorers, None)
 
-        taints, fit = scoring(TaintToleration), scoring(NodeResourcesFit)
-        balance = scoring(NodeResourcesBalancedAllocation)
+        taints, fit = find_scorer(TaintToleration), find_scorer(NodeResourcesFit)
+        balance = find_scorer(NodeResourcesBalancedAllocation)
         resources = (*(fit[0].resources if fit else ()), *(balance[0].resources if balance else ()))
         return cls(
-            cordon_filter=filtering(NodeUnschedulable),
-            taint_filter=filtering(TaintToleration),
-            affinity_filter=filtering(NodeAffinity),
-            features_filter=filtering(NodeDeclaredFeatures),
-            ports_filter=filtering(NodePorts),
-            fit_filter=filtering(NodeResourcesFit),
-            spread_filter=filtering(PodTopologySpread),
-            pods_filter=filtering(InterPodAffinity),
+            cordon_filter=find_filter(NodeUnschedulable),
+            taint_filter=find_filter(TaintToleration),
+            affinity_filter=find_filter(NodeAffinity),
+            features_filter=find_filter(NodeDeclaredFeatures),
+            ports_filter=find_filter(NodePorts),
+            fit_filter=find_filter(NodeResourcesFit),
+            spread_filter=find_filter(PodTopologySpread),
+            pods_filter=find_filter(InterPodAffinity),
             taint_score=taints[1] if taints else 0,
-            affinity_score=scoring(NodeAffinity),
+            affinity_score=find_scorer(NodeAffinity),
             fit_score=fit,
-            spread_score=scoring(PodTopologySpread),
-            pods_score=scoring(InterPodAffinity),
+            spread_score=find_scorer(PodTopologySpread),
+            pods_score=find_scorer(InterPodAffinity),
             balance_score=balance,
-            image_score=scoring(ImageLocality),
+            image_score=find_scorer(ImageLocality),
             any_score=bool(table.score),
             demanding=tuple(plugin for plugin in table.pre_filter if isinstance(plugin, DEMANDING)),
             scored=frozenset(resource.name for resource in resources),

@@ -108,11 +108,11 @@ Maker: TypeAlias = Callable[[str, str, bool], LinkFault]
 def _links(spec: Spec, action: str, span: Span) -> Iterator[Maker]:
     """Yield a factory for each link fault; all specified netem actions apply."""
 
-    def link(kind: Callable[..., LinkFault], *values: object, **more: object) -> Maker:
+    def fault_factory(kind: Callable[..., LinkFault], *values: object, **more: object) -> Maker:
         return lambda a, b, one_way: kind(a, b, *values, one_way=one_way, **more, **span.times)
 
     if action == "partition":
-        yield link(Cut)
+        yield fault_factory(Cut)
         return
     parts = ("bandwidth",) if action == "bandwidth" else _NETEM
     if not any(spec.get(part) for part in parts):
@@ -130,17 +130,17 @@ def _links(spec: Spec, action: str, span: Span) -> Iterator[Maker]:
                 shortest, longest = round(max(0.0, mean - jitter), 9), round(mean + jitter, 9)
                 if longest > 0:
                     latency = Uniform(shortest, longest) if jitter else Constant(mean)
-                    yield link(Delay, latency)
+                    yield fault_factory(Delay, latency)
                 reorder = settings.get("reorder")
                 if reorder and (share := probability(reorder, "reorder")):
-                    yield link(Reorder, share)
+                    yield fault_factory(Reorder, share)
             case "loss" | "duplicate":
                 if share := probability(settings, part):
-                    yield link(Loss if part == "loss" else Duplicate, share)
+                    yield fault_factory(Loss if part == "loss" else Duplicate, share)
             case "bandwidth" | "rate":
                 rate = bytes_per_second(settings.get("rate"))
                 backlog = whole(settings.get("limit") or 1 << 24, f"{part}.limit", 1)
-                yield link(Throttle, rate, backlog_bytes=backlog)
+                yield fault_factory(Throttle, rate, backlog_bytes=backlog)
 
 
 def pod_chaos(

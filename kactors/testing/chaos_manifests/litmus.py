@@ -69,7 +69,7 @@ class Experiment:
 
 
 def _network_translator(action: str, field: str, variable: str, unit: str = "") -> "Translator":
-    def faults(experiment: Experiment, span: Span) -> Iterator[Result]:
+    def network_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
         settings = {field: f"{experiment.values[variable]}{unit}"}
         if jitter := experiment.values.get("JITTER"):
             settings["jitter"] = f"{whole(jitter, 'JITTER')}ms"
@@ -79,7 +79,7 @@ def _network_translator(action: str, field: str, variable: str, unit: str = "") 
             {"action": action, action: settings}, experiment.selection, experiment.targets, span
         )
 
-    return faults
+    return network_faults
 
 
 def _partition_faults(experiment: Experiment, span: Span) -> Iterator[Result]:

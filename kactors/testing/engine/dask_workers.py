@@ -67,7 +67,7 @@ class DaskWorkers:
             waiting = iter(_with_first_numbers(series))
             running = import_module("distributed").as_completed(loop=client.loop)
 
-            def submit(count: int) -> None:
+            def submit_more(count: int) -> None:
                 for first, arguments, size in islice(waiting, count):
                     future = client.submit(
                         _work, function, arguments, size, tuple(preload), _files(arguments),
@@ -76,7 +76,7 @@ class DaskWorkers:
                     places[future.key] = first, size
                     running.add(future)
 
-            submit(_AHEAD * _count_cores(client, self.address))
+            submit_more(_AHEAD * _count_cores(client, self.address))
             for future in running:
                 first, size = places.pop(future.key)
                 problem = future.exception() if future.status == "error" else None
@@ -86,7 +86,7 @@ class DaskWorkers:
                     yield first, size, "was lost with several workers, one after the other"
                 else:
                     raise problem
-                submit(1)
+                submit_more(1)
         finally:
             with suppress(Exception):  # the cluster may be gone: then so is the work
                 client.cancel(list(getattr(running, "futures", ())), force=True)

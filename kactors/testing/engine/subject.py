@@ -90,19 +90,21 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
 def items_of(name: str) -> Parts[Any]:
     """Return an entry for `Subject.parts` that removes the items of a field."""
 
-    def parts(schedule: Any) -> tuple[Sequence[Any], Callable[[tuple[Any, ...]], Any]]:
+    def items_and_rebuilder(
+        schedule: Any,
+    ) -> tuple[Sequence[Any], Callable[[tuple[Any, ...]], Any]]:
         items = getattr(schedule, name)
         return tuple(items), lambda remaining: attrs.evolve(
             schedule, **{name: type(items)(remaining)}
         )
 
-    return parts
+    return items_and_rebuilder
 
 
 def plainer(name: str) -> Simpler[Any]:
     """Return a function for `Subject.simpler` that resets a field's settings to defaults."""
 
-    def simpler(schedule: Any) -> Iterator[Any]:
+    def simpler_schedules(schedule: Any) -> Iterator[Any]:
         settings = getattr(schedule, name)
         plain = type(settings)()
         for field in attrs.fields(type(settings)):
@@ -112,7 +114,7 @@ def plainer(name: str) -> Simpler[Any]:
                     changed = attrs.evolve(settings, **{field.name: value})
                     yield attrs.evolve(schedule, **{name: changed})
 
-    return simpler
+    return simpler_schedules
 
 
 def milder(name: str) -> Simpler[Any]:
@@ -212,7 +214,7 @@ def shrink(
     tried: set[ScheduleT] = set()
     quicker: Callable[[ScheduleT], ScheduleT]
 
-    def attempt(schedule: ScheduleT) -> OutcomeT | None:
+    def try_schedule(schedule: ScheduleT) -> OutcomeT | None:
         if schedule in tried:
             return None
         tried.add(schedule)
@@ -224,7 +226,7 @@ def shrink(
         return outcome if subject.signature(outcome) == wanted else None
 
     best: ScheduleT = outcome.schedule
-    search = Search(best, outcome, attempt, sys.maxsize if runs is None else runs)
+    search = Search(best, outcome, try_schedule, sys.maxsize if runs is None else runs)
     before = None
     try:
         quicker = subject.quicker(outcome)

@@ -116,11 +116,11 @@ class Cluster:
             response_events_max=knobs.response_events,
         )
 
-        def factory() -> EtcdMember:
+        def make_member() -> EtcdMember:
             member = self._members[name] = _ObservedMember(config, self.truth, limits)
             return member
 
-        self.world.add_host(name).deploy(factory, "etcd", policy=MEMBER_POLICY)
+        self.world.add_host(name).deploy(make_member, "etcd", policy=MEMBER_POLICY)
 
     # Roles of the members -----------------------------------------------------------------------
 

@@ -76,13 +76,13 @@ def edited(*edits: Edit) -> Callable[[], AbstractContextManager[None]]:
     """
 
     @contextmanager
-    def apply() -> Iterator[None]:
+    def apply_edits() -> Iterator[None]:
         with ExitStack() as stack:
             for edit in edits:
                 stack.enter_context(_apply_edit(edit))
             yield
 
-    return apply
+    return apply_edits
 
 
 @contextmanager

@@ -31,7 +31,7 @@ def compared(also: Callable[[Any], None] | None) -> Callable[[TraceEvent], None]
     """
     specification = Specification()
 
-    def observe(event: TraceEvent) -> None:
+    def check_event(event: TraceEvent) -> None:
         if also is not None:
             also(event)
         try:
@@ -39,7 +39,7 @@ def compared(also: Callable[[Any], None] | None) -> Callable[[TraceEvent], None]
         except Deviation as deviation:
             raise Broken(Violation(DEVIATION, str(deviation), event.member)) from deviation
 
-    return observe
+    return check_event
 
 
 def with_specification(schedule: Schedule) -> Schedule:

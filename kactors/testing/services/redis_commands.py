@@ -75,13 +75,13 @@ def _scan(db: Database, cursor: bytes, *options: bytes) -> list[Any]:
 
 
 def _expire_command(unit: float) -> Command:
-    def expire(db: Database, key: bytes, time: bytes) -> int:
+    def set_expiry(db: Database, key: bytes, time: bytes) -> int:
         if db.has(key):
             db.expire(key, integer(time) * unit)
             return 1
         return 0
 
-    return expire
+    return set_expiry
 
 
 def _ttl_command(unit: float) -> Command:
@@ -165,15 +165,15 @@ def _get_many(db: Database, key: bytes, *keys: bytes) -> list[bytes | None]:
 
 
 def _increment_command(sign: int, *, by_one: bool = False) -> Command:
-    def change(db: Database, key: bytes, by: bytes) -> int:
+    def increment_key(db: Database, key: bytes, by: bytes) -> int:
         value = integer(db.get(key, bytes) or b"0") + sign * integer(by)
         db.put(key, b"%d" % value, db.left(key))
         return value
 
     def change_by_one(db: Database, key: bytes) -> int:
-        return change(db, key, b"1")
+        return increment_key(db, key, b"1")
 
-    return change_by_one if by_one else change
+    return change_by_one if by_one else increment_key
 
 
 def _append_string(db: Database, key: bytes, value: bytes) -> int:
@@ -228,17 +228,17 @@ def _hash_increment(db: Database, key: bytes, field: bytes, by: bytes) -> int:
 
 
 def _push_command(*, left: bool) -> Command:
-    def push(db: Database, key: bytes, value: bytes, *values: bytes) -> int:
+    def push_values(db: Database, key: bytes, value: bytes, *values: bytes) -> int:
         items = db.change(key, list)
         for item in (value, *values):
             items.insert(0 if left else len(items), item)
         return len(items)
 
-    return push
+    return push_values
 
 
 def _pop_command(*, left: bool) -> Command:
-    def pop(db: Database, key: bytes, count: bytes | None = None) -> Any:
+    def pop_values(db: Database, key: bytes, count: bytes | None = None) -> Any:
         if not db.get(key, list):
             return None
         items = db.change(key, list)
@@ -247,7 +247,7 @@ def _pop_command(*, left: bool) -> Command:
         db.drop_empty(key)
         return taken[0] if count is None else taken
 
-    return pop
+    return pop_values
 
 
 def _list_range(db: Database, key: bytes, first: bytes, last: bytes) -> list[bytes]:

@@ -466,7 +466,7 @@ def processes(data: DataDirectory, images: Path) -> Callable[[str], MakeRuntime]
         )  # fmt: skip
 
     def runtime_of(node: str) -> MakeRuntime:
-        def make(host: Host, node_ip: str, services: ServiceTable) -> SimulatedRuntime:
+        def make_runtime(host: Host, node_ip: str, services: ServiceTable) -> SimulatedRuntime:
             assert isinstance(host, LiveHost), "processes are for clusters in real time"
             return ProcessRuntime(
                 host,
@@ -479,7 +479,7 @@ def processes(data: DataDirectory, images: Path) -> Callable[[str], MakeRuntime]
                 kubeconfig=way_in,
             )
 
-        return make
+        return make_runtime
 
     return runtime_of
 

@@ -207,11 +207,11 @@ class ServiceForwarder(Actor):
     async def _accept(self, port: _Port) -> None:
         """Accept connections at a port until its listener closes."""
 
-        def begin(stream: ByteStream) -> None:
+        def start_serving(stream: ByteStream) -> None:
             self.start_soon(self._connect, port.location, stream, name="connection")
 
         with suppress(StreamError):  # the Service has gone
-            await accept_all(port.listener, begin)
+            await accept_all(port.listener, start_serving)
 
     async def _connect(self, location: Location, client: ByteStream) -> None:
         """Forward a client's connection to an endpoint of the Service."""

@@ -309,11 +309,11 @@ async def machines_for(
         return
     children: dict[str, Child] = {}
 
-    def ended(host: str) -> None:
+    def kill_child(host: str) -> None:
         if host in children:
             children[host].kill()
 
-    machines = Machines(data, settings, ended)
+    machines = Machines(data, settings, kill_child)
 
     def new_child(name: str) -> Child:
         children[name] = MachineChild(data, name, on_event, desired, machines)

@@ -80,7 +80,7 @@ def _call_in(namespaces: Sequence[int], function: Callable[[], ResultT]) -> Resu
     results: list[ResultT] = []
     problems: list[Exception] = []
 
-    def run() -> None:
+    def call_in_namespaces() -> None:
         try:
             for descriptor in namespaces:
                 _switch(descriptor)
@@ -88,7 +88,7 @@ def _call_in(namespaces: Sequence[int], function: Callable[[], ResultT]) -> Resu
         except Exception as problem:  # noqa: BLE001 - it is raised again, in the caller's thread
             problems.append(problem)
 
-    thread = threading.Thread(target=run)
+    thread = threading.Thread(target=call_in_namespaces)
     thread.start()
     thread.join()
     if problems:

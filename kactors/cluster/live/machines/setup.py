@@ -67,7 +67,7 @@ def containers(data: DataDirectory, machine: int) -> Callable[[str], MakeRuntime
             if not guest:  # which has plugins with ranges of their own
                 write_ranges(node_place.seen("/run/node/cni"), cidr)
 
-        def make(host: Host, node_ip: str, services: ServiceTable) -> SimulatedRuntime:
+        def make_runtime(host: Host, node_ip: str, services: ServiceTable) -> SimulatedRuntime:
             assert isinstance(host, LiveHost), "real containers are for clusters in real time"
             return CriRuntime(
                 host,
@@ -81,7 +81,7 @@ def containers(data: DataDirectory, machine: int) -> Callable[[str], MakeRuntime
                 pinned=() if guest else (PAUSE,),
             )
 
-        return make
+        return make_runtime
 
     return runtime_of
 

@@ -65,7 +65,7 @@ class PolicyRules(Actor):
         )
         await informers.wait_for_cache_sync()
 
-        def labels(namespace: str) -> Mapping[str, str]:
+        def namespace_labels(namespace: str) -> Mapping[str, str]:
             obj: Object | None = namespaces.lister.get(namespace)
             return {} if obj is None else labels_of(obj)
 
@@ -73,7 +73,11 @@ class PolicyRules(Actor):
         while True:
             for family in map(family_of, self._machine.node_ips):
                 text = policy_rules(
-                    policies.indexer.list(), pods.indexer.list(), self._node, family, labels
+                    policies.indexer.list(),
+                    pods.indexer.list(),
+                    self._node,
+                    family,
+                    namespace_labels,
                 )
                 if written.get(family) != text:
                     try:

@@ -152,11 +152,11 @@ class ServiceHealthChecks(Actor):
     async def _accept(self, port: int, listener: Listener) -> None:
         """Accept connections at a health check port."""
 
-        def begin(stream: ByteStream) -> None:
+        def start_serving(stream: ByteStream) -> None:
             self.start_soon(self._serve, port, stream, name="health check")
 
         with suppress(StreamError):  # it was closed
-            await accept_all(listener, begin)
+            await accept_all(listener, start_serving)
 
     async def _serve(self, port: int, stream: ByteStream) -> None:
         """Serve one HTTP connection."""

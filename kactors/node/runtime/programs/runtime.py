@@ -475,7 +475,7 @@ def programs(images: Images) -> Callable[[str], MakeRuntime]:
     latest: dict[str, ProgramRuntime] = {}
     running = RunningStandIns()
 
-    def make(host: Any, node_ip: str, services: ServiceTable) -> ProgramRuntime:
+    def make_runtime(host: Any, node_ip: str, services: ServiceTable) -> ProgramRuntime:
         disk = NodeDisk(host.disk.wipes)
         if earlier := latest.get(host.name):
             earlier.discard()
@@ -486,4 +486,4 @@ def programs(images: Images) -> Callable[[str], MakeRuntime]:
         latest[host.name] = ProgramRuntime(host, node_ip, services, images, disk, shared, running)
         return latest[host.name]
 
-    return lambda _node: make
+    return lambda _node: make_runtime

@@ -284,11 +284,11 @@ def _is_in_memory(spec: Object) -> bool:
 def _part_of(folder: _Folder, part: str, volume: str, container: str) -> _Folder:
     """Return the ``subPath`` of a volume, which is made if it is missing."""
 
-    def make(top: Path) -> None:
+    def make_part(top: Path) -> None:
         with suppress(ContainerNotStarted):  # raised below: this may run in another process
             folders.resolve_part(top, part, volume, container)
 
-    folder.change(make)
+    folder.change(make_part)
     resolved = folders.resolve_part(folder.real, part, volume, container)
     return _Folder(folder.volume, f"{folder.path}/{resolved}".strip("/"))
 

@@ -42,7 +42,7 @@ def _total_topology(nodes: Sequence[str]) -> Neighbours:
 
 
 def _tree_topology(branches: int) -> Callable[[Sequence[str]], Neighbours]:
-    def arrange(nodes: Sequence[str]) -> Neighbours:
+    def arrange_as_tree(nodes: Sequence[str]) -> Neighbours:
         neighbours: Neighbours = {name: [] for name in nodes}
         for number, name in enumerate(nodes[1:], 1):
             parent = nodes[(number - 1) // branches]
@@ -50,7 +50,7 @@ def _tree_topology(branches: int) -> Callable[[Sequence[str]], Neighbours]:
             neighbours[parent].append(name)
         return neighbours
 
-    return arrange
+    return arrange_as_tree
 
 
 TOPOLOGIES: Final[Mapping[str, Callable[[Sequence[str]], Neighbours]]] = {
