@@ -5,6 +5,7 @@ import re
 from bisect import bisect_left
 from collections.abc import Sequence
 from contextlib import suppress
+from fnmatch import fnmatchcase
 from typing import Final
 
 import attrs
@@ -141,7 +142,7 @@ def _history(observed: Observed, title: str) -> tuple[Line, ...]:
     events = [
         event
         for event in observed.events
-        if event.title == title
+        if fnmatchcase(event.title, title)  # a part of a name that varies is a star
         and (
             event.write
             or event.effect != "changed"

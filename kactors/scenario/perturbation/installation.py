@@ -231,7 +231,7 @@ class Installation:
             and not self._selects_pod(obj)
         ]
         kept = []
-        for obj in installed:
+        for obj in _first_of_each_name(*installed):
             services = [
                 field(webhook, "clientConfig", "service") or {}
                 for webhook in obj.get("webhooks") or ()

@@ -92,6 +92,8 @@ def _object_differences(
     first = references[0]
     # A claim that only a passing state has needed is not made if that state is never seen.
     needless = tuple(first.leftovers - state.claims)
+    # Nor is a condition set for a stage that passes while the operator is down.
+    milestones = first.milestones | state.milestones
     for title in sorted({*state.counts, *first.counts}):
         count, usual = state.counts[title], first.counts[title]
         if any(other.counts[title] != usual for other in references):
@@ -106,7 +108,9 @@ def _object_differences(
         elif state.facts[title] != first.facts[title]:
             known = _varying([other.facts[title] for other in related if title in other.facts])
             facts = [other.facts[title] for other in references]
-            if text := _other_value(state.facts[title], facts, known | _varying(facts)):
+            if text := _other_value(
+                state.facts[title], facts, known | _varying(facts) | milestones
+            ):
                 yield Difference("value", title, f"{title} {text}")
 
 

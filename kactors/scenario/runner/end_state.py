@@ -84,6 +84,7 @@ class EndState:
         claims: all volume claims that have ever existed.
         leftovers: the volume claims that pods have used, and use no more.
         omissions: the traces of work that was left out or repeated.
+        milestones: the paths of the conditions that became true before another of their object.
     """
 
     counts: Counter[str]
@@ -92,6 +93,7 @@ class EndState:
     claims: frozenset[str]
     leftovers: frozenset[str]
     omissions: Omissions = attrs.Factory(Omissions)
+    milestones: frozenset[str] = frozenset()
 
 
 class History:
@@ -153,19 +155,27 @@ class History:
         truth = self._truth
         counts: Counter[str] = Counter()
         facts: dict[str, Facts] = {}
+        milestones: set[str] = set()
         for resource in truth.resources():
             for obj in truth.objects(resource.plural).values():
                 if _is_left_out(resource.plural, obj) or _is_retired(resource.plural, obj):
                     continue
                 title = _UID.sub("<uid>", _title(truth, resource.plural, obj))
                 chosen = _CHOSEN_FOR_PODS if resource.plural == "pods" else _CHOSEN
+                if resource.plural not in _BUILT_IN:
+                    met = _true_conditions(obj.get("status"))
+                    last = max(met.values(), default="")
+                    milestones.update(f"conditions.{name}" for name in met if met[name] < last)
                 for content in self._contents(resource.plural, obj):
                     counts[title] += 1
                     facts.setdefault(title, Counter()).update(self._facts("", content, chosen))
         in_use = {claim for pod in truth.objects("pods").values() for claim in _claims_of(pod)}
         leftovers = frozenset(self._mounted - in_use)
         deletions, claims = self._deletions.copy(), frozenset(self._claims)
-        return EndState(counts, facts, deletions, claims, leftovers, self._omissions.result())
+        omissions = self._omissions.result()
+        return EndState(
+            counts, facts, deletions, claims, leftovers, omissions, frozenset(milestones)
+        )
 
     def _contents(self, plural: str, obj: Object) -> Iterator[Object]:
         """Yield the compared part of an object; for a slice, that of each endpoint."""
@@ -228,14 +238,14 @@ class History:
         return _ADDRESS.sub(lambda ip: "<address>" if ip[0] in self._addresses else ip[0], text)
 
 
-def _true_conditions(status: object) -> list[str]:
-    """Return the types of the conditions that hold; a custom status may be anything."""
+def _true_conditions(status: object) -> dict[str, str]:
+    """Return since when each true condition holds; a custom status may be anything."""
     conditions = status.get("conditions") if isinstance(status, dict) else None
-    return [
-        str(condition.get("type"))
+    return {
+        str(condition.get("type")): str(condition.get("lastTransitionTime", ""))
         for condition in (conditions if isinstance(conditions, list) else ())
         if isinstance(condition, dict) and condition.get("status") == "True"
-    ]
+    }
 
 
 def _is_left_out(plural: str, obj: Object) -> bool:

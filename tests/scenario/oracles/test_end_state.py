@@ -208,7 +208,12 @@ def test_a_missing_owner_or_finalizer_is_a_difference(metadata: Object, said: st
 
 def issuer(**conditions: str) -> tuple[Object, Object]:
     """Return a custom resource with some conditions, after a definition with a webhook."""
-    status = {"conditions": [{"type": name, "status": value} for name, value in conditions.items()]}
+    status = {
+        "conditions": [
+            {"type": name, "status": value, "lastTransitionTime": f"2030-01-01T00:00:0{second}Z"}
+            for second, (name, value) in enumerate(conditions.items())
+        ]
+    }
     resource = {**made("Issuer", "ca", status=status), "apiVersion": "cert-manager.io/v1"}
     definition = cert_manager_definitions()[1]
     webhook = {"clientConfig": {"url": "https://hooks"}, "conversionReviewVersions": ["v1"]}
@@ -232,6 +237,14 @@ def test_a_number_that_counts_generations_may_differ_but_not_be_missing() -> Non
     )
     assert compared(without, made("ConfigMap", "db", data={"ca-generation": "0", "size": "1"}))
     assert compared(without, made("ConfigMap", "db", data={"size": "0"}))
+
+
+def test_only_the_condition_that_became_true_last_is_required() -> None:
+    without = reference(*issuer(Started="True", Finished="True"))
+
+    assert compared(without, *issuer(Finished="True")) == []
+    assert "conditions.Finished None" in compared(without, *issuer(Started="True"))[0]
+    assert "conditions.Failed True" in compared(without, *issuer(Finished="True", Failed="True"))[0]
 
 
 def after_making_again(obj: Object, *others: Object) -> list[str]:
