@@ -206,7 +206,7 @@ def generate_pod_status(
         conditions = [
             condition for condition in status["conditions"] if condition["type"] != DISRUPTION
         ]
-        condition = condition_of(DISRUPTION, True, why_gone, old, format_time(now_ns), minor)
+        condition = condition_of(DISRUPTION, True, why_gone, old, format_time(now_ns))
         status["conditions"] = [*conditions, observed(condition, pod)]
     return status
 
