@@ -32,8 +32,6 @@ from kactors.api.resource import VERBS
 
 OPTIONS: Final = ("meta.v1.DeleteOptions", "meta.v1.Status", "meta.v1.ListMeta")
 """What no resource reaches."""
-DISABLED: Final = ("storage.k8s.io/v1 csinodes/status",)
-"""Subresources that are only served with a feature gate that is off by default."""
 OUTPUT: Final = Path(__file__).parent.parent / "kactors" / "api" / "schema"
 PREFIXES = ("io.k8s.api.", "io.k8s.apimachinery.pkg.apis.", "io.k8s.kube-aggregator.pkg.apis.",
             "io.k8s.apiextensions-apiserver.pkg.apis.")  # fmt: skip
@@ -75,8 +73,6 @@ def resources() -> dict[str, Any]:
                     else:
                         by_path[path] = _entry(info, namespaced="Namespaced" in base)
     for path, action, info in actions:
-        if f"{path}/{action}" in DISABLED:
-            continue
         group, version, kind = info["resource"]
         verbs = _verbs(info["verbs"])
         by_path[path].setdefault("subresources", {})[action] = [group, version, kind, *verbs]

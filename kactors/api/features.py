@@ -27,10 +27,15 @@ SINCE: Final = {
     "StorageVersionMigrator": 37,
     "VolumeLimitScaling": 37,
     # Upstream has no feature gates for the following.
+    "BindingValidation": 37,
+    "CSINodeStatus": 37,
     "CompoundSetWarning": 37,
+    "DeclarativeMessages": 37,
     "DefinitionColumns": 37,
-    "MetadataMessages": 37,
+    "ImageVolumesInTemplates": 37,
+    "InternalStructs": 37,
     "OnDeleteCompletesUpdates": 37,
+    "PatchMessages": 37,
     "PreemptionMessage": 37,
     "SandboxConditionReason": 37,
 }
@@ -51,3 +56,8 @@ def enabled(feature: str, minor: int) -> bool:
         (False, True)
     """
     return minor >= SINCE[feature]
+
+
+def validated_with(feature: str) -> bool:
+    """Return whether the release of the object that is being validated has a feature."""
+    return enabled(feature, VALIDATED_MINOR.get())

@@ -12,7 +12,7 @@ from typing import Final
 
 import attrs
 
-from kactors.api.features import MINOR, PATCHES
+from kactors.api.features import MINOR, PATCHES, enabled
 from kactors.api.kinds import ALL
 from kactors.api.registry import REGISTRY, Registry
 from kactors.api.resource import Resource
@@ -102,6 +102,8 @@ def _in_release(resource: Resource, minor: int) -> Resource:
     """Return a copy of a resource whose strategy follows an older release."""
     strategy = copy(resource.strategy)
     strategy.minor = minor
+    if resource.kind == "CSINode" and not enabled("CSINodeStatus", minor):
+        resource = attrs.evolve(resource, subresources=())
     conversion = resource.conversion
     if conversion is not None:
         conversion = attrs.evolve(conversion, stored=_in_release(conversion.stored, minor))

@@ -71,7 +71,7 @@ SERVED: Final[dict[str, dict[str, Any]]] = {
     'resource.k8s.io/v1 resourceslices': {'kind': 'ResourceSlice', 'namespaced': False},
     'scheduling.k8s.io/v1 priorityclasses': {'kind': 'PriorityClass', 'namespaced': False},
     'storage.k8s.io/v1 csidrivers': {'kind': 'CSIDriver', 'namespaced': False},
-    'storage.k8s.io/v1 csinodes': {'kind': 'CSINode', 'namespaced': False},
+    'storage.k8s.io/v1 csinodes': {'kind': 'CSINode', 'namespaced': False, 'subresources': {'status': ['storage.k8s.io', 'v1', 'CSINode', 'get', 'patch', 'update']}},
     'storage.k8s.io/v1 csistoragecapacities': {'kind': 'CSIStorageCapacity', 'namespaced': True},
     'storage.k8s.io/v1 storageclasses': {'kind': 'StorageClass', 'namespaced': False},
     'storage.k8s.io/v1 volumeattachments': {'kind': 'VolumeAttachment', 'namespaced': False, 'subresources': {'status': ['storage.k8s.io', 'v1', 'VolumeAttachment', 'get', 'patch', 'update']}},

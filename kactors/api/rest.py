@@ -11,7 +11,7 @@ from collections.abc import Callable
 from functools import partial
 
 from kactors.api.errors import BadRequest, Invalid
-from kactors.api.features import VALIDATED_MINOR
+from kactors.api.features import VALIDATED_MINOR, enabled
 from kactors.api.field_errors import FieldError
 from kactors.api.meta import name_of
 from kactors.api.names import generate_name
@@ -150,4 +150,6 @@ def _raise_if_invalid(
     finally:
         VALIDATED_MINOR.reset(token)
     if errors:
+        if old and enabled("DeclarativeMessages", resource.minor):
+            errors = list({(error.field, error.body()): error for error in errors}.values())
         raise Invalid(resource.kind, name_of(obj), errors, group=resource.group)

@@ -120,7 +120,8 @@ class Api:
     components: ComponentStatuses = attrs.field(init=False)
 
     def __attrs_post_init__(self) -> None:
-        self.reviews = Reviews(self.authenticator, self.authorizer, self.backend.wall_ns)
+        minor = self.backend.registry.by_name("subjectaccessreviews").minor
+        self.reviews = Reviews(self.authenticator, self.authorizer, self.backend.wall_ns, minor)
         self.components = ComponentStatuses(self.backend)
         self.writes = Writes(self.store, self.authority)
 

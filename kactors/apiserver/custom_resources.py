@@ -15,6 +15,7 @@ from typing import Final
 from kactors.api.custom.definition import resources_of
 from kactors.api.custom.definition_status import TERMINATING, status_of
 from kactors.api.errors import ApiError, NotFound
+from kactors.api.features import MINOR
 from kactors.api.meta import finalizers_of, is_being_deleted, is_true, name_of, with_condition
 from kactors.api.objects import Object, deep_copy
 from kactors.api.resource import Resource
@@ -63,6 +64,7 @@ class CustomResources:
         cache: the watch cache of the definitions.
         add_cache: returns the watch cache for a prefix, creating it if necessary.
         log: called with a message for each definition that cannot be served.
+        minor: the second number of the cluster's release.
 
     Attributes:
         state: a string that changes with the served definitions.
@@ -73,9 +75,11 @@ class CustomResources:
         cache: WatchCache,
         add_cache: Callable[[bytes], object],
         log: Callable[[str], None] = _say_nothing,
+        minor: int = MINOR,
     ) -> None:
         self.state = ""
         self._log = log
+        self._minor = minor
         self._cache = cache
         self._add_cache = add_cache
         self._by_path: dict[tuple[str, str, str], Resource] = {}
@@ -106,7 +110,7 @@ class CustomResources:
         One invalid definition must not affect the others.
         """
         try:
-            return resources_of(definition)
+            return resources_of(definition, minor=self._minor)
         except _SENSELESS as problem:
             self._log(f"{name_of(definition)} cannot be served: {problem!r}")
             return ()

@@ -11,6 +11,7 @@ import attrs
 
 from kactors.api.codec import encode
 from kactors.api.errors import BadRequest, Invalid, Unauthorized
+from kactors.api.features import MINOR, enabled
 from kactors.api.field_errors import NULL, FieldError, forbidden, invalid, required
 from kactors.api.names import is_qualified_name
 from kactors.api.objects import Object
@@ -41,6 +42,7 @@ class Reviews:
     authenticator: Authenticator
     authorizer: Authorizer
     wall_ns: Callable[[], int]
+    minor: int = MINOR
 
     async def answer(self, user: User, request: ApiRequest) -> ApiResponse | None:
         """Handle a review; return ``None`` for other requests.
@@ -98,12 +100,12 @@ class Reviews:
     # -- what ----------------------------------------------------------------------------
 
     async def _review_own_access(self, user: User, spec: Object, _namespace: str) -> Object:
-        _raise_if_invalid([*access_faults(spec), *selector_faults(spec)])
+        _raise_if_invalid([*access_faults(spec, self.minor), *selector_faults(spec)])
         return self._access_status(user, spec)
 
     async def _access_of(self, _user: User, spec: Object, namespace: str) -> Object:
         """Return the status of a review of another user's rights."""
-        faults = access_faults(spec)
+        faults = access_faults(spec, self.minor)
         if not spec.get("user") and not spec.get("groups"):
             detail = "at least one of user or group must be specified"
             faults.append(invalid("spec.user", "", detail))
@@ -184,15 +186,17 @@ def shown_path(path: Object) -> Object:
     return {"Path": path.get("path", ""), "Verb": path.get("verb", "")}
 
 
-def access_faults(spec: Object) -> list[FieldError]:
+def access_faults(spec: Object, minor: int) -> list[FieldError]:
     """Return errors unless a review has exactly one of resource and non-resource attributes."""
     resource, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
+    exactly_one = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
     if resource is not None and path is not None:
+        if enabled("DeclarativeMessages", minor):
+            return [invalid("spec", shown_path(path), exactly_one)]
         detail = "cannot be specified in combination with resourceAttributes"
         return [invalid("spec.nonResourceAttributes", shown_path(path), detail)]
     if resource is None and path is None:
-        detail = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
-        return [invalid("spec.resourceAttributes", NULL, detail)]
+        return [invalid("spec.resourceAttributes", NULL, exactly_one)]
     return []
 
 

@@ -127,7 +127,7 @@ class ApiServer(Actor):
         caches = Caches(registry, current_time, config.ring)
         services = self._service_ranges(caches)
         self.custom = CustomResources(
-            caches.of(GROUP, DEFINITIONS), self._follow_custom_resource, self._log
+            caches.of(GROUP, DEFINITIONS), self._follow_custom_resource, self._log, config.minor
         )
         self._conditions = ConditionKeeper()
         self.reflector = self._make_reflector(storage, caches, services)

@@ -30,7 +30,11 @@ from kactors.runtime.random import Random
 
 PrivateKey = ed25519.Ed25519PrivateKey | ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 _REQUESTS: Final = "podcertificaterequests"
-_CURVES: Final = {"ECDSAP256": ec.SECP256R1, "ECDSAP384": ec.SECP384R1, "ECDSAP521": ec.SECP521R1}
+_CURVES: Final[dict[str, ec.EllipticCurve]] = {
+    "ECDSAP256": ec.SECP256R1(),
+    "ECDSAP384": ec.SECP384R1(),
+    "ECDSAP521": ec.SECP521R1(),
+}
 _EXPONENT: Final = 65537
 
 
@@ -73,7 +77,7 @@ def make_key(key_type: str, chance: Random | None) -> PrivateKey:
             return ed25519.Ed25519PrivateKey.generate()
         return ed25519.Ed25519PrivateKey.from_private_bytes(chance.randbytes(32))
     if key_type in _CURVES:
-        curve = _CURVES[key_type]()
+        curve = _CURVES[key_type]
         if chance is None:
             return ec.generate_private_key(curve)
         return ec.derive_private_key(chance.getrandbits(curve.key_size - 1) + 1, curve)

@@ -57,6 +57,17 @@ def test_errors_of_owners_follow_the_release(minor, message):
         create(minor, "ConfigMap", ("metadata.ownerReferences", [OWNER]))
 
 
+def test_templates_need_the_reference_of_an_image_volume_from_1_37():
+    volumes = ("spec.template.spec.volumes", [{"name": "v", "image": {}}])
+    with pytest.raises(Invalid, match=r"image\.reference: Required value"):
+        create(37, "Deployment", volumes)
+
+
+def test_csi_nodes_have_a_status_from_1_37():
+    old, new = (public_registry(minor).by_name("csinodes").subresources for minor in (36, 37))
+    assert (len(old), len(new)) == (0, 1)
+
+
 @pytest.mark.parametrize(
     ("kind", "path", "value", "message"),
     [

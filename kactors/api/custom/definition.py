@@ -6,11 +6,14 @@ Source: ``pkg/apiserver/customresource_handler.go`` of k8s.io/apiextensions-apis
 from kactors.api.custom.columns import columns_of, label_of
 from kactors.api.custom.schema import CustomStructure
 from kactors.api.custom.strategy import CustomStrategy
+from kactors.api.features import MINOR
 from kactors.api.objects import Object, field
 from kactors.api.resource import SCALE, Conversion, Resource, Subresource
 
 
-def resources_of(definition: Object, *, served: bool = True) -> tuple[Resource, ...]:
+def resources_of(
+    definition: Object, *, served: bool = True, minor: int = MINOR
+) -> tuple[Resource, ...]:
     """Return the resources of a definition: those of the served versions, or of the others.
 
     Objects are stored in one version, but some may have been stored in another one before. So with
@@ -18,11 +21,16 @@ def resources_of(definition: Object, *, served: bool = True) -> tuple[Resource, 
     """
     spec = definition["spec"]
     storage = next(version for version in spec["versions"] if version.get("storage"))
-    return tuple(
+    resources = tuple(
         _version_conversion(spec, version, storage)
         for version in spec["versions"]
         if bool(version.get("served")) == served
     )
+    for resource in resources:
+        resource.strategy.minor = minor
+        if resource.conversion is not None:
+            resource.conversion.stored.strategy.minor = minor
+    return resources
 
 
 def _version_conversion(spec: Object, version: Object, storage: Object) -> Resource:

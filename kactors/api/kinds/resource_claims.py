@@ -146,7 +146,6 @@ class DeviceTaintRuleStrategy(Strategy):
     """The rules of DeviceTaintRules, which taint devices without a change of their slices."""
 
     rules = Rules(validate_taint_rule, status=validate_taint_rule_status)
-    returns_deleted = True
     namespaced = False
     has_generation = True
     allow_unconditional_update = False

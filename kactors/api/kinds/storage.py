@@ -206,7 +206,6 @@ class CSINodeStrategy(Strategy):
     rules = Rules(validate_csi_node, validate_csi_node_update, rechecked=("metadata",))
     returns_deleted = True
     namespaced = False
-    has_status = False
     allow_unconditional_update = False
 
 

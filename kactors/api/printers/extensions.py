@@ -315,11 +315,10 @@ def _served_versions_cell(definition: Object, now_ns: int) -> str:
     return ",".join(sorted(names))
 
 
-def _device_taint_cell(rule: Object, now_ns: int) -> str:
+def _migration_status_cell(migration: Object, now_ns: int) -> str:
     del now_ns
-    taint = field(rule, "spec", "taint", default={})
-    value = f"={taint['value']}" if taint.get("value") else ""
-    return f"{taint.get('key')}{value}:{taint.get('effect')}"
+    stages = ("Succeeded", "Failed", "Running")
+    return next((stage for stage in stages if is_true(migration, stage)), "Unknown")
 
 
 def _migrated_resource_cell(migration: Object, now_ns: int) -> str:
@@ -348,17 +347,21 @@ POD_CERTIFICATE_REQUEST: Table = (
     Column("NodeName", at("spec", "nodeName")),
     Column("SignerName", at("spec", "signerName")),
     Column("State", lambda obj, _: outcome_of(obj) or "Pending"),
-    wide(
+    Column(
         "UnverifiedUserAnnotations",
         lambda obj, _: labels_text(field(obj, "spec", "unverifiedUserAnnotations")),
     ),
 )
 DEVICE_TAINT_RULE: Table = (
     NAME,
-    Column("Taint", _device_taint_cell),
+    *(Column(name.title(), at("spec", "taint", name)) for name in ("key", "value", "effect")),
     Column(
         "TimeAdded", lambda obj, now_ns: since(field(obj, "spec", "taint", "timeAdded"), now_ns)
     ),
     AGE,
 )
-STORAGE_VERSION_MIGRATION: Table = (NAME, Column("Resource", _migrated_resource_cell))
+STORAGE_VERSION_MIGRATION: Table = (
+    Column("Name", at("metadata", "name")),
+    Column("Resource", _migrated_resource_cell),
+    Column("Status", _migration_status_cell),
+)

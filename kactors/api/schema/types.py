@@ -15,7 +15,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.errors import UnknownKind
-from kactors.api.features import MINOR
+from kactors.api.features import MINOR, validated_with
 from kactors.api.objects import Object, deep_copy
 
 
@@ -161,7 +161,7 @@ def _is_atomic(kind: str) -> bool:
 _INTERNAL_EMPTY: Final = {"s": "", "i": 0, "b": False, "q": "0", "x": 0}
 """The internal value of a field that was left out, by type; other types have ``null``."""
 _MOVED: Final = ("hostNetwork", "hostPID", "hostIPC", "shareProcessNamespace", "hostUsers")
-"""Fields of a pod's spec that are in its security context internally."""
+"""Fields of a pod's spec that are in its security context internally, up to 1.36."""
 
 
 _METADATA: Final = (
@@ -176,9 +176,10 @@ _WITH_METADATA: Final = {
 
 
 @cache
-def _load_internal_structs() -> dict[str, list[tuple[str, str, str]]]:
-    text = (files("kactors.api.schema") / "internal.json").read_text(encoding="utf-8")
-    structs: dict[str, str] = json.loads(text)
+def _load_internal_structs(is_newest: bool) -> dict[str, list[tuple[str, str, str]]]:
+    structs: dict[str, str] = {}
+    for file in ("internal.json",) if is_newest else ("internal.json", "previous_internal.json"):
+        structs |= json.loads((files("kactors.api.schema") / file).read_text(encoding="utf-8"))
     return {
         name: [_parse_internal_field(written) for written in fields.split()]
         for name, fields in structs.items()
@@ -205,9 +206,8 @@ def as_internal(name: str, obj: Object | None) -> Any:
     if name == "core.PodSpec":
         moved = {key: obj[key] for key in _MOVED if key in obj}
         obj = {**obj, "securityContext": {**(obj.get("securityContext") or {}), **moved}}
-    shown = {
-        go_name: _shown(kind, obj.get(key)) for go_name, key, kind in _load_internal_structs()[name]
-    }
+    fields = _load_internal_structs(validated_with("InternalStructs"))[name]
+    shown = {go_name: _shown(kind, obj.get(key)) for go_name, key, kind in fields}
     if name not in _WITH_METADATA:
         return shown
     meta: Object = obj.get("metadata") or {}

@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
+from kactors.api.features import validated_with
 from kactors.api.field_errors import (
     FieldError,
     duplicate,
@@ -133,8 +134,7 @@ def _status(request: Object, old: Object | None) -> list[FieldError]:
             errors.append(not_supported(f"{path}.status", status, valid))
         opposite = {"Approved": "Denied", "Denied": "Approved"}.get(kind)
         if opposite in kinds and not both:
-            detail = "Approved and Denied conditions are mutually exclusive"
-            errors.append(invalid(_CONDITIONS, kind, detail))
+            errors.append(_approved_and_denied(kind))
         if kind in kinds and len(set(before)) == len(before):
             errors.append(duplicate(f"{path}.type", kind))
         kinds.append(kind)
@@ -275,3 +275,11 @@ def _is_signature_valid(request: "x509.CertificateSigningRequest") -> bool:
     except InvalidSignature:
         return False
     return True
+
+
+def _approved_and_denied(second: str) -> FieldError:
+    if not validated_with("DeclarativeMessages"):
+        return invalid(_CONDITIONS, second, "Approved and Denied conditions are mutually exclusive")
+    approved, denied = (f'conditions[{{"type": "{kind}"}}]' for kind in ("Approved", "Denied"))
+    detail = f"must specify at most one of: `{approved}`, `{denied}`"
+    return invalid(_CONDITIONS, f"{{{approved}, {denied}}}", detail)

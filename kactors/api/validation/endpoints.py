@@ -166,7 +166,10 @@ _HINT_NAMES: Final = {
 }
 _ADDRESSES: Final = k8s.table(k8s.max_items(100), k8s.using(_check_addresses, "address_type"))
 _ENDPOINT: Final = k8s.table(
-    k8s.required("addresses", _ADDRESSES, detail="must contain at least 1 address"),
+    k8s.reworded(
+        k8s.required("addresses", _ADDRESSES),
+        k8s.required("addresses", _ADDRESSES, detail="must contain at least 1 address"),
+    ),
     k8s.pointer("nodeName", k8s.DNS_SUBDOMAIN),
     k8s.optional("deprecatedTopology", k8s.max_items(16), validate_labels),
     k8s.pointer("hostname", k8s.DNS_LABEL),

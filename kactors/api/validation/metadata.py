@@ -8,7 +8,7 @@ finalizers of built-in kinds.
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from kactors.api.features import VALIDATED_MINOR, enabled
+from kactors.api.features import validated_with
 from kactors.api.field_errors import (
     FieldError,
     forbidden,
@@ -115,10 +115,6 @@ def validate_annotations(annotations: Mapping[str, str], path: str) -> list[Fiel
     return errors
 
 
-def _has_new_messages() -> bool:
-    return enabled("MetadataMessages", VALIDATED_MINOR.get())
-
-
 _EMPTY: Final = "must not be empty"
 _NO_EVENT: Final = k8s.satisfies(
     lambda owner: owner.get("kind") != "Event" or owner.get("apiVersion") != "v1",
@@ -144,7 +140,7 @@ def _check_owners(references: Sequence[Object], path: str) -> list[FieldError]:
     errors: list[FieldError] = []
     controller = ""
     for index, reference in enumerate(references):
-        if _has_new_messages():
+        if validated_with("DeclarativeMessages"):
             errors += _OWNER(reference, f"{path}[{index}]")
         else:
             errors += _FORMER_OWNER(reference, path)
@@ -193,7 +189,7 @@ def _check_managers(meta: Object, path: str) -> list[FieldError]:
 
 
 def _unknown_operation(operation: str, path: str) -> FieldError:
-    if not _has_new_messages():
+    if not validated_with("DeclarativeMessages"):
         return invalid(path, operation, "must be `Apply` or `Update`")
     if not operation:
         return required(path, _EMPTY)
@@ -291,7 +287,7 @@ _FORMER_CONDITIONS: Final = k8s.items(
 
 
 def _check_conditions(conditions: Sequence[Object], path: str) -> list[FieldError]:
-    rule = _CONDITIONS if _has_new_messages() else _FORMER_CONDITIONS
+    rule = _CONDITIONS if validated_with("DeclarativeMessages") else _FORMER_CONDITIONS
     return rule(conditions, path)
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Collection
 from typing import Final
 
+from kactors.api.features import validated_with
 from kactors.api.field_errors import FieldError, forbidden, invalid, required
 from kactors.api.names import Faults
 from kactors.api.objects import Object
@@ -76,7 +77,8 @@ def _check_port_range(port: Object, path: str) -> list[FieldError]:
     errors = k8s.PORT_NUMBER(number, f"{path}.port")
     if end is not None:
         if end < number:
-            errors.append(invalid(end_path, number, "must be greater than or equal to `port`"))
+            shown = end if validated_with("DeclarativeMessages") else number
+            errors.append(invalid(end_path, shown, "must be greater than or equal to `port`"))
         errors += k8s.PORT_NUMBER(end, end_path)
     return errors
 

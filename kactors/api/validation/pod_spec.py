@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from kactors.api.codec import Memo
+from kactors.api.features import validated_with
 from kactors.api.field_errors import FieldError, forbidden, invalid, not_found
 from kactors.api.names import is_dns_search_domain
 from kactors.api.objects import Object
@@ -72,7 +73,7 @@ def _check_pod_spec(
         spec.get("volumes") or (),
         f"{path}.volumes",
         pod_name=(pod or {}).get("name") or "",
-        of_pod=pod is not None,
+        of_pod=pod is not None or validated_with("ImageVolumesInTemplates"),
         any_token_path=tolerated.get("any_token_path", False),
     )
     claims = [name for claim in spec.get("resourceClaims") or () if (name := claim.get("name"))]

@@ -5,6 +5,7 @@ Source: kubernetes pkg/apis/rbac/validation/validation.go.
 
 from typing import Final
 
+from kactors.api.features import validated_with
 from kactors.api.field_errors import NULL, FieldError, invalid
 from kactors.api.objects import Object, field
 from kactors.api.schema.types import as_internal
@@ -26,7 +27,9 @@ def _check_only_urls(rule: Object, path: str) -> list[FieldError]:
     return [invalid(f"{path}.nonResourceURLs", rule["nonResourceURLs"], detail)]
 
 
-_VERBS: Final = k8s.required("verbs", detail="verbs must contain at least one value")
+_VERBS: Final = k8s.reworded(
+    k8s.required("verbs"), k8s.required("verbs", detail="verbs must contain at least one value")
+)
 _RESOURCES: Final = k8s.table(
     k8s.required("apiGroups", detail="resource rules must supply at least one api group"),
     k8s.required("resources", detail="resource rules must supply at least one resource"),
@@ -70,7 +73,10 @@ def _check_role_unchanged(new: Object, old: Object) -> list[FieldError]:
     if new.get("roleRef") == old.get("roleRef"):
         return []
     shown = as_internal("rbac.RoleRef", new.get("roleRef") or {})
-    return [invalid("roleRef", shown, "cannot change roleRef")]
+    detail = (
+        "field is immutable" if validated_with("DeclarativeMessages") else "cannot change roleRef"
+    )
+    return [invalid("roleRef", shown, detail)]
 
 
 _ACCOUNT: Final = k8s.table(

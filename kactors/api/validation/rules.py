@@ -24,6 +24,7 @@ from functools import lru_cache, partial
 from typing import Any, Final, TypeAlias
 
 from kactors.api import field_errors, names
+from kactors.api.features import validated_with
 from kactors.api.field_errors import FieldError, invalid
 from kactors.api.objects import Object, field
 
@@ -240,6 +241,16 @@ def unless(option: str, *checks: Check) -> Rule:
             rule.apply(value, path, options, errors)
 
     return Rule(apply_unless_option, rule.needs)
+
+
+def reworded(new: Check, former: Check) -> Rule:
+    """Apply the first rule in releases with ``DeclarativeMessages``, and the second before."""
+    rules = table(former).apply, table(new).apply
+
+    def apply(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
+        rules[validated_with("DeclarativeMessages")](value, path, options, errors)
+
+    return Rule(apply)
 
 
 def using(function: Callable[..., Iterable[FieldError]], *wanted: str) -> Rule:

@@ -6,11 +6,17 @@ Source: kubernetes pkg/apis/apps/validation/validation.go.
 from functools import partial
 from typing import Final
 
+from kactors.api.features import validated_with
 from kactors.api.field_errors import FieldError, forbidden, invalid, required
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
-from kactors.api.validation.common import at_most_hundred_percent, int_or_percent, is_zero
+from kactors.api.validation.common import (
+    at_most_hundred_percent,
+    int_or_percent,
+    is_zero,
+    shown_selector,
+)
 from kactors.api.validation.persistent_volume_claims import CLAIM_SPEC
 from kactors.api.validation.workloads import (
     check_selector,
@@ -25,6 +31,12 @@ _MUTABLE: Final = (
     "replicas", "ordinals", "template", "updateStrategy", "revisionHistoryLimit",
     "persistentVolumeClaimRetentionPolicy", "minReadySeconds",
 )  # fmt: skip
+_IMMUTABLE: Final = k8s.update(
+    k8s.immutable("spec.selector", shown_selector),
+    k8s.immutable("spec.volumeClaimTemplates"),
+    k8s.immutable("spec.serviceName", lambda name: name or ""),
+    k8s.immutable("spec.podManagementPolicy"),
+)
 
 
 def validate_stateful_set(stateful: Object) -> list[FieldError]:
@@ -40,6 +52,8 @@ def validate_stateful_set_update(new: Object, old: Object) -> list[FieldError]:
     errors = validate(after, "spec")
     if errors and validate(before, "spec"):
         errors = validate(after, "spec", any_template=True)
+    if validated_with("DeclarativeMessages"):
+        return errors + _IMMUTABLE(new, old)
     names = [name for name in {**before, **after} if name not in _MUTABLE]
     if any((after.get(name) or None) != (before.get(name) or None) for name in names):
         detail = (

@@ -76,7 +76,7 @@ validate_storage_class_update: Final = k8s.update(
     validate_storage_class,
     k8s.immutable("parameters", shown_map),
     k8s.immutable("provisioner"),
-    k8s.immutable("reclaimPolicy"),
+    k8s.reworded(k8s.immutable("reclaimPolicy", lambda _: None), k8s.immutable("reclaimPolicy")),
     k8s.immutable("volumeBindingMode"),
 )
 

@@ -49,7 +49,7 @@ def validate_volumes(
 
     Args:
         pod_name: the name of the pod, from which the names of its claims derive; empty if unknown.
-        of_pod: whether the volumes belong to a pod, not to a template.
+        of_pod: whether image volumes need a reference, as those of pods always do.
         any_token_path: accept token paths that leave the volume.
     """
     if not volumes:

@@ -30,7 +30,7 @@ _SKEW_NS: Final = 300 * 10**9
 class _SignerRights(Plugin):
     """Base of the plugins that require a right on the signer."""
 
-    operations = (Operation.UPDATE,)
+    operations: ClassVar[tuple[Operation, ...]] = (Operation.UPDATE,)
     verb: ClassVar[str]
 
     def _concerns(self, request: AdmissionRequest) -> bool:

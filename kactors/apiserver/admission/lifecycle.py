@@ -6,7 +6,7 @@ import attrs
 
 from kactors.api.errors import Cause, NotFound
 from kactors.api.kinds.core import NAMESPACE
-from kactors.api.meta import is_being_deleted, is_true
+from kactors.api.meta import is_being_deleted
 from kactors.api.objects import field
 from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plugin
 from kactors.apiserver.backend import Backend
@@ -93,7 +93,7 @@ class CustomResourceLifecycle(Plugin):
             return
         definitions = self.backend.caches.of(*_DEFINITIONS)
         definition = definitions.get("", request.resource.qualified_name)
-        if definition is not None and is_true(definition.object, "Terminating"):
+        if definition is not None and is_being_deleted(definition.object):
             raise request.refusal(
                 "create not allowed while custom resource definition is terminating"
             )

@@ -4,7 +4,6 @@ Source: ``staging/src/k8s.io/apiserver/pkg/admission/plugin/policy/generic`` of 
 `policyDispatcher` and `CollectParams`.
 """
 
-from collections.abc import Iterator
 from typing import Any, ClassVar, Final
 
 import attrs
@@ -143,7 +142,7 @@ class PolicyPlugin(Plugin):
             form = self.form_of(constraints, request, labels)
             further = field(binding, "spec", "matchResources")
             if form and (further is None or self.form_of(further, request, labels)):
-                bound_policies += self._bind_parameters(
+                bound_policies += await self._bind_parameters(
                     policy.object, binding, form, request, namespace
                 )
         return bound_policies
@@ -172,14 +171,14 @@ class PolicyPlugin(Plugin):
             return None
         return about("resourceRules") if constraints.get("resourceRules") else request.requested
 
-    def _bind_parameters(
+    async def _bind_parameters(
         self,
         policy: Object,
         binding: Object,
         form: Resource,
         request: AdmissionRequest,
         namespace: Object | None,
-    ) -> Iterator[BoundPolicy]:
+    ) -> list[BoundPolicy]:
         kind, ref = policy["spec"].get("paramKind"), binding["spec"].get("paramRef")
         variables = {
             "namespaceObject": namespace,
@@ -187,34 +186,43 @@ class PolicyPlugin(Plugin):
             **rights_of(self.backend.authorizer, request),
         }
         if not kind or not ref:
-            yield BoundPolicy(policy, binding, form, variables)
-            return
+            return [BoundPolicy(policy, binding, form, variables)]
         source = self._place(kind)
         if source is None:
             problem = (
                 "failed to configure policy: failed to find resource referenced by paramKind: "
                 f"'{_kind_text(kind)}'"
             )
-            yield BoundPolicy(policy, {}, form, variables, problem)
-            return
+            return [BoundPolicy(policy, {}, form, variables, problem)]
         cache, namespaced = source
         scope_namespace = (ref.get("namespace") or request.shown_namespace) if namespaced else ""
         if namespaced and not scope_namespace:
-            yield BoundPolicy(policy, binding, form, variables, _NO_NAMESPACE)
-            return
-        if ref.get("name"):
-            entry = cache.get(scope_namespace, ref["name"])
-            entries = [] if entry is None else [entry]
-        else:
+            return [BoundPolicy(policy, binding, form, variables, _NO_NAMESPACE)]
+        parameters = await self._parameters(kind, ref, cache, scope_namespace)
+        if not parameters and ref.get("parameterNotFoundAction") != "Allow":
+            return [BoundPolicy(policy, binding, form, variables, _NO_PARAMETERS)]
+        return [
+            BoundPolicy(policy, binding, form, {**variables, "params": obj}) for obj in parameters
+        ]
+
+    async def _parameters(
+        self, kind: Object, ref: Object, cache: WatchCache, namespace: str
+    ) -> list[Object]:
+        """Return the objects that a ``paramRef`` selects."""
+        if not ref.get("name"):
             selector = LabelSelector.from_object(ref.get("selector") or {})
             entries = cache.select(
-                Scope(scope_namespace),
-                lambda candidate: selector.matches(labels_of(candidate.object)),
+                Scope(namespace), lambda entry: selector.matches(labels_of(entry.object))
             )
-        for entry in entries:
-            yield BoundPolicy(policy, binding, form, {**variables, "params": entry.object})
-        if not entries and ref.get("parameterNotFoundAction") != "Allow":
-            yield BoundPolicy(policy, binding, form, variables, _NO_PARAMETERS)
+            return [entry.object for entry in entries]
+        if (cached := cache.get(namespace, ref["name"])) is not None:
+            return [cached.object]
+        # An object that was just created may not have reached the cache.
+        resource = self.backend.registry.find_kind(str(kind["apiVersion"]), str(kind["kind"]))
+        if resource is None:
+            return []
+        stored = await self.backend.find(resource, namespace, ref["name"])
+        return [] if stored is None else [stored]
 
     def _place(self, kind: Object) -> tuple[WatchCache, bool] | None:
         """Return the cache of a kind, and whether the kind is namespaced; None if unknown."""

@@ -8,6 +8,7 @@ import attrs
 
 from kactors.api.codec import decode_patch
 from kactors.api.errors import ApiError, BadRequest
+from kactors.api.features import enabled
 from kactors.api.meta import name_of, uid_of
 from kactors.api.objects import Object, deep_copy, without
 from kactors.api.schema.conform import json_type
@@ -18,7 +19,7 @@ from kactors.apiserver.registry.preconditions import check_name
 from kactors.apiserver.registry.write import Write
 
 
-def read_config(body: bytes) -> Object:
+def read_config(body: bytes, minor: int) -> Object:
     """Return the apply configuration in a request body.
 
     Raises:
@@ -28,8 +29,9 @@ def read_config(body: bytes) -> Object:
     check_size(body)
     config = decode_patch(body) if body else {}
     if not isinstance(config, dict | None):
+        subject = "patch" if enabled("PatchMessages", minor) else "YAML"
         raise BadRequest(
-            "error decoding YAML: error unmarshaling JSON: while decoding JSON: json: cannot "
+            f"error decoding {subject}: error unmarshaling JSON: while decoding JSON: json: cannot "
             f"unmarshal {json_type(config)} into Go value of type map[string]interface {{}}"
         )
     return config or {}
@@ -56,7 +58,7 @@ class ApplyPatch:
         cls, store: ObjectStore, write: Write, body: bytes, options: WriteOptions
     ) -> "ApplyPatch":
         """Return the patch in a request body, or raise `BadRequest`."""
-        return cls(store, write, read_config(body), options.force)
+        return cls(store, write, read_config(body, write.resource.minor), options.force)
 
     def apply(self, old: Object | None) -> Object:
         """Return a copy of the object with the configuration applied.

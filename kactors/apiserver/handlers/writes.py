@@ -186,7 +186,7 @@ class Writes:
             options = WriteOptions.parse(request.query, "PatchOptions", apply=True)
             _follow(write, options)
             write.is_patch = write.is_apply = True
-            config = read_config(request.body)
+            config = read_config(request.body, write.resource.minor)
             return _write_response(
                 write, await apply_scale(self.store, write, config, force=options.force)
             )

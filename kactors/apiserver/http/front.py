@@ -19,6 +19,7 @@ from kactors.api.errors import (
     ServiceUnavailable,
     Timeout,
 )
+from kactors.api.features import enabled
 from kactors.api.meta import name_of
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, Origin
 from kactors.api.resource import Resource
@@ -227,12 +228,12 @@ class HttpFront(Actor):
         whole = verb in _CHECKED and not target.subresource
         repeated: list[tuple[int, str]] = []
         body = (
-            _body(request, resource, repeated, whole=whole)
+            _body(request, resource, repeated, self.config.minor, whole=whole)
             if connecting is None
             else encode_value(connecting)
         )
         _check(target, verb, query, body)
-        warnings = _repeated_keys(repeated, query, applied=media_type_of(request) == _APPLY)
+        warnings = _repeated_keys(repeated, query, request, self.config.minor)
         if verb in _CHECKED and resource is not None and connecting is None:
             ambiguous = ambiguous_body(request, resource)
             if ambiguous is not None:
@@ -378,7 +379,7 @@ def _seconds_of(query: Mapping[str, str], most: float) -> float:
 
 
 def _repeated_keys(
-    repeated: Sequence[tuple[int, str]], query: Mapping[str, str], *, applied: bool
+    repeated: Sequence[tuple[int, str]], query: Mapping[str, str], request: Request, minor: int
 ) -> list[str]:
     """Return warnings for duplicate keys in a YAML body.
 
@@ -394,9 +395,10 @@ def _repeated_keys(
     if validation == "Strict":
         begin = "error converting YAML to JSON: yaml: unmarshal errors:"
         text = "\n  ".join([begin, *lines])
-        raise BadRequest(
-            f"{'error strict decoding YAML' if applied else 'strict decoding error'}: {text}"
-        )
+        if media_type_of(request) != _APPLY:
+            raise BadRequest(f"strict decoding error: {text}")
+        subject = "patch" if enabled("PatchMessages", minor) else "YAML"
+        raise BadRequest(f"error strict decoding {subject}: {text}")
     return lines
 
 
@@ -404,6 +406,7 @@ def _body(
     request: Request,
     resource: Resource | None,
     repeated: list[tuple[int, str]],
+    minor: int,
     *,
     whole: bool,
 ) -> bytes:
@@ -413,13 +416,13 @@ def _body(
         request: the HTTP request.
         resource: the requested resource; None if an extension server may have it. Its body is left
             empty if it cannot be parsed.
-        repeated: see `body_of`.
+        repeated, minor: see `body_of`.
         whole: whether the body must be a complete object of the resource's kind.
     """
     is_known = whole and resource is not None and resource.structure is None
     try:
         return body_of(
-            request, resource.kind if is_known and resource is not None else "", repeated
+            request, resource.kind if is_known and resource is not None else "", repeated, minor
         )
     except ApiError:
         if resource is not None:

@@ -14,6 +14,7 @@ import yaml
 
 from kactors.api.codec import encode_value
 from kactors.api.errors import ApiError, BadRequest, RequestEntityTooLarge, UnsupportedMediaType
+from kactors.api.features import MINOR, enabled
 from kactors.api.go_text import HEAD_TYPE, json_fault
 from kactors.api.objects import Object
 from kactors.api.resource import Resource
@@ -77,7 +78,10 @@ class NoYaml(Exception):
 
 
 def body_of(
-    request: Request, kind: str = "", repeated: list[tuple[int, str]] | None = None
+    request: Request,
+    kind: str = "",
+    repeated: list[tuple[int, str]] | None = None,
+    minor: int = MINOR,
 ) -> bytes:
     """Return a request body in the apiserver's encoding; empty if there is none.
 
@@ -86,6 +90,7 @@ def body_of(
         kind: the built-in kind that the body must have; empty for any.
         repeated: a list to which duplicate YAML keys are added, with their lines; None to refuse
             them.
+        minor: the second number of the cluster's release.
 
     Raises:
         RequestEntityTooLarge: the body is too large.
@@ -102,7 +107,7 @@ def body_of(
     if request.method == "PATCH":
         if media_type not in _PATCHES:
             raise NoConsumer()
-        value = _decode_patch(request.body, media_type, repeated)
+        value = _decode_patch(request.body, media_type, repeated, minor)
     elif media_type == JSON:
         value = _decode_json(request.body)
     elif media_type == YAML:
@@ -148,16 +153,23 @@ def _unrecognized(kind: str, why: str, body: bytes) -> BadRequest:
     return BadRequest(f"the object provided is unrecognized{wanted}: {why} ({shown or '<empty>'})")
 
 
-def _decode_patch(body: bytes, media_type: str, repeated: list[tuple[int, str]] | None) -> Any:
+def _decode_patch(
+    body: bytes, media_type: str, repeated: list[tuple[int, str]] | None, minor: int
+) -> Any:
+    is_checked_first = enabled("PatchMessages", minor)
     if not media_type.endswith("+yaml"):
         try:
             return orjson.loads(body)
         except orjson.JSONDecodeError as problem:
+            if is_checked_first:
+                raise BadRequest("invalid JSON patch") from problem
             begin = "" if "strategic" in media_type else "error decoding patch: "
             raise BadRequest(f"{begin}{json_fault(problem)}") from problem
     try:
         return _yaml(body, repeated)
     except NoYaml as problem:
+        if is_checked_first:
+            raise BadRequest(f"error encoding patch: {problem.detail}") from problem
         reason = f"error converting YAML to JSON: {problem.detail}"
         raise BadRequest(f"error decoding YAML: {reason}") from problem
 

@@ -5,10 +5,14 @@ Source: ``pkg/registry/core/pod/storage/storage.go`` of Kubernetes, `BindingREST
 
 from kactors.api.codec import decode
 from kactors.api.errors import ApiError, Conflict
+from kactors.api.features import enabled
 from kactors.api.field_errors import FieldError, aggregate, not_supported, required
-from kactors.api.meta import is_being_deleted, name_of, uid_of, with_condition
+from kactors.api.meta import is_being_deleted, labels_of, name_of, uid_of, with_condition
+from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object, field
 from kactors.api.requests import ApiRequest
+from kactors.api.validation.common import faulty
+from kactors.api.validation.metadata import validate_labels
 from kactors.apiserver.admission.plugin import Operation
 from kactors.apiserver.handlers.bodies import read_body
 from kactors.apiserver.registry.guaranteed_update import Attempt, WriteDecision, Written
@@ -47,7 +51,7 @@ async def plan_binding(store: ObjectStore, write: Write, binding: Object) -> Pla
 
 async def _admitted(store: ObjectStore, write: Write, binding: Object) -> Attempt:
     """Return a function that sets the node of an unbound pod."""
-    faults = _binding_errors(binding)
+    faults = _binding_errors(binding, write.resource.minor)
     if faults:
         raise ApiError(aggregate(faults))
     request = write.admission(Operation.CREATE, binding, None)
@@ -67,13 +71,16 @@ async def _admitted(store: ObjectStore, write: Write, binding: Object) -> Attemp
     return attempt
 
 
-def _binding_errors(binding: Object) -> list[FieldError]:
+def _binding_errors(binding: Object, minor: int) -> list[FieldError]:
     target = binding.get("target") or {}
     faults = []
     if target.get("kind") not in {None, "", "Node"}:
         faults.append(not_supported("target.kind", target["kind"], ("Node", "<empty>")))
     if not target.get("name"):
         faults.append(required("target.name"))
+    elif enabled("BindingValidation", minor):
+        faults += faulty("target.name", target["name"], is_dns1123_subdomain(target["name"]))
+        faults += validate_labels(labels_of(binding), "metadata.labels")
     return faults
 
 

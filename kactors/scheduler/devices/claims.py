@@ -89,21 +89,26 @@ def _config(
     """Yield the configurations for drivers: first the device classes', then the claim's."""
     spec = claim["spec"]["devices"]
     taken = {choice.request for choice in chosen}
+    requests_by_class: dict[str, list[str]] = {}
     for request in spec.get("requests") or ():
         exactly = request.get("exactly")
         for alternative in (exactly,) if exactly else request.get("firstAvailable") or ():
             name = request["name"] if exactly else f"{request['name']}/{alternative['name']}"
-            device_class = (
-                class_of(alternative.get("deviceClassName") or "") if name in taken else None
-            )
-            for config in () if device_class is None else device_class["spec"].get("config") or ():
-                yield {"source": "FromClass", **config}
-    for config in spec.get("config") or ():
+            if name in taken:
+                requests_by_class.setdefault(alternative["deviceClassName"], []).append(name)
+    configs = [
+        {"source": "FromClass", "requests": requests, **config}
+        for class_name, requests in requests_by_class.items()
+        for config in field(class_of(class_name) or {}, "spec", "config", default=())
+    ]
+    configs += [{"source": "FromClaim", **config} for config in spec.get("config") or ()]
+    for config in configs:
         wanted = config.get("requests") or ()
-        if not wanted or any(
-            request_name in wanted or request_name.split("/")[0] in wanted for request_name in taken
-        ):
-            yield {"source": "FromClaim", **config}
+        applies = [name in wanted or name.partition("/")[0] in wanted for name in taken]
+        if not wanted or all(applies):  # without names it applies to all requests
+            yield {key: value for key, value in config.items() if key != "requests"}
+        elif any(applies):
+            yield config
 
 
 def _node_selector(chosen: Sequence[Chosen]) -> Object | None:

@@ -124,7 +124,7 @@ def test_a_signing_request_is_approved_or_denied() -> None:
         "conditions": [{**condition("Approved"), "lastUpdateTime": NOW, "lastTransitionTime": NOW}]
     }
     both = [condition("Approved"), condition("Denied")]
-    with pytest.raises(Invalid, match="mutually exclusive"):
+    with pytest.raises(Invalid, match="at most one of"):
         updated(approved, "approval", ("status.conditions", both))
     with pytest.raises(Invalid, match='may not remove a condition of type "Approved"'):
         updated(approved, "approval", ("status.conditions", []))

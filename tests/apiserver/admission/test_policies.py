@@ -120,9 +120,11 @@ def test_a_policy_has_parameters() -> None:
     async def story(api: Api) -> None:
         await api.create(policy)
         await api.create(binding(policy, validationActions=["Deny"], paramRef=missing))
+        await sleep(0.1)
         without = await refusal(api.create(config_map("a", x="1")))
         allow = {"spec": {"paramRef": {"parameterNotFoundAction": "Allow"}}}
         await api.patch("validatingadmissionpolicybindings", "", "most", allow)
+        await sleep(0.1)
         await api.create(config_map("a", x="1", y="1"))
         await api.create(limit)
         await sleep(0.1)
@@ -276,6 +278,7 @@ def test_missing_parameters_deny_whatever_the_actions_are() -> None:
         other = binding(policy, validationActions=["Warn"], paramRef=missing)
         other["metadata"]["name"] = "other"
         await api.create(other)
+        await sleep(0.1)
         problem = await refusal(api.create(config_map("b", x="1")))
         assert str(problem).endswith(
             "with binding 'other' denied request: failed to configure binding: no params found for "

@@ -70,7 +70,7 @@ def test_patches_are_answered_as_by_a_real_apiserver() -> None:
                 wrong.append((name, status, answer, said))
         return wrong
 
-    assert play(story, manage_fields=True) == []
+    assert play(story, manage_fields=True, minor=36) == []
 
 
 def test_each_kind_has_the_managers_that_it_has_in_a_real_apiserver() -> None:
@@ -87,4 +87,4 @@ def test_each_kind_has_the_managers_that_it_has_in_a_real_apiserver() -> None:
                 wrong.append((name, status, parts, said))
         return wrong
 
-    assert play(story, manage_fields=True) == []
+    assert play(story, manage_fields=True, minor=36) == []

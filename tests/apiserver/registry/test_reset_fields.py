@@ -14,7 +14,7 @@ PLAIN = {
     "services", "replicationcontrollers", "daemonsets.apps", "replicasets.apps",
     "statefulsets.apps", "horizontalpodautoscalers.autoscaling", "cronjobs.batch", "jobs.batch",
     "ingresses.networking.k8s.io", "poddisruptionbudgets.policy",
-    "podcertificaterequests.certificates.k8s.io",
+    "podcertificaterequests.certificates.k8s.io", "csinodes.storage.k8s.io",
 }  # fmt: skip
 WITH_METADATA = {
     "validatingadmissionpolicies.admissionregistration.k8s.io",

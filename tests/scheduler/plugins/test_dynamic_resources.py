@@ -5,6 +5,9 @@ from typing import Any
 import pytest
 
 from kactors.api.objects import Object
+from kactors.scheduler.devices.allocator import Chosen
+from kactors.scheduler.devices.claims import allocated
+from kactors.scheduler.devices.device import Device, DeviceLocation
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.plugin import NodeStatuses
 from kactors.scheduler.pod_info import PodInfo
@@ -393,3 +396,19 @@ def test_devices_in_the_wrong_place() -> None:
 
     (write,) = result.effects
     assert "allocation" not in write.obj["status"]  # type: ignore[union-attr]
+
+
+def test_the_configuration_of_a_class_names_its_requests_unless_it_is_for_all() -> None:
+    opaque = {"opaque": {"driver": DRIVER, "parameters": {}}}
+    classes = {"gpu": {"spec": {"config": [opaque]}}}
+    gpu = Device.of(DRIVER, "a", DeviceLocation("a"), device("d"))
+
+    def config(*requests: Object) -> list[Object]:
+        chosen = [Chosen(wanted["name"], gpu, False, None, ()) for wanted in requests]
+        claim = allocated(wish("c", *requests), chosen, classes.get)
+        return claim["status"]["allocation"]["devices"]["config"]
+
+    assert config(request("r"), request("s")) == [{"source": "FromClass", **opaque}]
+    assert config(request("r"), request("s", deviceClassName="nic")) == [
+        {"source": "FromClass", "requests": ["r"], **opaque}
+    ]
