@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from kactors.api.features import MINOR
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
 from kactors.node.pods.conditions import pod_conditions
@@ -39,7 +40,7 @@ def test_conditions_follow_from_the_states_of_containers(row: Any) -> None:
         "containerStatuses": statuses("containers"),
     }
     old = {"conditions": row["conditions"]}
-    found = pod_conditions({"metadata": {}, "spec": spec}, status, PodRuntime(), old, "now")
+    found = pod_conditions({"metadata": {}, "spec": spec}, status, PodRuntime(), old, "now", MINOR)
     kind, *expected = row["expected"]
     condition = get_condition({"status": {"conditions": found}}, kind) or {}
     assert [condition.get(key, "") for key in ("status", "reason", "message")] == expected
