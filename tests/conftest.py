@@ -82,6 +82,19 @@ def young_garbage_only(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
+def without_default_roles(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Start apiservers five times as fast, for tests in which only the administrator asks."""
+    from kactors.apiserver.policy import bootstrap
+
+    everything = bootstrap.bootstrap_objects
+    monkeypatch.setattr(
+        bootstrap,
+        "bootstrap_objects",
+        lambda minor: [obj for obj in everything(minor) if "Role" not in obj["kind"]],
+    )
+
+
+@pytest.fixture
 def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let hunts do their jobs in this process, where a mutant may be planted."""
     from kactors.cli import hunting

@@ -7,6 +7,8 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import Any
 
+import pytest
+
 from kactors.actors import Address
 from kactors.api.codec import decode
 from kactors.api.errors import InternalError
@@ -19,6 +21,8 @@ from kactors.transport.streams import listen
 from tests.apiserver.admission.test_webhooks import CA, SERVER
 from tests.apiserver.cluster import Api, Cluster, refusal
 from tests.apiserver.test_custom_resources import Boxes, definition
+
+pytestmark = pytest.mark.usefixtures("without_default_roles")
 
 Convert = Callable[[Object, str], Object]
 

@@ -19,6 +19,8 @@ from kactors.faults.worlds import SimTarget
 from kactors.runtime import current_time, sleep
 from tests.apiserver.cluster import CLIENT, Api, Cluster, config_map, refusal
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 KEY_A = b"/registry/configmaps/default/a"
 
 

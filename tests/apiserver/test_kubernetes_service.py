@@ -1,9 +1,13 @@
 """The Service ``kubernetes``, and its endpoints."""
 
+import pytest
+
 from kactors.api.objects import Object, field
 from kactors.apiserver.own_objects import LEASE_KEYS, LEASE_SECONDS
 from kactors.runtime import sleep
 from tests.apiserver.cluster import Api, Cluster
+
+pytestmark = pytest.mark.usefixtures("without_default_roles")
 
 ADDRESSES = {"a1": "172.31.0.1", "a2": "172.31.0.2"}
 

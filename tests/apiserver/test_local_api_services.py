@@ -1,9 +1,13 @@
 """The apiserver's own groups are among the APIServices."""
 
+import pytest
+
 from kactors.api.meta import labels_of, name_of
 from kactors.api.objects import Object
 from kactors.runtime import sleep
 from tests.apiserver.cluster import Api, Cluster
+
+pytestmark = pytest.mark.usefixtures("without_default_roles")
 
 DEFINITION: Object = {
     "apiVersion": "apiextensions.k8s.io/v1",

@@ -11,7 +11,7 @@ from kactors.faults import At, DeletePods, FaultPlan, For, KillContainers, KillP
 from kactors.scenario.workload import deployment
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def cluster() -> Iterator[SimulatedCluster]:
     """Yield a cluster with two pods of one Deployment."""
     with SimulatedCluster(Topology.of(1, 1, dns_replicas=0), seed=1) as cluster:

@@ -13,6 +13,8 @@ from kactors.apiserver.errors import BadServerConfig
 from tests.apiserver.cluster import AUTHORITY, Api, Cluster, pod, refusal, service_account
 from tests.apiserver.test_config import ETCD
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 PODS = {
     "apiVersion": "pod-security.admission.config.k8s.io/v1",
     "kind": "PodSecurityConfiguration",

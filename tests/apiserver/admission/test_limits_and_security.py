@@ -9,6 +9,8 @@ from kactors.api.objects import Object
 from kactors.api.pod_security import pod_security_violations
 from tests.apiserver.cluster import Api, Cluster, opened, pod, refusal, service_account
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 GOOD = {
     "securityContext": {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}},
     "containers": [

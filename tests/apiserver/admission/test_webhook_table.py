@@ -9,6 +9,8 @@ import base64
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from kactors.api.objects import Object
 from kactors.runtime import sleep
 from kactors.transport.http.messages import Response
@@ -18,6 +20,8 @@ from tests.apiserver.audit.test_auditor import recorded
 from tests.apiserver.cluster import Api, config_map
 from tests.apiserver.http.fronts import Http
 from tests.tables import rows
+
+pytestmark = pytest.mark.usefixtures("without_default_roles")
 
 TABLE = Path(__file__).parent / "tables" / "webhooks.jsonl"
 MAPS = "/api/v1/namespaces/test/configmaps"

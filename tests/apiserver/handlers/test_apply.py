@@ -2,10 +2,14 @@
 
 from typing import Any
 
+import pytest
+
 from kactors.api.errors import BadRequest, Conflict, Invalid
 from kactors.api.objects import Object
 from kactors.runtime import sleep
 from tests.apiserver.cluster import Api, Cluster, config_map, opened, refusal
+
+pytestmark = pytest.mark.usefixtures("without_default_roles")
 
 HERE = ("configmaps", "default", "a")
 

@@ -8,6 +8,8 @@ from kactors.api.errors import BadRequest, Conflict, Invalid
 from kactors.api.objects import Object
 from tests.apiserver.cluster import Api, Cluster, config_map, pod, refusal, service_account
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 HERE = ("configmaps", "default", "a")
 OTHER_KIND = {"kind": "Pod", "apiVersion": "v1"}
 

@@ -8,6 +8,8 @@ from kactors.api.errors import AlreadyExists, ApiError, BadRequest, Invalid, Not
 from kactors.api.objects import Object
 from tests.apiserver.cluster import Api, Cluster, config_map, items, pod, refusal, service_account
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 
 def test_the_server_fills_in_what_is_its_to_fill_in() -> None:
     """A new object has a uid, the time of its creation and the revision of its write."""

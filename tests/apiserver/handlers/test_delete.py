@@ -8,6 +8,8 @@ from kactors.api.times import parse_time
 from kactors.runtime import sleep
 from tests.apiserver.cluster import Api, Cluster, config_map, items, pod, refusal, service_account
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 
 async def gone(api: Api, kind: str, name: str, namespace: str = "default") -> bool:
     """Tell whether an object is not there."""

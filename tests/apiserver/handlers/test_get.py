@@ -6,6 +6,8 @@ from kactors.api.errors import BadRequest, NotFound, Timeout
 from kactors.runtime import current_time
 from tests.apiserver.cluster import Api, Cluster, config_map, refusal
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 
 def test_a_read_without_a_revision_shows_what_was_written_anywhere() -> None:
     """A write that one replica has acknowledged is visible on every other."""

@@ -8,6 +8,8 @@ from kactors.api.errors import Conflict, Invalid, NotFound, UnsupportedMediaType
 from kactors.runtime import open_nursery
 from tests.apiserver.cluster import Api, Cluster, config_map, pod, refusal, service_account
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 
 def test_the_three_kinds_of_patches() -> None:
     """Merge, JSON and strategic patches do what their specifications say."""

@@ -1,8 +1,12 @@
 """Tests of replacing objects."""
 
+import pytest
+
 from kactors.api.errors import BadRequest, Conflict, Invalid, NotFound
 from kactors.api.objects import Object
 from tests.apiserver.cluster import Api, Cluster, config_map, refusal
+
+pytestmark = pytest.mark.usefixtures("without_default_roles")
 
 
 def lease(name: str = "l", **spec: object) -> Object:

@@ -3,8 +3,12 @@
 import gzip
 import json
 
+import pytest
+
 from tests.apiserver.cluster import Api
 from tests.apiserver.http.fronts import Http, play
+
+pytestmark = pytest.mark.usefixtures("without_default_roles")
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 

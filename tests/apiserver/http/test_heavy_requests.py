@@ -13,6 +13,8 @@ from tests.apiserver.http.fronts import Http, play
 from tests.apiserver.test_custom_resources import define, definition, schema
 from tests.work import costs_less_than
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 MAPS = "/api/v1/namespaces/default/configmaps"
 SIZE = 300_000
 #: In units of `costs_less_than`. Work that grows with the square of the size costs 250 and more.

@@ -32,6 +32,8 @@ from tests.apiserver.cluster import AUTHORITY, Api, Cluster
 from tests.apiserver.http.fronts import Http
 from tests.apiserver.http.test_containers import messages
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 KUBELET = "/api/v1/nodes/n1/proxy"
 POD = {
     "metadata": {"name": "foo", "namespace": "other", "uid": "u1"},

@@ -3,9 +3,12 @@
 import json
 
 import jwt
+import pytest
 
 from tests.apiserver.cluster import ADMIN, Api
 from tests.apiserver.http.fronts import Http, play
+
+pytestmark = pytest.mark.usefixtures("without_default_roles")
 
 
 def test_others_can_verify_tokens() -> None:

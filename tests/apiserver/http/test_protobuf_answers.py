@@ -11,6 +11,8 @@ from kactors.apiserver.http.protobuf_answers import encode_protobuf
 from tests.apiserver.cluster import Api, config_map
 from tests.apiserver.http.fronts import Http, play
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 MAPS = "/api/v1/namespaces/default/configmaps"
 

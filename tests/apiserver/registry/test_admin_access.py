@@ -6,6 +6,8 @@ from kactors.api.errors import Invalid
 from kactors.api.objects import Object
 from tests.apiserver.cluster import Api, Cluster
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 LABEL = "resource.kubernetes.io/admin-access"
 
 

@@ -2,10 +2,14 @@
 
 from typing import Any
 
+import pytest
+
 from kactors.api.errors import Forbidden
 from kactors.api.objects import Object
 from kactors.runtime import open_nursery, sleep
 from tests.apiserver.cluster import Api, Cluster, config_map, pod, refusal, service_account
+
+pytestmark = pytest.mark.usefixtures("without_default_roles")
 
 
 def quota(**hard: str) -> Object:

@@ -20,6 +20,8 @@ from kactors.apiserver.storage import Storage
 from kactors.runtime import open_nursery
 from tests.apiserver.cluster import Api, Cluster, refusal
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 LOCAL = {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}
 
 
