@@ -82,10 +82,12 @@ def young_garbage_only(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def without_default_roles(monkeypatch: pytest.MonkeyPatch) -> None:
+def without_default_roles(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """Start apiservers five times as fast, for tests in which only the administrator asks."""
     from kactors.apiserver.policy import bootstrap
 
+    if request.node.get_closest_marker("default_roles"):
+        return
     everything = bootstrap.bootstrap_objects
     monkeypatch.setattr(
         bootstrap,

@@ -15,6 +15,8 @@ from kactors.runtime import sleep
 from kactors.transport.envelope import Address
 from tests.apiserver.cluster import Api, Cluster, refusal
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 SPEC = {
     "type": "object",
     "required": ["size"],

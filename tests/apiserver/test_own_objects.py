@@ -9,6 +9,8 @@ from kactors.apiserver.errors import UnknownMethod
 from kactors.runtime import sleep
 from tests.apiserver.cluster import Api, Cluster, config_map, opened, pod, refusal, service_account
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 FLOW = "flowcontrol.apiserver.k8s.io/v1"
 
 

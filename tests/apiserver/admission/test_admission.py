@@ -10,6 +10,8 @@ from kactors.apiserver.admission.service_account import MOUNT_PATH
 from kactors.apiserver.authentication.user import node_user
 from tests.apiserver.cluster import Api, Cluster, config_map, pod, refusal, service_account
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 
 def namespace(name: str) -> Object:
     """Return a Namespace to be created."""
@@ -256,6 +258,7 @@ def test_a_kubelet_reports_on_its_own_pods_only() -> None:
         cluster.run(story)
 
 
+@pytest.mark.default_roles
 def test_a_kubelet_registers_and_reports_itself_only() -> None:
     """Other nodes, taints, and labels that would attract others' pods are refused."""
 
@@ -327,6 +330,7 @@ def test_a_mirror_pod_belongs_to_its_node() -> None:
 
 
 @pytest.mark.parametrize("what", ["bound", "unbound", "elsewhere", "no-uid"])
+@pytest.mark.default_roles
 def test_a_kubelet_gets_tokens_for_its_pods_only(what: str) -> None:
     """Bound to a pod on the node, by name and uid."""
 
@@ -355,6 +359,7 @@ def test_a_kubelet_gets_tokens_for_its_pods_only(what: str) -> None:
         cluster.run(story)
 
 
+@pytest.mark.default_roles
 def test_a_kubelet_holds_its_own_lease_only() -> None:
     """In the namespace for leases of nodes, under its own name."""
     with Cluster() as cluster:

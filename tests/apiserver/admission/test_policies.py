@@ -11,6 +11,8 @@ from kactors.runtime import sleep
 from tests.apiserver.admission.test_webhooks import GROUP, RULE, configuration, run, webhook
 from tests.apiserver.cluster import Api, config_map, refusal
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 CREATED = {"resourceRules": [{**RULE, "operations": ["CREATE"]}]}
 
 
@@ -288,6 +290,7 @@ def test_missing_parameters_deny_whatever_the_actions_are() -> None:
     run(story)
 
 
+@pytest.mark.default_roles
 def test_policies_ask_for_rights() -> None:
     """Those of the request's user, and those of service accounts."""
     rights = [

@@ -27,6 +27,8 @@ from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits
 from kactors.transport.streams import ByteStream, connect, listen
 from tests.apiserver.cluster import Api, Cluster, config_map, pod, refusal, service_account
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 CA = trustme.CA(key_type=trustme.KeyType.RSA)
 SERVER = CA.issue_cert("client", "judge.default.svc", key_type=trustme.KeyType.RSA)
 GROUP = "admissionregistration.k8s.io/v1"
@@ -179,6 +181,7 @@ def test_a_webhook_that_does_not_answer(policy: str) -> None:
     run(story)
 
 
+@pytest.mark.default_roles
 def test_a_webhook_sees_the_options_of_a_request() -> None:
     seen: list[Object] = []
 

@@ -18,6 +18,8 @@ from kactors.runtime import open_nursery, sleep
 from kactors.transport.link import LinkRule
 from tests.apiserver.cluster import ADMIN, Api, Cluster, config_map, pod, service_account
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 
 def connect(api: Api) -> tuple[Client, list[ApiRequest]]:
     """Return the client of an administrator, and the requests that it will have sent."""

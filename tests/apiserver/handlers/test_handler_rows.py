@@ -30,6 +30,8 @@ from kactors.transport.http.messages import Response
 from tests.apiserver.cluster import Api, Cluster, config_map, refusal
 from tests.apiserver.http.fronts import Http, play
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 MAPS = "/api/v1/namespaces/default/configmaps"
 BURGER = "\N{HAMBURGER}"
 
@@ -225,6 +227,7 @@ def test_errors_as_statuses(error: ApiError, status: Object) -> None:
     assert error.status() == {**common, **status}
 
 
+@pytest.mark.default_roles
 def test_paths_that_are_forbidden() -> None:
     """``TestForbidden``: text of the client is escaped."""
 

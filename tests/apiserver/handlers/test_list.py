@@ -12,6 +12,8 @@ from kactors.apiserver.handlers import get as listing
 from kactors.apiserver.handlers.continue_tokens import Continuation
 from tests.apiserver.cluster import Api, Cluster, config_map, items, refusal
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 
 def names(answer: ApiResponse) -> list[str]:
     """Return the names in a list."""

@@ -11,6 +11,8 @@ from kactors.apiserver.handlers.watch import WatchTimes
 from kactors.runtime import current_time
 from tests.apiserver.cluster import Api, Cluster, Event, config_map
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 
 def told(event: Event) -> tuple[str, str]:
     """Return an event as (type, name)."""
@@ -143,6 +145,7 @@ def test_history_that_is_not_remembered_is_gone() -> None:
         cluster.run(story)
 
 
+@pytest.mark.default_roles
 def test_watches_that_cannot_be() -> None:
     """Bad selectors, options that do not go together, and no right to watch end at once."""
 

@@ -23,6 +23,8 @@ from kactors.transport.streams import connect, network_of
 from tests.apiserver.cluster import ADMIN, AUTHORITY, Api, Cluster, config_map, pod, service_account
 from tests.apiserver.http.fronts import Http
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 POD = "/api/v1/namespaces/default/pods/web"
 PORT = HttpFrontConfig(apiserver=Address("a1", "apiserver"), authority=AUTHORITY).port
 PAGE = b'<a href="/login">in</a> <a href="other">x</a> <img src=\'/a&amp;b.png\'/> text /login'

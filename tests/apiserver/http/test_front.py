@@ -11,6 +11,8 @@ from kactors.runtime import sleep
 from tests.apiserver.cluster import Api, pod, service_account
 from tests.apiserver.http.fronts import TABLE, Http, play
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 MAPS = "/api/v1/namespaces/default/configmaps"
 MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}, "data": {"x": "1"}}
 
@@ -57,6 +59,7 @@ def test_long_lists_come_in_one_piece() -> None:
     play(story)
 
 
+@pytest.mark.default_roles
 def test_nobody_gets_more_than_upstream_gives() -> None:
     """Anonymous users see the version; a wrong token is refused everywhere."""
 
@@ -75,6 +78,7 @@ def test_nobody_gets_more_than_upstream_gives() -> None:
     play(story)
 
 
+@pytest.mark.default_roles
 def test_who_may_can_ask_as_somebody_else() -> None:
     async def story(http: Http, _: Api) -> None:
         as_alice = {"impersonate_user": "alice"}
@@ -126,6 +130,7 @@ def test_a_watch_tells_what_is_there_and_what_happens() -> None:
     play(story)
 
 
+@pytest.mark.default_roles
 def test_a_watch_that_may_not_be_is_refused_before_it_begins() -> None:
     """With the status of HTTP, not within a stream of events."""
 
@@ -267,6 +272,7 @@ def test_health_and_metrics() -> None:
     play(story)
 
 
+@pytest.mark.default_roles
 def test_the_results_of_health_checks_are_metrics() -> None:
     """Of each check, with those that failed; a check that is excluded or asked alone has none."""
 
@@ -340,6 +346,7 @@ def test_all_that_is_wrong_with_the_fields_stands_in_one_message() -> None:
     play(story)
 
 
+@pytest.mark.default_roles
 def test_reviews_have_no_table() -> None:
     """A client that accepts nothing else is refused; one that accepts objects, too, gets these."""
 

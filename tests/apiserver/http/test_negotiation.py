@@ -32,6 +32,8 @@ from kactors.transport.http.messages import Response
 from tests.apiserver.cluster import Api, config_map
 from tests.apiserver.http.fronts import Http, play
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 MAPS = "/api/v1/namespaces/default/configmaps"
 META = "g=meta.k8s.io;v=v1"
 PARTIAL = Form(JSON, "PartialObjectMetadata")

@@ -17,6 +17,8 @@ from kactors.api.objects import Object
 from kactors.runtime import sleep
 from tests.apiserver.cluster import Api, Cluster, opened, pod, refusal, service_account
 
+pytestmark = pytest.mark.usefixtures("without_default_roles")
+
 TEMPLATE: Object = {
     "metadata": {"labels": {"app": "web"}},
     "spec": {"containers": [{"name": "main", "image": "web:1"}]},
@@ -302,6 +304,7 @@ async def ask_token(api: Api, **spec: Any) -> Object:
     return await api.post("serviceaccounts", "default", "robot", "token", {"spec": spec})
 
 
+@pytest.mark.default_roles
 def test_a_token_is_its_accounts_until_it_ends() -> None:
     async def story(api: Api) -> None:
         await api.create(service_account("robot"))
