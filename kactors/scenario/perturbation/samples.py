@@ -186,7 +186,8 @@ class Samples:
     def _may_use_cert_manager(self) -> bool:
         """Return whether the operator has rights for cert-manager, which is not installed."""
         rules = [obj.get("rules") for obj in self.installation.objects]
-        return not self.installation.controllers and GROUP in texts_in(rules)
+        is_itself = any(group == GROUP for group, _ in self.installation.definitions)
+        return not (is_itself or self.installation.controllers) and GROUP in texts_in(rules)
 
     def _workload(
         self, sample: Object, name: str, does: str, steps: Sequence[Step] = (), setup_s: int = 0

@@ -92,8 +92,6 @@ def _object_differences(
     first = references[0]
     # A claim that only a passing state has needed is not made if that state is never seen.
     needless = tuple(first.leftovers - state.claims)
-    # Nor is a condition set for a stage that passes while the operator is down.
-    milestones = first.milestones | state.milestones
     for title in sorted({*state.counts, *first.counts}):
         count, usual = state.counts[title], first.counts[title]
         if any(other.counts[title] != usual for other in references):
@@ -107,10 +105,12 @@ def _object_differences(
             yield Difference("number", title, f"there are {count} {title}; without faults {usual}")
         elif state.facts[title] != first.facts[title]:
             known = _varying([other.facts[title] for other in related if title in other.facts])
+            # A condition is not set for a stage that passes while the operator is down; one more
+            # may be true, because a restart refreshes a status that is outdated without faults.
+            known |= first.milestones
+            known |= {path for path, _ in state.facts[title] if path.startswith("conditions.")}
             facts = [other.facts[title] for other in references]
-            if text := _other_value(
-                state.facts[title], facts, known | _varying(facts) | milestones
-            ):
+            if text := _other_value(state.facts[title], facts, known | _varying(facts)):
                 yield Difference("value", title, f"{title} {text}")
 
 

@@ -221,7 +221,7 @@ def issuer(**conditions: str) -> tuple[Object, Object]:
     return definition, resource
 
 
-def test_the_same_conditions_of_a_custom_resource_have_to_be_true() -> None:
+def test_a_condition_that_is_true_without_faults_has_to_be_true() -> None:
     without = reference(*issuer(Available="True"))
 
     assert compared(without, *issuer(Available="True", Degraded="False")) == []
@@ -244,7 +244,7 @@ def test_only_the_condition_that_became_true_last_is_required() -> None:
 
     assert compared(without, *issuer(Finished="True")) == []
     assert "conditions.Finished None" in compared(without, *issuer(Started="True"))[0]
-    assert "conditions.Failed True" in compared(without, *issuer(Finished="True", Failed="True"))[0]
+    assert compared(without, *issuer(Finished="True", Available="True")) == []
 
 
 def after_making_again(obj: Object, *others: Object) -> list[str]:
