@@ -1,7 +1,9 @@
 """Runs that differ are compared down to the first system call."""
 
+import errno
 import shutil
 import signal
+import sys
 from pathlib import Path
 
 import pytest
@@ -46,6 +48,14 @@ def test_what_is_not_virtual_is_named(run: Run, c_program: Compile) -> None:
     program = run(str(c_program("unheld")))
 
     assert program.process.unheld == ["a system call: ustat"]
+
+
+def test_a_call_with_a_negative_descriptor_fails_and_is_not_named(run: Run) -> None:
+    """Netty finds out in this way whether the kernel has sendmmsg."""
+    code = "from ctypes import *; CDLL(None, use_errno=1).sendmmsg(-1, 0, 0, 0); exit(get_errno())"
+    program = run(f"env {sys.executable} -c '{code}'")
+
+    assert (program.exits[0].status, program.process.unheld) == (errno.EBADF, [])
 
 
 @pytest.mark.slow
