@@ -304,7 +304,7 @@ def test_a_fault_in_the_handling_of_a_request_costs_that_request_alone() -> None
 
     async def story(api: Api) -> None:
         problem = await refusal(api.create(config_map("a")))
-        assert (problem.code, "a fault of the apiserver" in str(problem)) == (500, True)
+        assert (problem.code, "internal error while handling" in str(problem)) == (500, True)
         await api.create(config_map("b"))
 
     with Cluster(plugins=(Broken,), fault_log=faults.append) as cluster:

@@ -31,7 +31,7 @@ def _prepared(resource: Resource, sent: Object) -> Object:
 
 
 @EVERY
-@for_seeds(range(30))
+@for_seeds(range(50))
 def test_anything_is_accepted_or_refused(resource: Resource, seed: int) -> None:
     """Creation ends well or in an error with causes; what is accepted keeps its form."""
     random = stream(seed, resource.plural)
@@ -51,7 +51,7 @@ def _causes(resource: Resource, obj: Object) -> tuple[Cause, ...]:
 
 
 @EVERY
-@for_seeds(range(30))
+@for_seeds(range(50))
 def test_any_change_is_accepted_or_refused(resource: Resource, seed: int) -> None:
     """So are updates, of the object and of its status; the old object is left alone."""
     random = stream(seed, resource.plural)
@@ -65,7 +65,7 @@ def test_any_change_is_accepted_or_refused(resource: Resource, seed: int) -> Non
 
 
 @EVERY
-@for_seeds(range(30))
+@for_seeds(range(50))
 def test_form_and_defaults_are_final(resource: Resource, seed: int) -> None:
     """A normalised object keeps its form, and defaults stay as they are."""
     random = stream(seed, resource.plural)
@@ -78,7 +78,7 @@ def test_form_and_defaults_are_final(resource: Resource, seed: int) -> None:
 
 
 @EVERY
-@for_seeds(range(30))
+@for_seeds(range(50))
 def test_patches_lead_from_any_object_to_any(resource: Resource, seed: int) -> None:
     """The strategic merge patch made of two objects makes the second of the first."""
     random = stream(seed, resource.plural)
