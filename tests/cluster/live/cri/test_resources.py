@@ -147,7 +147,7 @@ EIGHTH = "-/1G -/1001M"
 
 
 @pytest.mark.parametrize(
-    ("one", "memory", "scores"),
+    ("pod_object", "memory", "scores"),
     [
         (pod("", owner("- 10")), CAPACITY, [999]),
         (pod("", owner("0 -/10G")), CAPACITY, [999]),
@@ -176,8 +176,8 @@ EIGHTH = "-/1G -/1001M"
     ],
 )  # fmt: skip
 def test_who_is_killed_first_when_a_machine_runs_out_of_memory(
-    resource: Object, memory: int, scores: list[int]
+    pod_object: Object, memory: int, scores: list[int]
 ) -> None:
     """Init containers are first in the lists."""
-    every = [*resource["spec"].get("initContainers", ()), *resource["spec"]["containers"]]
-    assert [oom_score(resource, container, memory) for container in every] == scores
+    every = [*pod_object["spec"].get("initContainers", ()), *pod_object["spec"]["containers"]]
+    assert [oom_score(pod_object, container, memory) for container in every] == scores
