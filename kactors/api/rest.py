@@ -150,6 +150,6 @@ def _raise_if_invalid(
     finally:
         VALIDATED_MINOR.reset(token)
     if errors:
-        if old and enabled("DeclarativeMessages", resource.minor):
+        if enabled("DeclarativeMessages", resource.minor):
             errors = list({(error.field, error.body()): error for error in errors}.values())
         raise Invalid(resource.kind, name_of(obj), errors, group=resource.group)

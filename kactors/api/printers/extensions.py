@@ -354,7 +354,9 @@ POD_CERTIFICATE_REQUEST: Table = (
 )
 DEVICE_TAINT_RULE: Table = (
     NAME,
-    *(Column(name.title(), at("spec", "taint", name)) for name in ("key", "value", "effect")),
+    Column("Key", at("spec", "taint", "key")),
+    Column("Value", lambda obj, _: field(obj, "spec", "taint", "value", default="")),
+    Column("Effect", at("spec", "taint", "effect")),
     Column(
         "TimeAdded", lambda obj, now_ns: since(field(obj, "spec", "taint", "timeAdded"), now_ns)
     ),

@@ -1,11 +1,13 @@
 """Settings of a cluster: kept as JSON, compared, and refused where they contradict themselves."""
 
+import json
 from typing import Any
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kactors.api.releases import DEFAULT_RELEASE
 from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.live.errors import ContradictingSettings, DataDirectoryBroken
 from kactors.cluster.live.settings import LiveSettings, free_endpoints
@@ -69,3 +71,9 @@ def test_endpoints_are_distinct() -> None:
     endpoints = free_endpoints(20, "/some/where")
     assert len(set(endpoints)) == 20
     assert all(endpoint.startswith("127.0.0.1:") for endpoint in endpoints)
+
+
+def test_a_file_without_a_release_is_of_1_36() -> None:
+    fields = json.loads(LiveSettings(masters=1, nodes=0).to_json())
+    assert fields.pop("kubernetes") == DEFAULT_RELEASE
+    assert LiveSettings.from_json(json.dumps(fields)).topology.kubernetes == "1.36"
