@@ -10,8 +10,8 @@ import pytest
 
 from tests.scheduler.vector.twins import ALL_STEPS, Twins
 
-DECISIONS = 2_000
-PARTS = int(os.environ.get("KACTORS_DECISIONS", "2000")) // DECISIONS
+DECISIONS = 4_000
+PARTS = int(os.environ.get("KACTORS_DECISIONS", "4000")) // DECISIONS
 STEPS = 150
 
 
@@ -19,7 +19,7 @@ STEPS = 150
 @pytest.mark.parametrize("part", range(PARTS))
 def test_all_forms_agree(part: int) -> None:
     """Nodes, pods, volumes and devices come, change and go between the decisions."""
-    decisions, seed = 0, part * 100_000
+    decisions, seed = 0, (part + 1) * 100_000
     while decisions < DECISIONS:
         twins = Twins(seed, nodes=4 + seed % 25, storage=True, thorough=True, ties=seed % 2 > 0)
         for _ in range(STEPS):

@@ -177,11 +177,11 @@ if __name__ == "__main__":
         case "copy":
             in_copy(lambda: linger(folder))
         case "interpreter":
-            from kactors.scenario.campaigns.verify import Way, fingerprints
+            from kactors.scenario.campaigns.verify import RunConditions, fingerprints
             file = Path(folder, "lingers.py")
             here = "tests.testing.engine.test_workers"
             file.write_text(f"from {here} import linger; linger({folder!r})")
-            fingerprints(file, 0, [Way(hash_seed=1)])
+            fingerprints(file, 0, [RunConditions(hash_seed=1)])
 """
 
 
