@@ -17,7 +17,7 @@ EMPTY: Object = {"name": "e", "emptyDir": {}}
 class Behind:
     """A cache that shows no pod yet."""
 
-    def list(self, namespace: str = "") -> list[Object]:
+    def by_index(self, index: str, value: str) -> list[Object]:
         """Return no pod."""
         return []
 

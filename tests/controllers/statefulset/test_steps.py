@@ -193,11 +193,10 @@ def test_the_status_counts_pods(pods: str, counts: tuple[int, ...], *, complete:
     assert (status["currentRevision"] == status["updateRevision"]) is complete
 
 
-def test_an_update_on_deletion_is_never_complete() -> None:
-    """All pods may be of the new revision; the old one stays the current one."""
+def test_an_update_on_deletion_is_complete_once_all_pods_are_new() -> None:
     status = look("RRR", replicas=3, updateStrategy={"type": "OnDelete"}).status
-    assert (status["updatedReplicas"], status["currentReplicas"]) == (3, 0)
-    assert status["currentRevision"] != status["updateRevision"]
+    assert (status["updatedReplicas"], status["currentReplicas"]) == (3, 3)
+    assert status["currentRevision"] == status["updateRevision"]
 
 
 def test_a_set_that_is_being_deleted_changes_no_pod() -> None:
