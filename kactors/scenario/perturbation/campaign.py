@@ -288,7 +288,7 @@ class _Campaign:
             text = str(problem)
             # A derived change is not the user's, who therefore has nothing to correct.
             if workload.since_s and (refusal := _REFUSAL.search(text)):
-                text = f"left out, because its change is refused: {refusal[1]}"
+                text = f"left out, because its change is refused: {refusal[1][:300]}"
             raise InvalidScenario(f"{name}: {text}", literal=problem.literal) from problem
         if isinstance(trial, Death):
             raise InvalidScenario(f"the process of {name} without faults {trial.why}")
