@@ -11,7 +11,7 @@ import pytest
 
 from kactors.actors import Address
 from kactors.api.codec import decode
-from kactors.api.errors import InternalError
+from kactors.api.errors import InternalError, NotFound
 from kactors.api.objects import Object
 from kactors.api.requests import ApiWatch
 from kactors.runtime import open_nursery, sleep
@@ -296,6 +296,20 @@ def test_a_webhook_that_loses_objects_is_not_believed() -> None:
         async with converting(lambda obj, _: obj):
             problem = await refusal(Boxes(api, "v1beta1").create(box("v1beta1", width=3)))
         assert "an object is not of the version example.com/v1" in str(problem)
+
+    with Cluster() as cluster:
+        cluster.run(story)
+
+
+def test_the_status_of_a_missing_object_is_not_found_without_the_webhook() -> None:
+    async def story(api: Api) -> None:
+        boxes = converted_boxes()
+        boxes["spec"]["versions"][0]["subresources"] = {"status": {}}
+        await api.create(boxes)
+        await sleep(1)
+        body = {**box("v1"), "metadata": {"name": "b", "resourceVersion": "1"}}
+        problem = await refusal(Boxes(api).ask("update", "b", subresource="status", body=body))
+        assert isinstance(problem, NotFound)
 
     with Cluster() as cluster:
         cluster.run(story)

@@ -67,7 +67,8 @@ async def answer_converted(
         )
         if resource.structure is not None:
             old = await _present(converter, moved, answer) if request.verb == "update" else None
-            obj = _checked(resource, obj, old, request.subresource)
+            if old is not None or not request.subresource:  # otherwise the answer is NotFound
+                obj = _checked(resource, obj, old, request.subresource)
         body = _with_version(await converter.to_stored(obj), resource_version_of(obj))
         response = await answer(evolve(moved, body=body))
         return await _answered(converter, response, tuple(warnings))
