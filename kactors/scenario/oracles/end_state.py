@@ -13,7 +13,7 @@ from kactors.scenario.runner.end_state import EndState, History
 #: The run itself without faults, one with another seed, and one with slower programs, too.
 VARIANTS: Final = 3
 #: An operator may still be at work when all pods are ready.
-_QUIET_NS: Final = 10 * NANOSECONDS
+_QUIET_NS: Final = 20 * NANOSECONDS
 _SHOWN_MAX: Final = 3
 
 

@@ -100,7 +100,7 @@ class History:
     """Follows the stored objects of a run, for its end state.
 
     Attributes:
-        changed_ns: the true time of the last creation, deletion or change of a spec.
+        changed_ns: the true time of the last creation, deletion, or change of a spec or pod.
     """
 
     def __init__(self, truth: GroundTruth) -> None:
@@ -122,6 +122,7 @@ class History:
         if before is None or after is None or generation_of(before) != generation_of(after):
             self.changed_ns = change.at_ns
         if change.resource == "pods":
+            self.changed_ns = change.at_ns
             self._mounted.update(_claims_of(obj))
         elif change.resource == CLAIMS:
             self._claims.add(thing(CLAIMS, change.namespace, change.name))
