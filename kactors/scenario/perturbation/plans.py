@@ -23,6 +23,7 @@ from kactors.faults.services import StaleCaches
 from kactors.faults.when import At, For, Messages, Sent, Start, Until, When
 from kactors.scenario.perturbation.component import STORED_S, Component
 from kactors.scenario.perturbation.observation import ObjectEvent, Observed, Written
+from kactors.scenario.runner.end_state import HOLD_DATA
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.aimed_faults import conflicts, late_caches, late_watches, written
 
@@ -267,9 +268,9 @@ class Planner:
         """Yield plans in which a state comes back that later steps have reversed."""
         if self.component.sort == "built-in" or not self.seen.reads_caches:
             return
-        last_s = -_ATTEMPT_S
+        attempts: list[list[tuple[_Moment, float]]] = []
         for moment in moments:
-            write, event = moment.write, moment.event
+            event = moment.event
             again = [
                 later.at_s
                 for later in self.seen.events
@@ -278,13 +279,19 @@ class Planner:
                 and later.at_s > event.at_s
             ]
             if event.effect == "deleted" and again:
-                # The state before the first deletion of an attempt justifies the others, too.
-                rank = Rank.LIKELIEST if write.at_s - last_s >= _ATTEMPT_S else Rank.POSSIBLE
-                last_s = write.at_s
+                if not attempts or event.at_s - attempts[-1][-1][0].event.at_s >= _ATTEMPT_S:
+                    attempts.append([])
+                attempts[-1].append((moment, again[-1]))
+        for attempt in attempts:
+            # One state justifies all deletions of an attempt. From an earlier one than that before
+            # the first deletion of data, a write may be refused, which ends the attempt.
+            first, _ = min(attempt, key=lambda pair: pair[0].event.resource not in HOLD_DATA)
+            for moment, again_s in attempt:
+                rank, write = Rank.LIKELIEST if moment is first else Rank.POSSIBLE, moment.write
                 for plan in self._old_cache_plans(
-                    f"before {write}", rank, self._write_trigger(write), again[-1]
+                    f"before {write}", rank, self._write_trigger(write), again_s
                 ):
-                    yield attrs.evolve(plan, between=(event,))
+                    yield attrs.evolve(plan, between=(moment.event,))
         for step_s in self._change_times:
             if step_s >= self.since_s:
                 start = At(round(max(0.0, step_s - 0.01), 3))
