@@ -26,7 +26,7 @@ def told(event: Event) -> checking.Event:
     return checking.Event(
         revision=event.kv.mod_revision,
         key=event.kv.key,
-        change=checking.Change.DELETE if deleted else checking.Change.PUT,
+        change=checking.ChangeKind.DELETE if deleted else checking.ChangeKind.PUT,
         value=None if deleted else event.kv.value,
         is_create=event.is_create,
         previous=None if event.prev_kv is None else event.prev_kv.value,

@@ -187,7 +187,7 @@ def seen(event: Event) -> checking.Event:
     return checking.Event(
         revision=event.kv.mod_revision,
         key=event.kv.key,
-        change=checking.Change.PUT if is_put else checking.Change.DELETE,
+        change=checking.ChangeKind.PUT if is_put else checking.ChangeKind.DELETE,
         value=event.kv.value if is_put else None,
         is_create=event.is_create,
         previous=None if event.prev_kv is None else event.prev_kv.value,
