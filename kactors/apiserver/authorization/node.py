@@ -13,7 +13,7 @@ from typing import Final
 
 import attrs
 
-from kactors.api.features import MINOR
+from kactors.api.features import MINOR, enabled
 from kactors.api.meta import annotations_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.apiserver.authentication.user import node_of
@@ -84,13 +84,15 @@ class NodeAuthorizer:
             ("", "serviceaccounts"): self._authorize_service_account,
             ("", "nodes"): self._authorize_node,
             ("", "pods"): self._authorize_pod,
-            ("certificates.k8s.io", "podcertificaterequests"): self._authorize_certificate_request,
             ("coordination.k8s.io", "leases"): _authorize_lease,
             ("storage.k8s.io", "csinodes"): _authorize_csi_node,
             ("storage.k8s.io", "volumeattachments"): self._authorize_attachment,
             ("resource.k8s.io", "resourceclaims"): self._authorize_resource_claim,
             ("resource.k8s.io", "resourceslices"): self._authorize_resource_slice,
         }
+        if enabled("PodCertificateRequest", minor):
+            requests = ("certificates.k8s.io", "podcertificaterequests")
+            self._by_resource[requests] = self._authorize_certificate_request
 
     def decide(self, asked: Attributes) -> tuple[bool, str]:
         """Return whether the request is allowed, and the reason if a kubelet's is not."""

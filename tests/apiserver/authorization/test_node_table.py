@@ -16,7 +16,7 @@ def test_nodes_may_do_what_upstream_lets_them_do() -> None:
     """The reason of a refusal is upstream's, too."""
     table = list(rows(TABLE))
     world = Objects(obj for kind, obj, *_ in table if kind == "object")
-    authorizer = NodeAuthorizer(NodeCaches.of(world.caches))
+    authorizer = NodeAuthorizer(NodeCaches.of(world.caches), 36)  # the release of the rows
     wrong = []
     asked = [row for kind, *row in table if kind == "asked"]
     for name, verb, group, resource, part, namespace, obj, fields, allowed, reason in asked:
