@@ -18,7 +18,7 @@ def add(message):
     return {"type": "add_ok"}
 
 
-@node.every(0.5)
+@node.each(0.5)
 def replicate():
     for key, delta in list(unconfirmed.items()):
         node.ask(key[0], {"type": "replicate", "delta": delta}, lambda _, key=key: confirm(key))

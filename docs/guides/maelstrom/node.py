@@ -26,7 +26,7 @@ class Node:
 
         return register
 
-    def every(self, seconds):
+    def each(self, seconds):
         """Call a function again and again."""
 
         def register(function):
