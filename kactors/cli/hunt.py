@@ -44,7 +44,9 @@ _PROBES_SHOWN = 5
 @seeds_option("20")
 @images_option
 @replays_option
-@click.option("--shrink", is_flag=True, help="Shrink one run of each kind of failure at the end.")
+@click.option(
+    "--shrink", is_flag=True, help="Shrink one run of each kind of failure after the search."
+)
 @reference_option
 @keep_going_option
 @click.option(

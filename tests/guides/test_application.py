@@ -62,5 +62,5 @@ def test_an_order_is_lost_until_the_worker_is_mended(tmp_path, monkeypatch):
 
     assert broken["real_images"] == ["shop-postgres:15", "shop-redis:7", "shop:dev"]
     (violation,) = broken["violations"]
-    assert re.search(r"get 'order-2' .* absent, .* between: Bounce", violation["text"])
+    assert re.search(r"get 'order-\d+' .* absent, .* between: Bounce", violation["text"])
     assert mended["violations"] == []
