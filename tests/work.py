@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 _UNIT_STEPS = 1_000_000
+_LOOP_SECONDS = 0.03
 
 
 def lines_executed(function: Callable[[], object]) -> int:
@@ -36,8 +37,10 @@ def costs_less_than(units: float, label: str) -> Iterator[None]:
     began = time.process_time()
     yield
     ended = time.process_time()
-    total = 0
-    for number in range(_UNIT_STEPS // 10):
-        total += number
-    cost = (ended - began) / (10 * (time.process_time() - ended))
+    # While a simulation's watchdog is armed, this clock moves in ticks of some milliseconds.
+    steps = 0
+    while (loop_s := time.process_time() - ended) < _LOOP_SECONDS:
+        for _ in range(_UNIT_STEPS // 10):
+            steps += 1
+    cost = (ended - began) / (loop_s * _UNIT_STEPS / steps)
     assert cost < units, f"{label} costs {cost:.0f} units"

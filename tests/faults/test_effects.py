@@ -1,5 +1,6 @@
 """Effects: every kind of fault fires, is felt, ends, and leaves nothing behind."""
 
+import sys
 from collections.abc import Iterator
 
 import pytest
@@ -126,6 +127,9 @@ def test_there_is_one_of_each() -> None:
 def _concrete(kind: type[Fault]) -> Iterator[type[Fault]]:
     """Yield the kinds of faults of the package below one, without their common bases."""
     for subclass in kind.__subclasses__():
+        # attrs replaces a class by one with slots, and the first stays until it is collected.
+        if getattr(sys.modules[subclass.__module__], subclass.__name__, None) is not subclass:
+            continue
         if subclass.__module__.startswith("kactors.") and not subclass.__name__.endswith("Fault"):
             yield subclass
         yield from _concrete(subclass)
