@@ -205,6 +205,13 @@ def tolerates(toleration: Object, taint: Object) -> bool:
     return operator == "Equal" and (toleration.get("value") or "") == (taint.get("value") or "")
 
 
+def selects_device(rule: Object, device: Object) -> bool:
+    """Return whether a DeviceTaintRule applies to a ``driver``, ``pool`` and ``device``."""
+    selector = rule["spec"].get("deviceSelector")
+    # An empty selector selects all devices, and an absent one none.
+    return selector is not None and all(device[name] == value for name, value in selector.items())
+
+
 def hinders_scheduling(taint: Object) -> bool:
     """Return whether an untolerated taint prevents scheduling."""
     return taint.get("effect") in {NO_SCHEDULE, NO_EXECUTE}

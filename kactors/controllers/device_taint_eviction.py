@@ -24,7 +24,7 @@ from kactors.api.meta import (
     with_condition,
 )
 from kactors.api.objects import Object, field, replaced
-from kactors.api.placement import NO_EXECUTE, tolerates
+from kactors.api.placement import NO_EXECUTE, selects_device, tolerates
 from kactors.api.times import format_time, parse_time
 from kactors.client.events import NORMAL
 from kactors.client.indexer import Lister
@@ -110,17 +110,11 @@ def pod_evicted_at(
             taints = device_taints(
                 find_slices(_pool_key(result["driver"], result["pool"])), result["device"]
             )
-            taints += [rule["spec"]["taint"] for rule in rules if _selects(rule, result)]
+            taints += [rule["spec"]["taint"] for rule in rules if selects_device(rule, result)]
             end = evicted_at(taints, result.get("tolerations") or ())
             if end is not None:
                 ends.append(end)
     return min(ends, default=None)
-
-
-def _selects(rule: Object, device: Object) -> bool:
-    """Return whether a rule applies to a device, given by ``driver``, ``pool`` and ``device``."""
-    selector = rule["spec"].get("deviceSelector")
-    return selector is not None and all(device[name] == value for name, value in selector.items())
 
 
 def _counted(count: int, noun: str) -> str:
@@ -169,7 +163,7 @@ class DeviceTaintEvictionController(ObjectController):
         """Yield the name of a rule, and the keys of the pods that use its devices."""
         yield name_of(rule)
         for claim in self.claims.list():
-            if any(_selects(rule, result) for result in _allocation_results(claim)):
+            if any(selects_device(rule, result) for result in _allocation_results(claim)):
                 yield from _users(claim)
 
     def on_leading(self) -> None:
@@ -278,7 +272,7 @@ class DeviceTaintEvictionController(ObjectController):
 
     def _forecast(self, rule: Object, pods: list[Object]) -> str:
         published = sum(
-            _selects(
+            selects_device(
                 rule,
                 {"driver": spec["driver"], "pool": spec["pool"]["name"], "device": device["name"]},
             )
@@ -286,7 +280,7 @@ class DeviceTaintEvictionController(ObjectController):
             for device in spec.get("devices") or ()
         )
         allocated = sum(
-            _selects(rule, result)
+            selects_device(rule, result)
             for claim in self.claims.list()
             for result in _allocation_results(claim)
         )

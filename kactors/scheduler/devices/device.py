@@ -9,7 +9,7 @@ import msgpack
 
 from kactors.api.expressions import ExpressionError, evaluate, read_version
 from kactors.api.objects import Object
-from kactors.api.placement import NodeSelector
+from kactors.api.placement import NodeSelector, selects_device
 from kactors.api.quantity import parse_quantity
 from kactors.scheduler.errors import SchedulerError
 from kactors.scheduler.node_info import NodeFacts
@@ -99,13 +99,8 @@ class Device:
         shared = bool(device.get("allowMultipleAllocations"))
         packed: bytes = msgpack.packb([driver, *properties, shared])
         taints = [*(device.get("taints") or ())]
-        for rule in rules:
-            selector = rule["spec"].get("deviceSelector")
-            if selector is None:  # unlike an empty one, it selects nothing
-                continue
-            wanted = {"driver": driver, "pool": pool, "device": device["name"]}
-            if all(wanted.get(name, value) == value for name, value in selector.items() if value):
-                taints.append(rule["spec"]["taint"])
+        identity = {"driver": driver, "pool": pool, "device": device["name"]}
+        taints += [rule["spec"]["taint"] for rule in rules if selects_device(rule, identity)]
         return cls(
             id=(driver, pool, device["name"]),
             obj=device,
