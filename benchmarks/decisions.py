@@ -102,6 +102,7 @@ class Visit:
             attempt = self.core.schedule_one(0)
         self._carry_out(attempt)
         self._leave()
+        # The attribute exists, but not in the type stubs.
         count: int = pstats.Stats(profile).total_calls  # type: ignore[attr-defined]
         return count
 

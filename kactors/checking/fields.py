@@ -19,7 +19,7 @@ class FieldFault(Exception):
 
     def __init__(self, problem: str, remedy: str) -> None:
         super().__init__(problem)
-        self.found = problem
+        self.problem = problem
         self.remedy = remedy
 
 

@@ -46,7 +46,7 @@ def parse_history(lines: Iterable[bytes]) -> Iterator[Operation]:
             try:
                 yield _parse_operation(fields.decode(line))
             except FieldFault as problem:
-                raise MalformedHistory(number, problem.found, problem.remedy) from None
+                raise MalformedHistory(number, problem.problem, problem.remedy) from None
 
 
 def write_history(operations: Iterable[Operation], file: IO[str]) -> None:

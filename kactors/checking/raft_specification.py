@@ -16,6 +16,8 @@ heartbeat moves the commit index of a follower that has committed nothing, too. 
 back what was written last, if no other member has received a vote, a request for one or an
 acknowledgement that was sent later.
 """
+# The methods for steps are looked up by the names that the trace gives them.
+# ruff: noqa: N802
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
@@ -143,7 +145,7 @@ class Specification:
         for index in range(len(self._decided) + 1, member.commit + 1):
             self._decided.append(member.term_at(index))
 
-    def _InitState(self, member: SpecMember, event: Fields) -> None:  # noqa: N802 - as in the trace
+    def _InitState(self, member: SpecMember, event: Fields) -> None:
         member.role = FOLLOWER
         member.responded, member.granted = set(), set()
         member.match, member.pending_change = {}, 0
@@ -174,7 +176,7 @@ class Specification:
 
     # -- steps without a message ---------------------------------------------------------
 
-    def _Ready(self, member: SpecMember, event: Fields) -> None:  # noqa: N802 - as in the trace
+    def _Ready(self, member: SpecMember, event: Fields) -> None:
         del event
         member.persist()
         for key, entries in member.unsent.items():
@@ -182,14 +184,14 @@ class Specification:
             self._messages.setdefault(key, (entries, member.written))
         member.unsent.clear()
 
-    def _BecomeFollower(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _BecomeFollower(self, member: SpecMember, event: Fields) -> None:
         if member.made_follower:  # by a message, which is being handled
             member.made_follower = False
             return
         member.follow(member.term)
         self._compare(member, event)
 
-    def _BecomeCandidate(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _BecomeCandidate(self, member: SpecMember, event: Fields) -> None:
         need(member.role != LEADER, "a leader does not campaign")
         need(
             member.name in member.voters, f"it is none of the voters {_members_text(member.voters)}"
@@ -199,7 +201,7 @@ class Specification:
         member.responded, member.granted = set(), set()
         self._compare(member, event, only_term=True)
 
-    def _BecomeLeader(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _BecomeLeader(self, member: SpecMember, event: Fields) -> None:
         need(member.role == CANDIDATE, "only a candidate becomes the leader")
         need(
             member.has_quorum(member.granted),
@@ -210,12 +212,12 @@ class Specification:
         member.match = {member.name: len(member.log)}
         self._compare(member, event)
 
-    def _Replicate(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _Replicate(self, member: SpecMember, event: Fields) -> None:
         del event
         need(member.role == LEADER, "only a leader appends an entry of its own")
         member.log.append(SpecEntry(member.term))
 
-    def _Commit(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _Commit(self, member: SpecMember, event: Fields) -> None:
         need(member.role == LEADER, "only a leader decides what is committed")
         held = sorted((member.match.get(voter, 0) for voter in member.voters), reverse=True)
         agreed = held[len(held) // 2]
@@ -224,7 +226,7 @@ class Specification:
         self._compare(member, event)
         self._decide_entries(member)
 
-    def _ChangeConf(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _ChangeConf(self, member: SpecMember, event: Fields) -> None:
         need(member.role == LEADER, "only a leader changes the configuration")
         changes = event["prop"]["cc"].get("changes", ())
         need(len(changes) == 1, "the specification has no joint configurations")
@@ -243,7 +245,7 @@ class Specification:
         member.log.append(changed)
         member.pending_change = len(member.log)
 
-    def _ApplyConfChange(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _ApplyConfChange(self, member: SpecMember, event: Fields) -> None:
         del event
         for index in range(member.commit, 0, -1):
             entry = member.log[index - 1]
@@ -254,12 +256,12 @@ class Specification:
                 return
         raise Refused("no change of the configuration is committed")
 
-    def _ReduceNextIndex(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _ReduceNextIndex(self, member: SpecMember, event: Fields) -> None:
         """Do nothing, because the specification has no next index."""
 
     # -- messages that are sent ----------------------------------------------------------
 
-    def _SendRequestVoteRequest(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _SendRequestVoteRequest(self, member: SpecMember, event: Fields) -> None:
         message = event["msg"]
         need(member.role == CANDIDATE, "only a candidate asks for votes")
         self._compare(member, event)
@@ -268,14 +270,14 @@ class Specification:
         need(own == claimed, f"it says that its log ends with {claimed}, and it ends with {own}")
         member.unsent[_key(message)] = ()
 
-    def _SendRequestVoteResponse(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _SendRequestVoteResponse(self, member: SpecMember, event: Fields) -> None:
         if event["msg"]["from"] == event["msg"]["to"]:
             need(member.role == CANDIDATE, "only a candidate votes for itself")
             member.unsent[_key(event["msg"])] = ()
             return
         self._check_answer(member, event)
 
-    def _SendAppendEntriesResponse(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _SendAppendEntriesResponse(self, member: SpecMember, event: Fields) -> None:
         if event["msg"]["from"] == event["msg"]["to"]:
             need(member.role == LEADER, "only a leader acknowledges its own entries")
             member.unsent[_key({**event["msg"], "index": len(member.log)})] = ()
@@ -286,7 +288,7 @@ class Specification:
         key = _key(event["msg"])
         need(key in member.unsent or key in self._messages, "it owes nobody this answer")
 
-    def _SendAppendEntriesRequest(self, member: SpecMember, event: Fields) -> None:  # noqa: N802
+    def _SendAppendEntriesRequest(self, member: SpecMember, event: Fields) -> None:
         message = event["msg"]
         target = message["to"]
         need(member.role == LEADER, "only a leader replicates")

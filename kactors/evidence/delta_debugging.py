@@ -53,7 +53,7 @@ class Search(Generic[CaseT, FoundT]):
         runs: the maximum number of runs.
 
     Attributes:
-        best, found: the smallest failing case so far, and its result.
+        best, failure: the smallest failing case so far, and its result.
         left: the number of remaining runs.
     """
 
@@ -61,7 +61,7 @@ class Search(Generic[CaseT, FoundT]):
         self, best: CaseT, failure: FoundT, attempt: Callable[[CaseT], FoundT | None], runs: int
     ) -> None:
         self.best = best
-        self.found = failure
+        self.failure = failure
         self.left = runs
         self._attempt = attempt
 
@@ -73,7 +73,7 @@ class Search(Generic[CaseT, FoundT]):
         failure = self._attempt(case)
         if failure is None:
             return False
-        self.best, self.found = case, failure
+        self.best, self.failure = case, failure
         return True
 
     def drop(self, items: Sequence[T], rebuilt: Callable[[tuple[T, ...]], CaseT]) -> None:

@@ -26,7 +26,7 @@ def test_a_search_keeps_the_smallest_that_fails_and_what_came_of_it() -> None:
     search.drop(search.best, "".join)
     search.descend(lambda best: [best, best.upper()])
 
-    assert (search.best, search.found, search.left) == ("x", 1, 20 - len(tried))
+    assert (search.best, search.failure, search.left) == ("x", 1, 20 - len(tried))
     poor = Search("abxcd", 5, attempt, runs=1)
     poor.drop(poor.best, "".join)
     assert (poor.best, poor.left) == ("abxcd", 0)

@@ -141,7 +141,7 @@ class _Mistyped(Exception):
 
     def __init__(self, actual: str, wanted: str, location: "Place | None") -> None:
         super().__init__(actual, wanted)
-        self.found = actual
+        self.actual = actual
         self.wanted = wanted
         self.place = location
 
@@ -422,4 +422,4 @@ def _may_be_empty(field: Field) -> bool:
 def _unmarshal_error(error: _Mistyped, struct: str) -> BadRequest:
     field = _path_text(error.place, indices=False)
     target = f"Go struct field {struct.rpartition('.')[2]}.{field}" if field else "Go value"
-    return BadRequest(f"json: cannot unmarshal {error.found} into {target} of type {error.wanted}")
+    return BadRequest(f"json: cannot unmarshal {error.actual} into {target} of type {error.wanted}")

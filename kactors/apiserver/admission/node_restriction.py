@@ -92,7 +92,7 @@ class NodeRestriction(Plugin):
             ("storage.k8s.io", "csinodes"): _admit_csi_node,
             ("resource.k8s.io", "resourceslices"): _slice,
             ("certificates.k8s.io", "certificatesigningrequests"): _certificate,
-            ("certificates.k8s.io", "podcertificaterequests"): self._pod_certificate,
+            ("certificates.k8s.io", "podcertificaterequests"): self._admit_pod_certificate,
         }
         check = checks.get((request.resource.group, request.resource.plural))
         if check is not None:
@@ -128,7 +128,7 @@ class NodeRestriction(Plugin):
                     "'eviction' are allowed"
                 )
 
-    async def _pod_certificate(self, request: AdmissionRequest, node: str) -> None:
+    async def _admit_pod_certificate(self, request: AdmissionRequest, node: str) -> None:
         """Refuse a PodCertificateRequest that does not match a pod of the node."""
         if request.operation is not Operation.CREATE:
             raise request.refusal(f"unexpected operation {request.operation.value}")

@@ -62,7 +62,7 @@ class Follower(Protocol):
 
 
 def _ignore(_prefix: bytes, _revision: int) -> None:
-    """Ignore all arguments; a placeholder for a callback."""
+    """Do nothing; the default of an optional callback."""
 
 
 class EtcdReflector:

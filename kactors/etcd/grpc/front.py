@@ -128,4 +128,4 @@ def _name_in(certificate: bytes | None) -> str:
 
 
 def _ignore(_: object) -> None:
-    """Ignore all arguments; a placeholder for a callback."""
+    """Do nothing; the default of an optional callback."""

@@ -214,4 +214,4 @@ class MemberBase(Actor):
 
 
 def _ignore(_: object) -> None:
-    """Ignore all arguments; a placeholder for a callback."""
+    """Do nothing; the default of an optional callback."""

@@ -106,7 +106,7 @@ def shrink(
         _run_shrink_passes(search, minimise, lambda smaller: attempt(smaller, seed).signature)
     except KeyboardInterrupt:
         complete = False
-    return Shrunk(search.found.scenario, search.found, runs_max - search.left, complete)
+    return Shrunk(search.failure.scenario, search.failure, runs_max - search.left, complete)
 
 
 #: Fields of which a failure may not need all values. Those of one group are given up together.
@@ -157,7 +157,7 @@ def _drop(
 
 def _drop_goals(search: Search[Scenario, Outcome], minimise: Minimise) -> None:
     """Remove all goals except for the violated one."""
-    violated = search.found.signature.removeprefix("goal: ")
+    violated = search.failure.signature.removeprefix("goal: ")
     goals = tuple(goal for goal in search.best.goals if goal.name == violated)
     if not search.tries(attrs.evolve(search.best, goals=goals)):
         _drop(search, minimise, lambda best: best.goals, _field_replacer("goals"))
@@ -210,7 +210,7 @@ def _unless_missed(
     search: Search[Scenario, Outcome], signature_of: Callable[[Scenario], str]
 ) -> Iterator[None]:
     """Undo removals in the context if they alone cause the failure."""
-    best, failure = search.best, search.found
+    best, failure = search.best, search.failure
     is_caused_by_faults = False
     try:
         yield
@@ -219,7 +219,7 @@ def _unless_missed(
         elif not search.best.plan.faults and not search.best.script:
             # It fails without faults anyway: then in the same words.
             is_caused_by_faults = _violation_without_numbers(
-                search.found
+                search.failure
             ) == _violation_without_numbers(failure)
         elif search.left > 0:
             search.left -= 1
@@ -228,7 +228,7 @@ def _unless_missed(
                 is_caused_by_faults = signature_of(calm) != failure.signature
     finally:
         if not is_caused_by_faults:
-            search.best, search.found = best, failure
+            search.best, search.failure = best, failure
 
 
 def _violation_without_numbers(outcome: Outcome) -> str:

@@ -114,7 +114,7 @@ class OmissionHistory:
             if before is not None and is_being_deleted(before) and finalizers_of(before):
                 self._released_ns[uid_of(before)] = change.at_ns
         elif status := after.get("status"):
-            self._filled[title] = paths = set(_texts_in("status", status))
+            self._filled[title] = paths = set(_paths_of_texts("status", status))
             generation = generation_of(after)
             # What later specs add to a status is rightly missing if they were never seen.
             if self._first_generations.setdefault(uid_of(after), generation) == generation:
@@ -144,11 +144,11 @@ def _configurations_of(pod: Object) -> set[str]:
     }
 
 
-def _texts_in(path: str, value: Any) -> Iterator[str]:
+def _paths_of_texts(path: str, value: Any) -> Iterator[str]:
     """Yield the paths of the texts in nested maps; lists are records of the past."""
     if isinstance(value, dict):
         for key, member in value.items():
             if not _TROUBLE.search(key):
-                yield from _texts_in(f"{path}.{key}", member)
+                yield from _paths_of_texts(f"{path}.{key}", member)
     elif value and isinstance(value, str):
         yield path

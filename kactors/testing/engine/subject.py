@@ -240,4 +240,4 @@ def shrink(
         if interrupted is None:
             raise
         interrupted()
-    return search.best, search.found
+    return search.best, search.failure
