@@ -16,8 +16,9 @@ START_SECONDS = 8.0
 
 
 def rows(quick: bool) -> Iterable[Row]:
-    """Measure everything; a tenth of it if ``quick``."""
-    span = 6.0 if quick else 60.0
+    """Measure everything; with shorter runs if ``quick``."""
+    # Two runs are subtracted, and the cost of their starts varies as much as 6 seconds cost.
+    span = 30.0 if quick else 60.0
     for label, clients in (("idle", 0), ("three clients, ten writes a second", 3)):
         begun = cpu_seconds(START_SECONDS, clients)
         speed = span / max(cpu_seconds(START_SECONDS + span, clients) - begun, 0.01)
