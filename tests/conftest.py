@@ -1,6 +1,7 @@
 """Settings for all tests."""
 
 import gc
+import inspect
 import os
 from collections.abc import Generator
 from multiprocessing import forkserver
@@ -8,6 +9,8 @@ from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
+
+from kactors.evidence.forked_process import in_copy
 
 # A busy machine is no failure. Examples are new each time: what one run misses the next may find.
 settings.register_profile(
@@ -72,6 +75,29 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
             check_tools()
         except LiveClusterError as problem:
             pytest.skip(str(problem))
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
+    """Run a test that is marked ``own_copy`` in a fork, after its fixtures are set up.
+
+    A simulation takes another course after any change, even a request that only reads. In forks,
+    all tests of a module start from the same state of their cluster, in any order.
+    """
+    if not pyfuncitem.get_closest_marker("own_copy"):
+        return None
+    test = pyfuncitem.obj
+    arguments = {name: pyfuncitem.funcargs[name] for name in inspect.signature(test).parameters}
+
+    def run() -> None:
+        try:
+            test(**arguments)
+        except pytest.fail.Exception as failure:  # is no Exception, and cannot be pickled
+            raise AssertionError(failure.msg) from failure
+
+    if death := in_copy(run):
+        pytest.fail(f"The fork of the test died: {death.why}")
+    return True
 
 
 @pytest.fixture

@@ -10,6 +10,8 @@ from kactors.cluster.addresses import apiservers
 from kactors.runtime import current_time, open_nursery, sleep
 from kactors.scenario import deployment
 
+pytestmark = pytest.mark.own_copy
+
 CACHED = {"resourceVersion": "0"}
 
 

@@ -23,6 +23,8 @@ from kactors.faults.errors import UnknownHostError
 from kactors.scenario import deployment
 from kactors.scheduler.framework.plugin import ScorePlugin
 
+pytestmark = pytest.mark.own_copy
+
 
 class Labeller(Controller):
     """Says on each Deployment how many replicas it wants."""

@@ -18,6 +18,8 @@ from kactors.cluster.traffic import CallOutcome, Target, Traffic
 from tests.cluster.manifests import before_web, deployment
 from tests.cluster.running import ready_pods, run_until, served
 
+pytestmark = pytest.mark.own_copy
+
 
 def addresses_of(cluster: SimulatedCluster, name: str) -> list[str]:
     """Return the addresses of a Service's load balancer."""

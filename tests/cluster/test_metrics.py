@@ -13,6 +13,8 @@ from kactors.cluster.topology import Topology
 from tests.cluster.manifests import deployment
 from tests.cluster.running import ready_pods, run_until
 
+pytestmark = pytest.mark.own_copy
+
 LOAD = "behaviour.kactors.dev/load-milli"
 
 

@@ -13,15 +13,14 @@ from kactors.cluster.traffic import CallOutcome, Target
 from tests.cluster.manifests import deployment, service
 from tests.cluster.running import all_run, ready_pods, run_until
 
+pytestmark = pytest.mark.own_copy
+
 REVISION = "deployment.kubernetes.io/revision"
 
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[SimulatedCluster]:
-    """Give a master and four nodes with a Service ``web`` before 8 pods.
-
-    Each test leaves it as it was.
-    """
+    """Give a master and four nodes with a Service ``web`` before 8 pods."""
     with SimulatedCluster(Topology.of(masters=1, nodes=4), seed=11) as made:
         made.wait_until_ready()
         made.apply(deployment("web", 8, **patient("web:1")), service("web"))
@@ -108,10 +107,6 @@ def test_names_are_answered_while_one_server_is_away(cluster: SimulatedCluster) 
     before = traffic.counts[CallOutcome.SERVED], traffic.calls
     cluster.world.run_for(20)
     assert traffic.counts[CallOutcome.SERVED] - before[0] == traffic.calls - before[1] > 10
-
-    traffic.stop()
-    cluster.world.hosts[away].machine.restart()
-    run_until(cluster, lambda: len(ready_pods(cluster)) == 8, 60)
 
 
 def dns_node(cluster: SimulatedCluster) -> str:

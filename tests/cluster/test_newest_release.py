@@ -16,6 +16,8 @@ from tests.api.kinds.objects import sent
 from tests.cluster.running import run_until
 from tests.scheduler.test_storage import claim, is_running, pod, storage_class
 
+pytestmark = pytest.mark.own_copy
+
 SIGNER = SigningAuthority.from_seed(1)
 
 
@@ -24,6 +26,7 @@ def cluster():
     with SimulatedCluster(Topology.of(1, 2, dns_replicas=0), seed=1) as ready:
         ready.wait_until_ready()
         run_until(ready, lambda: bool(stored(ready, "serviceaccounts", "default", "default")), 10)
+        ready.world.run_for(6)  # nodes are ready a moment before their taint is removed
         yield ready
 
 

@@ -13,6 +13,8 @@ from kactors.cluster.topology import Topology
 from kactors.etcd.server.member import EtcdMember
 from tests.cluster.manifests import deployment, service
 
+pytestmark = pytest.mark.own_copy
+
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[SimulatedCluster]:

@@ -11,6 +11,8 @@ from kactors.node.messages import Execute
 from kactors.scenario import deployment, service
 from tests.node.test_logs import Terminal
 
+pytestmark = pytest.mark.own_copy
+
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[SimulatedCluster]:

@@ -10,6 +10,8 @@ from kactors.node.server import Page
 from tests.node.cluster import NodeCluster
 from tests.node.objects import container
 
+pytestmark = pytest.mark.own_copy
+
 SAID = {"pull-seconds": "1", "up-seconds": "0.1", "cpu-milli": "500", "memory-bytes": "1000000",
         "log": 'a "line"', "stop-seconds": "0.1"}  # fmt: skip
 

@@ -23,6 +23,8 @@ from kactors.scenario.runner.end_differences import differences
 from kactors.scenario.runner.run import Options, run
 from tests.play.players import Player
 
+pytestmark = pytest.mark.own_copy
+
 PODS = "/api/v1/namespaces/default/pods"
 
 

@@ -10,6 +10,8 @@ from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from tests.cluster.running import run_until
 
+pytestmark = pytest.mark.own_copy
+
 STORAGE = {"storage": "1Gi"}
 
 

@@ -17,6 +17,8 @@ from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
 from kactors.runtime import open_nursery
 
+pytestmark = pytest.mark.own_copy
+
 WEB: Object = {
     "apiVersion": "apps/v1",
     "kind": "Deployment",
