@@ -134,6 +134,8 @@ class Reflector:
 
     async def _list_and_replace(self) -> None:
         try:
+            # The first list, with revision 0, may be arbitrarily old, as client-go's: a restarted
+            # component can go back in time (https://github.com/kubernetes/kubernetes/issues/59848).
             listed = await self._request_list(None if self._latest else self.revision)
         except (Expired, Timeout) as problem:
             if self._latest or not _out_of_reach(problem):

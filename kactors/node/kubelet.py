@@ -388,7 +388,8 @@ class Kubelet(Actor):
         node = self._node() or {"metadata": {"name": self.config.node}}
         rejection = self._admission_rejection(pod, node)
         if rejection is not None and rejection.reason == "NodeAffinity":
-            # A label may be newer than what has been seen of the node.
+            # A label may be newer than what has been seen of the node. The pod would fail for
+            # nothing (https://github.com/kubernetes/kubernetes/issues/93338).
             with suppress(ApiError, ClientError):
                 node = await self._client.resource("nodes").get(self.config.node)
             rejection = self._admission_rejection(pod, node)

@@ -20,8 +20,9 @@ if TYPE_CHECKING:
 def protects(raft: "Raft", requester: int) -> bool:
     """Return whether this member ignores ``requester``'s election to protect the present leader.
 
-    A leader that requests votes has stopped leading, so it is not protected from itself:
-    otherwise it could never be elected again while the others still follow it.
+    A leader that requests votes has stopped leading, so it is not protected from itself: otherwise
+    it could never be elected again while the others still follow it
+    (https://github.com/hashicorp/raft/issues/606).
     """
     if not raft.config.check_quorum:
         return False

@@ -15,7 +15,7 @@ until the driver takes them with `Raft.ready`. A message is processed in three s
    happen, so the table is the specification and a test checks that it is total.
 3. *Commit*. A leader may have gained a quorum for a later entry.
 
-Handlers are grouped by topic: `election`, `shield`, `replication`, `membership`, `snapshot`,
+Handlers are grouped by topic: `election`, `check_quorum`, `replication`, `membership`, `snapshot`,
 `read_index`, `transfer`, `recovery`. They are functions over a `Raft`, whose state they share.
 
 Nothing here reads a clock, uses unseeded random numbers or does I/O.
@@ -335,7 +335,7 @@ class Raft:
         """Return the present status of this member."""
         return status_of(self)
 
-    # For the chapters
+    # For the modules with the handlers
 
     def send(self, to: int, message: Message) -> None:
         """Send a message that does not depend on this member's disk."""
@@ -355,6 +355,7 @@ class Raft:
         self.progress = {member: self.new_progress() for member in members}
         self.others = tuple(member for member in members if member != self.member)
         own = self.progress[self.member]
+        # Not the last index: a leader counts for the quorum only with what is on its own disk.
         own.acknowledge(self.log.durable_index)
         own.become_replicate()
 

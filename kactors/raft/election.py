@@ -281,7 +281,8 @@ def learn_commit(raft: "Raft", index: int, term: int) -> None:
 
     Without this the last change of a configuration could block all elections. The members whose
     votes it removed know that it is committed, and refuse a candidate with a shorter log. The
-    candidate does not need their votes, but does not know that.
+    candidate does not need their votes, but does not know that
+    (https://github.com/etcd-io/etcd/issues/12359).
 
     Source: ``maybe_commit_by_vote`` in tikv/raft-rs.
     """
@@ -385,5 +386,6 @@ def on_request_vote_reply(raft: "Raft", message: RequestVoteReply, sender: int) 
 def on_pre_vote_reply(raft: "Raft", message: PreVoteReply, sender: int) -> None:
     """Count a pre-vote for this pre-candidate."""
     learn_commit(raft, message.commit_index, message.commit_term)
+    # A reply names the campaign that it is for: a late one from an earlier term must not count.
     if raft.role is Role.PRE_CANDIDATE and message.campaign_term == raft.term + 1:
         record_vote(raft, sender, granted=message.granted)

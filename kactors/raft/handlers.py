@@ -1,7 +1,6 @@
 """The table of message handlers: one function for each role and message type.
 
-The handlers are defined in the modules of their topics. They are looked up through these modules
-when they are called, so that a test can replace one.
+The handlers are defined in the modules of their topics.
 """
 
 from collections.abc import Callable

@@ -107,8 +107,6 @@ class RaftLog:
     @property
     def durable_commit_index(self) -> int:
         """The last index that is committed and that this member may acknowledge."""
-        # Never beyond what is durable: a write torn between hard state and entries would leave a
-        # commit index over entries that were to be replaced.
         return min(self.commit_index, self.offset - 1)
 
     @property
@@ -249,6 +247,7 @@ class RaftLog:
         self.offset = self.handed = snapshot.index + 1
         self.last_index = self.commit_index = self.applying_index = snapshot.index
         self.change_indexes.clear()
+        # Writes under way belong to the replaced log, and make nothing of the new one durable.
         self._distrust_writes(0)
 
     # The driver's progress
@@ -303,6 +302,8 @@ class RaftLog:
 
     def take_committed(self) -> tuple[Entry, ...]:
         """Return the next committed, durable entries to apply, within the limit on their size."""
+        # Committed is not enough: a write that is applied and answered before it is on this
+        # member's disk could be lost in a crash (https://github.com/etcd-io/etcd/issues/14370).
         high = self.durable_commit_index
         if self.applying_index >= high or self.snapshot is not None:
             return ()

@@ -137,7 +137,8 @@ def leave_joint_if_due(raft: "Raft") -> None:
     """Propose to leave a joint configuration after it is committed, unless a change is pending.
 
     Called after every commit and every aborted transfer. The proposal itself is then the pending
-    change, so it is made only once.
+    change, so it is made only once. Any commit will do, because the leader that entered the joint
+    configuration may be gone (https://github.com/etcd-io/etcd/issues/12136).
     """
     if (
         raft.membership.active.auto_leave
@@ -172,6 +173,8 @@ def track(raft: "Raft", before: Configuration, after: Configuration) -> None:
         if member not in after.members and member != raft.member:
             say_goodbye(raft, member)
             gone = raft.progress.pop(member)
+            # If the member is added again, a late acknowledgement of its lost disk must still be
+            # recognised.
             raft.disks_of_removed[member] = gone.disk, gone.disk_round
     for member in after.members:
         if member not in raft.progress:

@@ -205,6 +205,8 @@ class Progress:
             rejected: the ``prev_log_index`` that was refused.
             hint: the largest index at which the logs may meet.
         """
+        # Messages are reordered and repeated: a rejection at or below the match index is older than
+        # an acknowledgement that the leader has.
         if self.state is ProgressState.REPLICATE:
             if rejected <= self.match_index:
                 return False

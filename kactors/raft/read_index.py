@@ -16,8 +16,8 @@ at which the latest round was *sent* that a quorum answered.
 A new leader does not know what its predecessors committed until an entry of its own term is
 committed; reads wait for that.
 
-Source: thesis, section 6.4; for the rounds see etcd issue 20418, where acknowledgements were
-keyed by a number that a retry used again.
+Source: thesis, section 6.4. etcd served stale reads because its acknowledgements were keyed by a
+number that a retry used again (https://github.com/etcd-io/etcd/issues/20418).
 """
 
 from collections import deque
@@ -80,6 +80,8 @@ class Reads:
         self.round = 0
         self.round_ticks: deque[tuple[int, int]] = deque()
         self.lease_tick: int | None = None
+        # Each start has its own numbers, so that a late reply to an earlier start completes no
+        # read.
         self.last_request = boot << 32
         self.recovery_request = 0
         self.count = 0
@@ -172,6 +174,8 @@ def on_read_index_reply(raft: "Raft", message: ReadIndexReply, _sender: int) -> 
 def flush(raft: "Raft") -> None:
     """Answer newly registered reads, or start a heartbeat round to confirm them."""
     reads = raft.reads
+    # Even a leader that is alone waits for its first commit: until then its commit index may be
+    # behind writes that were acknowledged already (https://github.com/etcd-io/etcd/issues/7331).
     if not reads.waiting or not has_committed_in_term(raft):
         return
     batch, reads.waiting = reads.waiting, []
@@ -208,6 +212,8 @@ def confirm(raft: "Raft") -> None:
     reads = raft.reads
     confirmed = confirmed_round(raft)
     while reads.round_ticks and reads.round_ticks[0][0] <= confirmed:
+        # The lease counts from the sending of the round, not from the answer: followers began to
+        # protect the leader at some time in between.
         reads.lease_tick = reads.round_ticks.popleft()[1]
     while reads.rounds and reads.rounds[0][0] <= confirmed:
         _, index, batch = reads.rounds.popleft()

@@ -299,6 +299,9 @@ def on_heartbeat(raft: "Raft", message: Heartbeat, sender: int) -> None:
     log = raft.log
     if message.commit_index > log.last_index:
         if not raft.recovering:
+            # Fatal, as in etcd: fetching the entries again would hide that acknowledged writes were
+            # lost, which may have happened on a quorum
+            # (https://github.com/etcd-io/etcd/issues/10166).
             raise LogLost(raft.member, commit_index=message.commit_index, last_index=log.last_index)
     elif message.commit_index > log.commit_index:
         commit_to(raft, message.commit_index)
@@ -376,6 +379,8 @@ def note_contact(raft: "Raft", progress: Progress, disk: int, round_number: int 
     if disk != progress.disk:
         if progress.disk is None or abs(disk) != abs(progress.disk):
             if progress.disk is not None:
+                # The reply may be a late one from an earlier disk. Only the answer to a heartbeat
+                # that was sent after the known disk was noted proves a newer one.
                 if round_number <= progress.disk_round:
                     return False
                 progress.restart(raft.log.last_index + 1)

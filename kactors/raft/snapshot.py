@@ -42,6 +42,7 @@ class Incoming:
 def begin(raft: "Raft", progress: Progress) -> None:
     """Start to send the latest snapshot to a member, if it is active."""
     latest = raft.storage.snapshot
+    # Not to a silent member, as in etcd/raft: a snapshot is large, and the member is probably down.
     if is_active(raft, progress) and latest.index >= raft.log.first_index - 1 > 0:
         progress.become_snapshot(latest)
         return

@@ -52,6 +52,8 @@ def proceed(raft: "Raft", member: int) -> None:
     if member != raft.transferee:
         return
     if raft.progress[member].match_index == raft.log.last_index:
+        # Not reset by `abort`: the message may arrive later and elect another leader while this one
+        # answers reads from its lease (https://github.com/etcd-io/raft/issues/99).
         raft.lease_forfeited = True
         raft.send(member, TimeoutNow(raft.term))
 

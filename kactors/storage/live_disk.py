@@ -194,6 +194,7 @@ class LiveFile:
         """Wait until everything written so far survives a crash."""
         self._check_open()
         descriptor, sync_place = self._descriptor, self._disk._sync_place
+        # Reset before the sync, so that writes during it count for the next one.
         unsynced, self._unsynced_bytes = self._unsynced_bytes, 0
         if unsynced <= INLINE_BYTES and sync_place.on_loop():
             sync_place.note(_sync(descriptor))

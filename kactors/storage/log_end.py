@@ -89,6 +89,7 @@ class SegmentSupply:
             async with await self._disk.open(temporary) as file:
                 await file.write(0, content)
                 await file.sync()
+            # The header is durable before the name, so recovery never meets a segment without one.
             await self._disk.rename(temporary, path)
             await self._disk.sync_directory(self._directory)
         taken, self._taken = self._taken, Event()
@@ -151,6 +152,8 @@ class LogEnd:
         self._records_end = records_end
         self._proven_end = proven_end  # frames on the disk prove that all before it is durable
         self._carried = {record.type: record for record in segments[-1].carried}
+        # The log repeats these records itself. Metadata passed by the caller could be outdated in a
+        # segment that begins right after a restart.
         self._carried_types = frozenset(carried_types).union(self._carried)
 
     @classmethod

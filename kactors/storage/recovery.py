@@ -127,6 +127,7 @@ def judge_tail(path: str, data: bytes, header: SegmentHeader, scanned: Scan) -> 
     """
     end = scanned.framer.end
     seed = scanned.framer.seed
+    # Files are extended with zeros in advance, so their size does not tell where writes ended.
     debris_end = len(data.rstrip(b"\0"))
     if debris_end <= end:
         return end

@@ -346,6 +346,7 @@ class SimFile:
         disk, content = self._disk, self._content
         if disk._observer is not None or disk.faults.stalled or not self._is_open:
             await self._begin(DiskOperation.SYNC)
+        # Noted before the wait: a sync promises nothing for writes that are made during it.
         number = content.last_number
         await disk._take_time(DiskOperation.SYNC, content.pending_bytes())
         self._settle(number)

@@ -206,6 +206,7 @@ class SnapshotStore:
         if keep < 1 or block_bytes < 1:
             raise ValueError(f"keep is {keep}, block_bytes is {block_bytes}: give at least 1")
         await disk.make_directory(directory)
+        # After a crash of the process alone, names can be visible that are not durable yet.
         for above in (*ancestors_of(directory), directory):
             await disk.sync_directory(above)
         return cls(disk, directory, keep=keep, block_bytes=block_bytes)

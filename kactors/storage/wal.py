@@ -286,7 +286,6 @@ class Wal:
         self._check_usable()
 
         async def delete() -> None:
-            # One by one, each deletion durable before the next: there is never a gap.
             segments = self._end.segments
             while len(segments) > 1 and segments[1].first <= number:
                 await self._disk.delete(join(self._directory, segments[0].name))
@@ -294,6 +293,7 @@ class Wal:
                 await self._disk.sync_directory(self._directory)
                 del segments[0]
 
+        # With a lock of its own, so that appends need not wait for deletions.
         await self._in_turn(delete, self._release_turn)
 
     async def keep_prepared(self) -> None:
@@ -318,6 +318,7 @@ class Wal:
         try:
             if self._failure is None:
                 await self._in_turn(self._write_and_sync)
+                # The last records have no later frame that proves them durable.
                 await self._in_turn(self._end.mark)
         finally:
             self._closed = True

@@ -155,6 +155,8 @@ class AppliedRule:
     def __init__(self, seed: int, setting: OwnedRule, source: str, target: str) -> None:
         self.setting = setting
         self._seed = seed
+        # Keyed by owner and hosts, not by the rule's position: removing one fault from a plan must
+        # not change what the others do (ADR 3).
         self._stream_key = (source, target, *setting.key)
         self._streams: dict[tuple[str, int], Random] = {}
         self._samplers: dict[int, Sampler] = {}
@@ -347,6 +349,8 @@ class Link:
             self.lose(fate.lost)
             return ()
         delay_ns = fate.delay_ns
+        # A reordered message does not move the horizon; otherwise later ones would queue behind it
+        # instead of overtaking it.
         if ordered and not fate.overtaken:
             delay_ns = self.in_order(now_ns + delay_ns) - now_ns
         if not fate.echoes:

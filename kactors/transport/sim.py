@@ -316,6 +316,7 @@ class SimNetwork(MessageHooks):
         """Return the port of a host, even if there is no such host."""
         port = self._ports.get(name)
         if port is None:
+            # Messages may be sent to a host that is added only later.
             port = self._ports[name] = Port(name)
         return port
 
@@ -359,6 +360,7 @@ class SimTransport:
             return
         # The quick way: `Link.judge` without rules, written out.
         kind = envelope[0]
+        # This must draw exactly as `Link.judge` does, or a trace or a hook would change the run.
         ahead = link.ahead.get(kind)
         arrival_ns = self._scheduler.now_ns + (ahead.pop() if ahead else link.draw(kind))
         if arrival_ns <= link.horizon_ns:
@@ -387,6 +389,7 @@ class SimTransport:
         """Stop listening; sent envelopes are already in transit."""
         del drain_seconds
         self._closed = True
+        # The host's next life may be listening already.
         if self._port.deliver is self._deliver:
             self._port.deliver = None
 

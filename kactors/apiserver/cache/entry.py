@@ -93,6 +93,8 @@ class Change:
             return None
         seen = self._seen
         if seen is None or seen.type != kind:
+            # A deletion has the last state but the revision of the change, because clients resume
+            # from the revision of their last event.
             seen = self._seen = _event(kind, entry.body, self.revision)
         return seen
 

@@ -19,7 +19,8 @@ member is reachable again, the replica resumes at its last revision.
 Upstream has a list and a watch for each resource
 (``staging/src/k8s.io/apiserver/pkg/storage/cacher``), and requests progress events on idle watches.
 It also ends its clients' watches when it loses etcd (``clientv3.WithRequireLeader``, keep-alive of
-30 and 10 s, ``Cacher.terminateAllWatchers``).
+30 and 10 s, ``Cacher.terminateAllWatchers``). Before that, watches could hang for ever
+(https://github.com/kubernetes/kubernetes/issues/89488).
 """
 
 from collections.abc import Callable, Iterable
@@ -133,6 +134,8 @@ class EtcdReflector:
         mine: Waiter[bool] = waiter()
         heappush(self._waiting, (revision, self._waits, mine))
         if not await mine.wait_for(seconds, False):
+            # The revision usually comes from a quorum, so the watched member may be the one that is
+            # behind.
             self._suspect()
             raise CacheNotFresh(revision, self.revision)
 
@@ -200,6 +203,8 @@ class EtcdReflector:
                         async for response in watch:
                             for event in response.events:
                                 self._apply(event)
+                            # After all events of the response: a read that waits for this revision
+                            # must find the whole transaction.
                             self._advance(response.header.revision)
             except EtcdError:
                 self._whole = False
@@ -242,7 +247,7 @@ class EtcdReflector:
         self._trusted_until = now + _TRUST_SECONDS
         return True
 
-    # Touch ------------------------------------------------------------------------------------
+    # Contact with etcd ------------------------------------------------------------------------
 
     async def look_after(self) -> None:
         """Detect a silent member, or the loss of all members, until cancelled."""

@@ -87,7 +87,9 @@ class Watcher:
         event = change.seen_by(self.scope.trigger, self.matches)
         if event is not None:
             self._events.append(event)
-            self._caught_up += 1  # they do not count as waiting: the reader has not begun
+            # Not counted against the limit, or a long history would close the watch before its
+            # reader has begun, and again at each retry.
+            self._caught_up += 1
 
     def offer(self, change: Change) -> None:
         """Queue a change, if it is selected."""
@@ -97,8 +99,9 @@ class Watcher:
         if event is None:
             return
         if len(self._events) - self._caught_up >= self._waiting_max:
-            # Closed, as upstream's: waiting for one reader would delay all others, and dropping an
-            # event would go unnoticed. The client resumes from its last event.
+            # Closed, as upstream's: waiting for one reader would delay all others
+            # (https://github.com/kubernetes/kubernetes/issues/24091), and dropping an event would
+            # go unnoticed. The client resumes from its last event.
             self.too_slow = True
             self.close()
             return

@@ -173,9 +173,9 @@ class Driver:
             NotLeader, NoLeader, TooManyRequests: the entry was certainly not appended.
             LeaderChanged: the result is unknown.
         """
-        mine: Waiter[EntryResult | None] = waiter()
-        self.submit(data, entered, mine)
-        return self._unwrap_outcome(await mine.wait())
+        pending: Waiter[EntryResult | None] = waiter()
+        self.submit(data, entered, pending)
+        return self._unwrap_outcome(await pending.wait())
 
     def submit(self, data: bytes, entered: Entered, proposer: Proposer) -> None:
         """Propose a log entry, and pass its result to ``proposer``.
@@ -193,7 +193,7 @@ class Driver:
             raise self.not_leader()
         self._proposals.append(_make_proposal(data, entered, proposer))
         if self._alone_writes < _ALONE_WRITES:
-            self._pump.set()  # others come with it, and go with it
+            self._pump.set()  # further proposals are expected, and share one append
             return
         if current_time() - self._submitted_at < BURST_SECONDS:
             self._pump.set()
@@ -209,14 +209,14 @@ class Driver:
             ConfChangeRefused: the change is invalid and was not appended; see its ``reason``.
             LeaderChanged: the result is unknown.
         """
-        mine: Waiter[EntryResult | None] = waiter()
+        pending: Waiter[EntryResult | None] = waiter()
         try:
             index = self.raft.propose_conf_change(change)
         except ProposalDropped as dropped:
             raise self._error_for_dropped(dropped) from dropped
-        self.applier.pending[index] = PendingProposal(self.raft.term, None, mine)
+        self.applier.pending[index] = PendingProposal(self.raft.term, None, pending)
         self._pump.set()
-        return self._unwrap_outcome(await mine.wait())
+        return self._unwrap_outcome(await pending.wait())
 
     async def read_barrier(self) -> None:
         """Wait until this member has applied everything that was committed before the call.
@@ -224,9 +224,9 @@ class Driver:
         Raises:
             NoLeader: there was no leader for two election timeouts.
         """
-        mine: Waiter[bool] = waiter()
-        self.read_when_current(mine)
-        if not await mine.wait():
+        pending: Waiter[bool] = waiter()
+        self.read_when_current(pending)
+        if not await pending.wait():
             raise NoLeader
 
     def read_when_current(self, reader: Reader) -> None:
@@ -261,6 +261,8 @@ class Driver:
             nursery.start_soon(self._run_writer)
             nursery.start_soon(self._run_chunk_reader)
             nursery.start_soon(self._run_clock)
+            # A task's name decides its order among simultaneous ones, so another name changes all
+            # runs.
             nursery.start_soon(self._batcher.run, name="PeerMail.run")
 
     async def close(self) -> None:
@@ -273,7 +275,9 @@ class Driver:
         while True:
             due += self.tick_seconds
             await sleep_until(due)
-            while True:  # after a pause, every tick of it comes before anything else
+            # Ticks that were missed in a pause are made up at once, before any message is handled:
+            # otherwise a lease on reads would outlast its time.
+            while True:
                 self.raft.tick()
                 if due + self.tick_seconds > current_time():
                     break
@@ -316,7 +320,7 @@ class Driver:
                 self._follow_up(ready)
             applied += len(ready.committed)
             if not (durable or raft.log.has_committed):
-                break  # the core has heard nothing since it was asked: it has no more to say
+                break  # nothing has changed in the core, so it has no further `Ready`
         if reads.answers:
             reads.release(raft.log.applied_index)
         if applied:
@@ -372,8 +376,10 @@ class Driver:
             and self._alone_writes >= _ALONE_WRITES
             and len(queued[0].entries) == 1
         ):
+            # An entry that arrived during the last sync only looks single. Without this, ten writes
+            # in flight were synced one by one, at a quarter of the rate.
             if current_time() - self._wrote_at < _COMPANY_SECONDS:
-                self._alone_writes = 0  # it has waited while the latest one was written
+                self._alone_writes = 0
             elif self._write_alone(queued[0]):
                 return True
         self._writer.set()
@@ -383,6 +389,7 @@ class Driver:
         """Write the only queued `Ready` if the disk can sync immediately; return whether it did."""
         if not self.storage.wal.quick(0):
             return False
+        # Sent before the sync, which blocks this process, so that followers write meanwhile.
         self._batcher.flush()
         if not self.storage.write_now(ready):
             return False
@@ -432,6 +439,7 @@ class Driver:
             while self._chunks:
                 request = next(iter(self._chunks))
                 del self._chunks[request]
+                # For a slow member, requests piled up faster than the disk read them.
                 if not self.raft.wants_chunk(request):
                     continue
                 data = await self.storage.read_snapshot(

@@ -60,6 +60,8 @@ class Reads:
 
     def ask(self) -> None:
         """Request a read index for all new reads, of which there must be at least one."""
+        # A retry gets a new number, too. With the old one, the answer to an earlier attempt would
+        # release reads that have begun since (https://github.com/etcd-io/etcd/issues/20418).
         self._number += 1
         try:
             self._raft.read_index(self._number)

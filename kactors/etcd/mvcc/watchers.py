@@ -90,6 +90,8 @@ class Watcher:
             return None
         if self.next_revision >= self.buffer.since:
             batches, upto = self.buffer.after(self.next_revision), mvcc.revision
+        # The compact revision itself can still be watched, and must show a deletion that happened
+        # at it (https://github.com/etcd-io/etcd/issues/18089).
         elif self.next_revision >= mvcc.compacted:
             batches, upto = _from_log(
                 mvcc, self.buffer.spec, self.next_revision, self._watchers.limits.scan_max
@@ -110,6 +112,8 @@ class Watcher:
     def progress(self) -> WatchResponse | None:
         """Return a progress response; None if the watch is behind, or has not reached its start."""
         revision = self._watchers.mvcc.revision
+        # A client resumes from the reported revision, so progress that overtakes events would lose
+        # them (https://github.com/etcd-io/etcd/issues/15220).
         if self.canceled or not self.synced or self.next_revision > revision + 1:
             return None
         self.next_revision = revision + 1

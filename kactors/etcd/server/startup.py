@@ -73,6 +73,8 @@ async def open_storage(
     """
     disk = actor.host.disk
     if not await MemberStorage.exists(disk):
+        # Reported only after the look at the disk. A member that said "I have seen nobody" before
+        # that let one with a lost disk begin the cluster anew, with a vote.
         empty(config.joining)
         if config.joining:
             await _join(actor, config, log)

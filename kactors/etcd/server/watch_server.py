@@ -141,13 +141,15 @@ class WatchServer:
             if stream.ended:
                 raise NoLeader
             response = watcher.poll()
+            # Checked in every round, not only after events: a request for progress that came while
+            # the watch was behind must be answered even if no event matches
+            # (https://github.com/etcd-io/etcd/issues/17507).
             if response is None and watcher.synced:
                 late = current_time() - spoke >= self._progress_seconds
                 if stream.progress_wanted or (request.progress_notify and late):
                     stream.progress_wanted = False
-                    spoke = current_time()  # also if a watch of the future has nothing to say
+                    spoke = current_time()  # also for a future revision, which gets no response
                     response = watcher.progress()
-                    spoke = current_time()  # a watch of the future has nothing to say for now
             if response is not None:
                 if request.fragment:
                     await self._send_fragments(response, out)

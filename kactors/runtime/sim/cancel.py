@@ -113,6 +113,8 @@ class SimCancelScope:
             return self._leave_out_of_order(task, exc)
         task.scope = parent
         self._detach_from_parent(parent)
+        # As in trio, the outermost cancelled scope catches `Cancelled`, so that no code runs
+        # between the ends of the scopes.
         if exc is None or not self.cancelled or (parent.cancelled and not self._shield):
             return exc
         if isinstance(exc, Cancelled):
@@ -144,6 +146,8 @@ class SimCancelScope:
             task.scope = parent
             self.cancel("left before the scopes inside it")
             self._detach_from_parent(parent)
+        # Usually a generator has yielded inside a scope, which then stays in effect for its caller
+        # (https://github.com/python-trio/trio/issues/264).
         error = RuntimeError(
             f"a cancel scope or nursery is left {by}: use `with` blocks, and do not yield "
             "inside of one, except from a context manager"
@@ -256,6 +260,7 @@ class SimCancelScope:
         cancel_task = self._kernel.cancel_task
         if self.task is not None and self.task.scope is self:
             cancel_task(self.task)
+        # Only tasks that are directly inside: `refresh` visits the inner scopes, which may shield.
         for task in tuple(self.members or ()):
             if task.scope is self:
                 cancel_task(task)

@@ -38,24 +38,25 @@ def clean_up(task: Task) -> None:
         _run_aside(task.host.kernel, task, lambda: _force_close(task.coroutine))
     except (KeyboardInterrupt, SystemExit, StepTooLong):
         raise
-    except BaseException:  # noqa: BLE001, S110 - a dead host's last words
+    except BaseException:  # noqa: BLE001, S110 - errors of a crashed host have no effect
         pass
 
 
 def close_generator(kernel: Kernel, generator: AsyncGenerator[Any, Any]) -> None:
     """Close an async generator that was not exhausted; its ``finally`` blocks cannot wait.
 
-    Python calls this when the last reference is deleted, where nothing can be awaited. To
-    clean up properly, use ``async with contextlib.aclosing(...)``.
+    Python calls this when the last reference is deleted, where nothing can be awaited. To clean up
+    properly, use ``async with contextlib.aclosing(...)``. See
+    https://github.com/python-trio/trio/issues/265.
     """
     running = kernel.task
     if running is None:
         return
     closing: Any = generator.aclose()
-    undertaker = Task(closing, "a dropped generator", running.host, CRASHED, running.owner, 0)
-    kill(undertaker)
+    closer = Task(closing, "a dropped generator", running.host, CRASHED, running.owner, 0)
+    kill(closer)
     try:
-        _run_aside(kernel, undertaker, lambda: closing.send(None))
+        _run_aside(kernel, closer, lambda: closing.send(None))
     except (StopIteration, Cancelled):
         pass
     except Exception:

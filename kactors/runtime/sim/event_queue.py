@@ -93,6 +93,8 @@ class EventQueue:
         if entry[3] is not None:
             entry[3] = entry[4] = None
             self.called_off = called_off = self.called_off + 1
+            # Only when they are the majority, so that the cost for each cancelled event stays
+            # constant.
             if called_off > COMPACT_FROM and called_off * 2 > len(self._heap) + self._postponed:
                 self._compact()
 
@@ -113,14 +115,15 @@ class EventQueue:
         """Apply ``change`` to a host's clock, and adjust the host's timers."""
         self._merge()
         clock = host.clock
-        mine = [
+        timers = [
             (entry, clock.local_ns(entry[0]))
             for entry in self._heap
+            # Only timers move. Messages under way keep their arrival, which is in true time.
             if isinstance(entry[4], (Task, SimCancelScope)) and entry[4].host is host
         ]
         change()
         self.skewed = True
-        for entry, local_ns in mine:
+        for entry, local_ns in timers:
             before_ns, true_ns = entry[0], max(self.now_ns, clock.true_ns_of(local_ns))
             entry[0] = true_ns
             # The tie is the time XOR the task's key, which the entry does not store.
@@ -144,6 +147,7 @@ class EventQueue:
         for entry in self._heap:
             if entry[0] >= horizon_ns:
                 self._postpone(entry)
+        # In place: the kernel's loop holds this list in a local variable.
         self._heap[:] = [entry for entry in self._heap if entry[0] < horizon_ns]
         heapify(self._heap)
 

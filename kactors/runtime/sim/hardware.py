@@ -318,6 +318,7 @@ class SimHardware(Hardware):
         """Divide the cores among the processes, and set the rates of their jobs."""
         self._working = working = [process for process in self._processes.values() if process.jobs]
         if len(working) > 1:
+            # The smallest first: what a process cannot use of its share goes to the larger ones.
             working.sort(key=lambda process: len(process.jobs))
         cores_left, processes_left = self.cores, len(working)
         for process in working:
@@ -364,6 +365,7 @@ class SimHardware(Hardware):
         if not self._waiters:
             return
         kernel = self.host.kernel
+        # Rounded up and one more, so that the job has ended by then in spite of rounding errors.
         due_ns = kernel.now_ns + ceil(self._next_end()[0] * NANOSECONDS) + 1
         if self._timer is not None and self._timer[3] is not None:  # else it was called off
             if self._timer[0] <= due_ns:

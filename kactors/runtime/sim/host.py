@@ -110,6 +110,7 @@ class SimHost(HostState):
         self._tell("crash")
         for hook in tuple(self.on_crash):
             hook()
+        # After the hooks: disk and network must have failed before any `finally` block runs.
         self._end_tasks()
 
     def close(self) -> None:
@@ -125,6 +126,8 @@ class SimHost(HostState):
         doomed = tuple(reversed(self.tasks))
         self.tasks.clear()
         kernel = self.kernel
+        # All are stopped before any is closed, so that a `finally` block cannot wake another task
+        # of the host.
         for task in doomed:
             kill(task)
         for task in doomed:

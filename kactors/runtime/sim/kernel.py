@@ -139,6 +139,8 @@ class Kernel(EventQueue):
             task.send(None)
         except StopIteration as stop:
             self._finish_task(task, stop.value, None)
+        # Not passed to the owner: a nursery would group an interrupt and wait for its other tasks
+        # first.
         except RUN_ENDS as exc:
             task.failure = exc
             if task is self.awaited:
@@ -248,6 +250,8 @@ class Kernel(EventQueue):
                 continue
             if at_ns != now_ns:
                 if at_ns > until_ns:
+                    # Popped and pushed back, once for each run, which saves a look at the heap for
+                    # each event.
                     heappush(heap, entry)
                     self.now_ns = until_ns
                     return True
@@ -314,7 +318,7 @@ class Kernel(EventQueue):
         name = repr(self.ready[0]) if self.ready else "a task"
         raise LivelockError(self.now_ns, repeated, name)
 
-    # -- the interface------------------------------------------------------------------
+    # -- the interface ------------------------------------------------------------------
 
     @types.coroutine
     def sleep(self, seconds: float) -> Generator[None, None, None]:
@@ -324,6 +328,7 @@ class Kernel(EventQueue):
             task = self.running()
         if task.scope.cancelled:
             raise Cancelled
+        # `not >=` also catches NaN.
         if seconds >= NEVER_SECONDS or not seconds >= 0.0:
             if seconds >= NEVER_SECONDS:
                 yield from SimWaiter(self).wait()

@@ -87,6 +87,8 @@ class SimNursery:
                 self._waiting = True
                 await kernel.park_shielded()
             else:
+                # As in trio, leaving a nursery lets others run but raises no `Cancelled` of its own
+                # (https://github.com/python-trio/trio/issues/1457).
                 await kernel.cancel_shielded_checkpoint()
         except GeneratorExit:  # nothing else is raised in here: as above
             self._abandon()
@@ -202,8 +204,10 @@ class _Starting:
         self.called = True
         self.value = value
         task, old, new = self.task, self.old, self.nursery
+        # The child stays, as in trio: a `Cancelled` that it is raising would find no scope to catch
+        # it in the new nursery.
         if old.cancel_scope.cancelled:
-            return  # the start itself was cancelled: the child ends where it is
+            return
         assert not new._closed, f"{new} was left while {task!r} was starting in it"
         old.members.pop(task, None)
         new.members[task] = None

@@ -84,6 +84,7 @@ class Simulation:
         """Run for ``seconds`` of true time."""
         until = self.kernel.now_ns + int(seconds * NANOSECONDS)
         self.kernel.run(until)
+        # The kernel leaves the clock at its last event if the queue runs empty.
         self.kernel.now_ns = until
 
     def run_until(self, condition: Callable[[], bool], *, timeout: float | None = None) -> bool:
