@@ -100,6 +100,7 @@ def hunt(
 
     if hunting.until < inf and context.get_parameter_source("seeds") is ParameterSource.DEFAULT:
         seeds = spread_seeds(_SEEDS_OF_A_TIME_LIMIT)
+    # Runs that share a start are also counted by starts: 20 failures of 30 runs may have one cause.
     campaign = Campaign(alike=SHARED)
     failures = FailureFiles(replays)
 

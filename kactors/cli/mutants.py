@@ -105,6 +105,7 @@ def mutants(
     )
     groups = [
         Group(mutant.name, (package, mutant.name, budget, shrink and count == 0), (seed + count,))
+        # Every bug gets its first try before any gets a second, in case of an interruption.
         for count in range(tries)
         for mutant in chosen
     ]

@@ -169,6 +169,8 @@ def run(
             click.echo(f"  saved: {saved} and {saved.with_suffix('.html')}")
     if outcome.verdict != "held":
         context.exit(VIOLATED)
+    # An error, because "held" would claim that the application has survived faults that it never
+    # met.
     if faults is not None and not _has_struck(outcome):
         why = "no pod that they are aimed at was there, or their time did not come"
         click.echo(f"Error: the faults of {faults.name} struck nothing: {why}", err=True)

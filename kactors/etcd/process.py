@@ -105,6 +105,7 @@ async def run_member(
         EndpointError: the address to listen on is not available.
     """
     collect_rarely()
+    # On a real disk the log grows by zeros in advance, so that few syncs have metadata to write.
     config = attrs.evolve(config, ahead_bytes=config.ahead_bytes or _AHEAD_BYTES)
     url = MemberUrl.parse(config.url)
     transports = Transports(url.host, listen or url.endpoint, peers_of(config), tls)

@@ -130,6 +130,7 @@ class ContainerStarter:
         if hook and not await node.runtime.run_hook(started.id, hook):
             node.tell(pod, WARNING, "FailedPostStartHook", "PostStartHook failed")
             self.waiting[name] = Waiting("PostStartHookError", "PostStartHook failed")
+            # Stopped in the ordinary way, with its grace period and restart policy, as upstream.
             self._stop(started, "FailedPostStartHook")
         return 0.0  # it may be what others have waited for
 

@@ -193,6 +193,8 @@ class PodWorker:
         self._resizer.advance(self.pod, view)
         status = self._report_status(view)
         ended = _missing_exit_codes(status, view)
+        # While a resize is pending, a container that starts gets the allocated resources, not the
+        # requested ones.
         pod = self.pod if self._resizer.pending is None else self.allocated
         actions = compute_pod_actions(pod, view, self._prober.results, self._redefined, ended)
         if actions.kill_pod or is_terminal(status):
@@ -206,6 +208,7 @@ class PodWorker:
             return 0.0
         before, view = view, self._runtime_state()
         self._prober.follow(self.pod, view)
+        # A resting pod's status was computed above, and is not computed a second time.
         if actions != _NO_ACTIONS or view != before or self._news or self.pod is not pod:
             self._report_status(view)
         pause = min(pause, self._stopper.advance(view.running))

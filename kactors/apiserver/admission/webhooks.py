@@ -219,6 +219,7 @@ class MutatingAdmissionWebhook(_Webhooks):
             ApiError: a webhook denies the request, or a required call failed.
         """
         for number, (configured_by, webhook) in enumerate(self._webhooks(request)):
+            # With the number, because webhooks of different configurations may have the same name.
             name = f"webhook {webhook['name']} {number}"
             seen = await self._seen(webhook, request)
             if seen is None or not request.reinvocation.is_due(name, request.object):
@@ -233,6 +234,7 @@ class MutatingAdmissionWebhook(_Webhooks):
                     _note_patch(request, call_name, identity, operations)
                     await taken_over(self.backend, request, seen.resource, patched)
             finally:
+                # Also after a denial or a failed call, as upstream's audit annotations.
                 text = json_text({**identity, "mutated": changed})
                 request.note(f"{self.domain}{call_name}", text)
             policy = webhook.get("reinvocationPolicy") or "Never"

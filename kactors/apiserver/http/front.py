@@ -222,6 +222,7 @@ class HttpFront(Actor):
                 origin=self._origin(exchange),
             )
             return await self._watch(exchange, watch, wanted)
+        # An apply gets no default manager: it must name one, or is refused.
         if verb in _WRITES and media_type_of(request) != _APPLY:
             query.setdefault("fieldManager", _manager_of(request))
         connecting = connect_options(target, request)

@@ -175,6 +175,8 @@ class ObjectStore:
             AlreadyExists: an object with this name exists.
             Invalid, Forbidden, BadRequest: validation or admission refuses the object.
         """
+        # Noted now and refused later, so that errors of admission and validation come first, as
+        # upstream.
         version = resource_version_of(obj)
         request, generated = await self._prepare_new(write, obj)
         write.name = name_of(obj)

@@ -57,6 +57,8 @@ class EtcdFront(Actor):
         methods = dict(pair for service in services for pair in service.methods(backend))
         self._pages = Pages(self, member)
         self._server = GrpcServer(methods, on_bug=self._note_bug, pages=self._pages.answer)
+        # Clients in Go ping after nearly every answer. Answering each at once took a quarter of the
+        # leader's time under `etcdctl check perf`.
         self._server.pings = LatePings()
         self.start_soon(self._server.pings.run, name="pings")
         for url in config.urls:

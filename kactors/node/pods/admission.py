@@ -56,6 +56,7 @@ def admit(
         features: the features of the node's container runtime.
     """
     used = list(others)
+    # The checks are in upstream's order, because only the first reason is reported.
     system = labels_of(node).get(_OS_LABEL, "linux")
     if labels_of(pod).get(_OS_LABEL, system) != system:
         message = "Failed to admit pod as the `kubernetes.io/os` label doesn't match node label"

@@ -84,4 +84,5 @@ def _run_c_compiler(sources: Sequence[str], executable: Path) -> None:
             raise NativeUnavailable(
                 f"{compiler} cannot compile {executable.name}: {first or done.stderr[-500:]}"
             )
+        # Renamed when complete, because `tracer` looks for it without the lock.
         output.rename(executable)

@@ -16,7 +16,7 @@ import attrs
 from kactors.programs.native.compiler import NativeUnavailable
 from kactors.programs.native.keeper import keeper
 from kactors.programs.native.process import NativeProcess
-from kactors.programs.native.supervisor import Message, Tell, Told
+from kactors.programs.native.supervisor import FromTracer, Message, ToTracer
 from kactors.runtime import Event
 
 if TYPE_CHECKING:
@@ -140,7 +140,7 @@ class ContainerProcess(NativeProcess):
 
     def _send_order(self, order: _Order, number: int = 0, data: bytes = b"") -> None:
         if not self._ended:
-            self._supervisor.tell(Tell.CONTAINER, order, number, data)
+            self._supervisor.tell(ToTracer.CONTAINER, order, number, data)
             self.wake()
 
     def queue_input(self, data: bytes) -> None:
@@ -169,7 +169,7 @@ class ContainerProcess(NativeProcess):
         """Return the anonymous memory of all processes of the program, in bytes."""
         if self._ended or not self.started.is_set():
             return 0
-        return self._supervisor.query(Tell.CONTAINER, _Order.MEASURE_MEMORY).b
+        return self._supervisor.query(ToTracer.CONTAINER, _Order.MEASURE_MEMORY).b
 
     def signal_one(self, pattern: str, number: int, on_signaled: Callable[[], None]) -> None:
         """Send a signal to a random process whose name matches; call back if there is one."""
@@ -188,12 +188,12 @@ class ContainerProcess(NativeProcess):
             if state != self._volume_states[index]:
                 self._volume_states[index] = state
                 data = f"{state} {mount.path}".encode()
-                self._supervisor.tell(Tell.CONTAINER, _Order.SET_VOLUME, index, data)
+                self._supervisor.tell(ToTracer.CONTAINER, _Order.SET_VOLUME, index, data)
 
     def _handle(self, message: Message) -> None:
         """Handle a message of the tracer."""
         kind, number, detail, data = message
-        if kind != Told.FROM_CONTAINER:
+        if kind != FromTracer.FROM_CONTAINER:
             super()._handle(message)
             return
         match number:

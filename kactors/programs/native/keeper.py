@@ -31,7 +31,7 @@ _HOW_TO_PERMIT: Final = (
     "with AppArmor, run sysctl kernel.apparmor_restrict_unprivileged_userns=0; elsewhere sysctl "
     "user.max_user_namespaces=15000 kernel.unprivileged_userns_clone=1. They need Linux 5.12."
 )
-_WHAT_IS_MISSING: Final = (
+_LANDLOCK_WARNING: Final = (
     "kactors: executables run under Landlock alone. They cannot delete or rename the files that "
     "they start with, see other programs' processes, or use System V IPC, chroot or images."
 )
@@ -165,6 +165,8 @@ def _first_keeper() -> Keeper:
     """Start a keeper with namespaces; fall back to Landlock with a warning."""
     tracer()
     libc = ctypes.CDLL(None, use_errno=True)
+    # An invalid descriptor gives EBADF if the call is permitted. Docker's default profile forbids
+    # it.
     if libc.syscall(_PIDFD_GETFD, -1, 0, 0) and ctypes.get_errno() != errno.EBADF:
         raise NativeUnavailable(
             "executables on simulated hosts need the system call pidfd_getfd, which is refused "
@@ -190,7 +192,7 @@ def _first_keeper() -> Keeper:
             f"are no namespaces: {forbidden}"
         ) from None
     if not wanted:
-        sys.stderr.write(f"{_WHAT_IS_MISSING} There are no namespaces: {forbidden}\n")
+        sys.stderr.write(f"{_LANDLOCK_WARNING} There are no namespaces: {forbidden}\n")
     return fallback
 
 

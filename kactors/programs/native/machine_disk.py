@@ -103,6 +103,7 @@ class MachineDisk:
                 other.end(power=False)
 
     def _on_crash(self, host: Any) -> None:
+        # The host still answers, so only its processes have died and the page cache stays.
         if host.network.stack.answers:
             for process in tuple(self._tracers):
                 self.note_end(process)

@@ -19,7 +19,7 @@ from kactors.programs.native.datagrams import (
     is_broadcast,
     is_multicast,
 )
-from kactors.programs.native.supervisor import Message, Tell, Told
+from kactors.programs.native.supervisor import FromTracer, Message, ToTracer
 from kactors.transport.streams.base import AddressInUse
 from kactors.transport.streams.sim.endpoint import Backlog
 from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6, EVERY, LOCAL, Binding, is_loopback
@@ -84,16 +84,16 @@ class Sockets:
         self._changed: dict[Connection | Backlog, None] = {}
         self._incoming = 0
         self.handlers: dict[int, Callable[[int, int, bytes], None]] = {
-            Told.SENT: self._on_send,
-            Told.ENDED: self._on_shutdown,
-            Told.FULL: partial(self._set_full, full=True),
-            Told.DRAINED: partial(self._set_full, full=False),
-            Told.TIMEOUTS: self._set_timeouts,
-            Told.ACCEPTED: self._on_accept,
-            Told.CONNECT: self._on_connect,
-            Told.CLOSED: self._on_close,
-            Told.SEND_TO: self._send_datagram,
-            Told.GROUPS: self._set_multicast_groups,
+            FromTracer.SENT: self._on_send,
+            FromTracer.ENDED: self._on_shutdown,
+            FromTracer.FULL: partial(self._set_full, full=True),
+            FromTracer.DRAINED: partial(self._set_full, full=False),
+            FromTracer.TIMEOUTS: self._set_timeouts,
+            FromTracer.ACCEPTED: self._on_accept,
+            FromTracer.CONNECT: self._on_connect,
+            FromTracer.CLOSED: self._on_close,
+            FromTracer.SEND_TO: self._send_datagram,
+            FromTracer.GROUPS: self._set_multicast_groups,
         }
         self._groups: dict[int, frozenset[str]] = {}  # of sockets that are not bound yet
 
@@ -123,7 +123,7 @@ class Sockets:
     def answer(self, message: Message) -> None:
         """Answer a request about a port at once, without waiting for the end of the turn."""
         kind, number, question, data = message
-        if kind == Told.UNBIND:
+        if kind == FromTracer.UNBIND:
             self._unbind(number)
             return
         addresses = unpack_address(data), unpack_address(data, 1)
@@ -291,7 +291,7 @@ class Sockets:
         self._add_connection(number, endpoint, taken=True)
 
     def _fail_to_connect(self, number: int, error: int, addresses: bytes) -> None:
-        self._supervisor.tell(Tell.OPENED, number, error, addresses)
+        self._supervisor.tell(ToTracer.OPENED, number, error, addresses)
         self._wake()
 
     def _announce_incoming(self, backlog: Backlog) -> None:
@@ -305,7 +305,9 @@ class Sockets:
             own = "127.0.0.1" if own in {EVERY, LOCAL} else own
             peer = client.address or (own if is_loopback(own) else names.address(client.stack.name))
             addresses = pack_address(own, endpoint.port) + pack_address(peer, client.port)
-            self._supervisor.tell(Tell.INCOMING, self._numbers[backlog], self._incoming, addresses)
+            self._supervisor.tell(
+                ToTracer.INCOMING, self._numbers[backlog], self._incoming, addresses
+            )
 
     def _leave_backlog(self, number: int) -> None:
         if (backlog := self._unaccepted.pop(number, None)) is not None:
@@ -354,11 +356,11 @@ class Sockets:
     def _receive_datagram(self, number: int, datagram: Datagram) -> None:
         header = pack_address(*datagram.sender) + pack_address(*datagram.target)
         details = _HOPS.pack(datagram.hops, datagram.traffic_class, datagram.loops)
-        self._supervisor.tell(Tell.DATAGRAM, number, 0, header + details + datagram.data)
+        self._supervisor.tell(ToTracer.DATAGRAM, number, 0, header + details + datagram.data)
         self._wake()
 
     def _refuse_datagram(self, number: int) -> None:
-        self._supervisor.tell(Tell.RESET, number, errno.ECONNREFUSED)
+        self._supervisor.tell(ToTracer.RESET, number, errno.ECONNREFUSED)
         self._wake()
 
     def _set_multicast_groups(self, number: int, _: int, data: bytes) -> None:

@@ -255,6 +255,7 @@ class _Campaign:
         writes = sum(write.at_s >= workload.since_s for write, _ in trial.observed.writes)
         if workload.since_s < inf:
             self.on_note(f"{scenario.name}: {writes} writes, {len(prepared.plans)} plans")
+        # An operator that is stuck even without faults would pass every run without a word.
         if error := lasting_error(trial.observed):
             self.warnings.append(
                 f"{scenario.name}: {self.stage.name} repeats an error even without faults, so its "

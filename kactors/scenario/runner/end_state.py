@@ -161,10 +161,13 @@ class History:
             for obj in truth.objects(resource.plural).values():
                 if _is_left_out(resource.plural, obj) or _is_retired(resource.plural, obj):
                     continue
+                # Names of provisioned volumes contain uids, which differ from run to run.
                 title = _UID.sub("<uid>", _title(truth, resource.plural, obj))
                 chosen = _CHOSEN_FOR_PODS if resource.plural == "pods" else _CHOSEN
                 if resource.plural not in _BUILT_IN:
                     met = _true_conditions(obj.get("status"))
+                    # Only the condition that became true last is required. Earlier ones may be
+                    # skipped: Kueue never sets PodsReady for a job that finishes while it is down.
                     last = max(met.values(), default="")
                     milestones.update(f"conditions.{name}" for name in met if met[name] < last)
                 for content in self._contents(resource.plural, obj):

@@ -113,6 +113,7 @@ class RunEnvironment:
         each_second: Callable[["RunEnvironment"], bool] | None = None,
         takes_images: bool = False,
     ) -> None:
+        # Neighbouring seeds come up alike, so that a hunt can share one start among them (ADR 8).
         beginning = beginning_of(seed)
         cluster = SimulatedCluster(
             scenario.topology,
@@ -304,6 +305,8 @@ class RunEnvironment:
             ]
             waiting += [Awaited("programs", text) for text in self.programs.waiting]
             held = held + 1 if not waiting and not self.admin.pending else 0
+            # The setup comes before time 0, so that runs which continue from one cluster do not
+            # each repeat it.
             if held >= _UP_HELD_S and setup:
                 self.admin.start([Apply(setup, at_s=0.0)])
                 held, setup, begins_s = 0, (), self.world.time + scenario.setup_s

@@ -88,6 +88,7 @@ bool on_clock_call(struct thread *t) {
     default: return false;
   }
   answer(t, result);
+  /* Without this, a thread that polls the clock in a loop would never let another one run. */
   if (clocks[NOW] > clocks[TURN_END]) yield_turn(t, LOOKS_AS_CALLS);
   return true;
 }

@@ -111,9 +111,9 @@ int forbid_calls(void) {
 /* Becomes the program's user. CAP_SYS_ADMIN is never kept: with it, read-only mounts could be made writable. */
 int drop_privileges(const struct launch *launch) {
   if (has_landlock_only) return 0; /* `enter_fallback` has done it */
-  uint64_t kept = launch->capabilities & ~(1ULL << CAP_SYS_ADMIN);
+  uint64_t retained = launch->capabilities & ~(1ULL << CAP_SYS_ADMIN);
   for (int capability = 0; capability < 64; capability++)
-    if (!(kept >> capability & 1) && prctl(PR_CAPBSET_DROP, capability) && errno != EINVAL) return check(-1, "drop capabilities");
+    if (!(retained >> capability & 1) && prctl(PR_CAPBSET_DROP, capability) && errno != EINVAL) return check(-1, "drop capabilities");
   /* The kernel gives set-user-ID programs such as su random addresses, and root does not need the bit. */
   if (launch->no_new_privileges || !launch->user || has_one_user) prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
   if (has_one_user) return 0;

@@ -96,6 +96,7 @@ static void admit(struct sock *listener) {
 
 static void tell_settings(struct sock *s) {
   const int *values = s->settings.values;
+  /* 6 is the default of TCP_SYNCNT: a connection with default settings needs no message. */
   s->new_settings = values[KEEPALIVE] || values[USER_TIMEOUT] || values[CONNECT_RETRIES] != 6;
   if (s->new_settings) note_news(s);
 }
@@ -176,18 +177,19 @@ void continue_connect(struct thread *t, struct sock *s) {
 }
 
 static void begin_connect(struct sock *s) {
-  int64_t found = 0; /* the id of a listener of this program, and our port in the lowest 16 bits */
+  int64_t result = 0; /* the id of a listener of this program, and our port in the lowest 16 bits */
   s->own = source_for(s, &s->peer);
   s->stage = CONNECTING;
   s->unconfirmed = true;
   if (is_local(&s->peer)) {
+    /* The three packets of the handshake. */
     clocks[NOW] += 3 * LOCAL_NS;
-    found = ask_about(TO_CONNECT, s, &s->own, &s->peer);
+    result = ask_about(TO_CONNECT, s, &s->own, &s->peer);
   }
-  struct sock *listener = found > 0 ? sock_with(found >> 16) : NULL;
-  if (found < 0) on_opened(s, (int)-found);
+  struct sock *listener = result > 0 ? sock_with(result >> 16) : NULL;
+  if (result < 0) on_opened(s, (int)-result);
   else if (listener) {
-    s->own.port = (uint16_t)found;
+    s->own.port = (uint16_t)result;
     append(&listener->waiting, &s->id, sizeof s->id);
     admit(listener);
   } else {

@@ -94,16 +94,16 @@ static int make_header(struct process *p, struct sock *s, const struct transfer 
 /* Sends the datagram in `out`, which begins with its header, if there is one. */
 void send_corked(struct sock *s) {
   struct datagram header;
-  int64_t found = 0; /* the id of a socket of this program, or a negative error */
+  int64_t result = 0; /* the id of a socket of this program, or a negative error */
   if (!s->out.size) return;
   memcpy(&header, s->out.data, sizeof header);
   if (is_local(&header.to) && !is_broadcast(&header.to)) {
     clocks[NOW] += LOCAL_NS;
-    found = ask_about(TO_DELIVER, s, &header.from, &header.to);
+    result = ask_about(TO_DELIVER, s, &header.from, &header.to);
   }
-  struct sock *receiver = found > 0 ? sock_with(found) : NULL;
+  struct sock *receiver = result > 0 ? sock_with(result) : NULL;
   if (receiver) queue_datagram(receiver, &header, s->out.data + sizeof header, s->out.size - sizeof header);
-  else if (found < 0) refuse_datagram(s);
+  else if (result < 0) refuse_datagram(s);
   else tell(SEND_TO, s->id, 0, s->out.data, s->out.size);
   consume(&s->out, s->out.size);
 }

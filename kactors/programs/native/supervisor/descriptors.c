@@ -67,6 +67,7 @@ void forget_flags(void) {
 
 void forget_files(struct process *p, unsigned first, unsigned last) {
   sockets_used = true;
+  /* Unsigned, so that one comparison tests both ends of the range. */
   if ((unsigned)p->timer_fd - first <= last - first) p->timer_inode = 0;
   for (unsigned fd = first; fd <= last && fd < KNOWN_FILES; fd++) {
     if (p->held[fd]) close(p->held[fd] - 1);

@@ -79,10 +79,10 @@ static int make_on_disk(const char *seen, bool is_folder) {
 static void copy_up(const char *lower, const char *seen) {
   struct stat about;
   if (stat(lower, &about) || !(S_ISREG(about.st_mode) || S_ISDIR(about.st_mode))) return;
-  int made = make_on_disk(seen, S_ISDIR(about.st_mode)), source = open(lower, O_RDONLY | O_CLOEXEC), copy = reopen(made, O_WRONLY);
+  int created = make_on_disk(seen, S_ISDIR(about.st_mode)), source = open(lower, O_RDONLY | O_CLOEXEC), copy = reopen(created, O_WRONLY);
   if (copy >= 0) fchmod(copy, about.st_mode & 0777);
   while (copy >= 0 && sendfile(copy, source, NULL, 1 << 30) > 0) {}
-  close(made);
+  close(created);
   close(source);
   close(copy);
 }
@@ -128,7 +128,7 @@ int list_both_layers(int folder, struct dirent ***entries, int (*order)(const st
   read_location(folder, real);
   snprintf(seen, sizeof seen, "%s", as_seen(real));
   snprintf(upper, sizeof upper, "%s%s", host_disk, seen);
-  int count = scandirat(folder, ".", entries, NULL, order), kept = 0;
+  int count = scandirat(folder, ".", entries, NULL, order), unique = 0;
   int other = count < 0 ? -1 : !is_below(real, host_disk) ? scandir(upper, &more, NULL, order) : find_lower(seen, real) ? scandir(real, &more, NULL, order) : -1;
   if (other < 0) return count;
   struct dirent **all = *entries = realloc(*entries, sizeof *more * (size_t)(count + other));
@@ -137,6 +137,6 @@ int list_both_layers(int folder, struct dirent ***entries, int (*order)(const st
   free(more);
   qsort(all, (size_t)(count + other), sizeof *all, (int (*)(const void *, const void *))order);
   for (int i = 0; i < count + other; i++)
-    if (kept && !strcmp(all[kept - 1]->d_name, all[i]->d_name)) free(all[i]); else all[kept++] = all[i];
-  return kept;
+    if (unique && !strcmp(all[unique - 1]->d_name, all[i]->d_name)) free(all[i]); else all[unique++] = all[i];
+  return unique;
 }

@@ -74,7 +74,7 @@ static int folder_in(struct thread *t, struct path_argument operand) { return op
 static int translate(struct thread *t, struct path_argument operand, int slot, char *real) {
   struct process *p = &processes[t->process];
   char path[PATH] = "", seen[PATH];
-  uint64_t at = *argument(t, operand.path), place = PATHS + (uint64_t)slot * PATH;
+  uint64_t at = *argument(t, operand.path), address = PATHS + (uint64_t)slot * PATH;
   real[0] = 0;
   if (at && !read_text(p, at, path, sizeof path)) return EFAULT;
   if (!path[0]) return operand.use != READS && is_foreign(open_descriptor(t, folder_in(t, operand))) ? EROFS : 0;
@@ -82,8 +82,8 @@ static int translate(struct thread *t, struct path_argument operand, int slot, c
   int error = resolve(p->pid, seen, operand.use, real);
   if (error) return error;
   if (operand.use != READS && leads_to_machine(t, real, operand.follows) && !(operand.use == WRITES && is_device(real))) return EROFS;
-  write_memory(p, place, real, strlen(real) + 1);
-  *argument(t, operand.path) = place;
+  write_memory(p, address, real, strlen(real) + 1);
+  *argument(t, operand.path) = address;
   t->changed = true;
   return 0;
 }

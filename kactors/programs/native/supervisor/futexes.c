@@ -82,6 +82,7 @@ static void leave_to_kernel(struct thread *t, int operation) {
   }
   int64_t end = end_of(t, operation);
   if (end == INVALID) return;
+  /* The kernel must not get the timeout, which it would count in real time. The supervisor ends the wait. */
   t->regs.r10 = 0;
   t->may_sleep_again = operation != FUTEX_WAIT && operation != FUTEX_WAIT_BITSET;
   wait_in_kernel(t, end);

@@ -119,6 +119,7 @@ void patch_stat(struct process *p, uint64_t at, bool is_python_source) {
   date_foreign_file(inode, about.st_dev, about.st_mode);
   /* Python compiles a module again unless its source has the time that is noted in the compiled file. */
   if (is_python_source && inode->changed.tv_sec == LONG_AGO.tv_sec) inode->modified = about.st_mtim;
+  /* The real size of a folder depends on the machine's file system. */
   if (S_ISDIR(about.st_mode)) { about.st_size = 4096; about.st_blocks = 8; }
   if (S_ISDIR(about.st_mode) && !on_disk) about.st_nlink = 2; /* that of /proc counts the processes of the machine */
   if (has_one_user) show_owner(inode, p, &about.st_uid, &about.st_gid);

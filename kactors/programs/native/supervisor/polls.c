@@ -158,6 +158,7 @@ static bool look(struct thread *t, bool last) {
   struct epoll_event event;
   long result;
   t->looked = changes + 1;
+  /* Without the epoll, a long poll would copy all its descriptors after every turn of any other thread. */
   if (t->watch && !last && !epoll_wait(t->watch - 1, &event, 1, 0)) return false;
   if (t->polls_many && !t->watch && !last && !p->reads_signals) watch = epoll_create1(EPOLL_CLOEXEC);
   uint64_t signals = borrow_signals(t);
@@ -199,7 +200,8 @@ void on_poll(struct thread *t) {
   int64_t ns = timeout_of(p, &t->regs);
   if (!ns) ns = polling_timeout(t);
   if (ns <= 0) return; /* it does not wait, or the kernel refuses it */
-  /* Go leaves out the part of a millisecond that is left until its next timer, and then waits for one more. */
+  /* Go leaves out the part of a millisecond that is left until its next timer, and then waits for one more
+   * (https://github.com/golang/go/issues/53824). Rounding up here saves a third of the turns of an idle etcd. */
   if (p->go && t->regs.orig_rax == SYS_epoll_pwait && ns != NEVER && ns > 1000000) ns += 999999;
   t->fd = -1;
   t->polls_many = false;

@@ -192,6 +192,7 @@ static void undo_writes(struct file *file, uint64_t *chance, bool tears) {
   int fd = file->count ? reopen(file->fd, O_WRONLY) : -1;
   if (fd < 0) return;
   size_t kept = draw(chance) % (file->count + 1);
+  /* The newest first: each write has kept the content from before it, which may be that of an earlier write. */
   for (size_t i = file->count; i-- > 0;) {
     struct write *write = &file->writes[i];
     if (i < kept && write->fate == PENDING) continue;

@@ -48,10 +48,10 @@ struct thread *add_thread(pid_t tid, int process) {
 }
 
 static int add_process(int parent, pid_t pid) {
-  int made = 1;
-  while (made < process_count && processes[made].up) made++;
-  if (made == process_count) processes = grown(processes, process_count++, sizeof *processes);
-  struct process *p = &processes[made];
+  int index = 1;
+  while (index < process_count && processes[index].up) index++;
+  if (index == process_count) processes = grown(processes, process_count++, sizeof *processes);
+  struct process *p = &processes[index];
   *p = processes[parent];
   p->pid = pid;
   p->parent = parent;
@@ -60,11 +60,12 @@ static int add_process(int parent, pid_t pid) {
   p->detached = p->stopped = false;
   memset(p->held, 0, sizeof p->held);
   drop_shortcuts();
+  /* A stream of its own: with a copy of the parent's, both would get the same random bytes. */
   p->chance = draw(&processes[parent].chance) | 1;
   p->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
   if (p->pidfd < 0) fail("the program has more processes than the limit of open files permits: raise 'ulimit -Hn'");
   open_memory(p);
-  return made;
+  return index;
 }
 
 /* A thread has begun another one, or a process. After vfork it stays in its call until the child executes or ends. */
@@ -202,6 +203,7 @@ void on_end(struct thread *t, int status) {
 }
 
 void end_all(void) {
+  /* All are killed before any is waited for: number 1 of a namespace ends only after the others. */
   for (int i = 0; i < process_count; i++)
     if (processes[i].up) kill(processes[i].pid, SIGKILL);
   for (int i = process_count - 1; i >= 0; i--) bury(i, SIGKILL);

@@ -20,7 +20,6 @@
 #define REFUSED INT64_MIN
 #define STACK_END (SCRATCH + 32768)
 
-/* A page of each program, near its code, with the code for each place. */
 struct call { uint64_t number, file, at, size; int64_t now; int value; };
 struct shortcuts {
   uint8_t passes[2][KNOWN_FILES]; /* reads and writes, by descriptor, of the process that runs */
@@ -95,7 +94,7 @@ COPIED __attribute__((naked)) void copied_yield(void) {
 
 /* -- in the supervisor -------------------------------------------------------------------- */
 
-uint64_t free_instruction(void) { return place(copied_read) + 4; }
+uint64_t free_instruction(void) { return address_in_program(copied_read) + 4; }
 
 void share_shortcuts(void) {
   shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, clock_file, 4096);
@@ -132,11 +131,11 @@ void take_shortcuts(int process, int thread) {
   shared->count = shared->used = 0;
 }
 
-/* Gives the place from which a thread has made its present call a way past the supervisor. */
+/* Patches the instruction of a thread's present call, so that later calls from there need no stop. */
 void shorten(struct thread *t) {
   enum { REACH = 136, JUMP = 5 };
   struct process *p = &processes[t->process];
-  uint64_t at = t->regs.rip - 2, entry = place(copied_entry);
+  uint64_t at = t->regs.rip - 2, entry = address_in_program(copied_entry);
   unsigned char near[REACH], code[32];
   if (!p->near || at - p->near < 4096 || at - p->near > INT32_MAX || p->near_used + sizeof code > 4096) return;
   read_memory(p, at, near, sizeof near);
@@ -172,7 +171,7 @@ static void shorten_yield(struct thread *t) {
   static const unsigned char expected[] = {0xb8, SYS_sched_yield, 0, 0, 0, 0x0f, 0x05, 0x48, 0x3d, 0x01, 0xf0, 0xff, 0xff, 0x73, 0x01, 0xc3};
   static const unsigned char call[LENGTH] = {0xff, 0x14, 0x25, 0, 0, LOWEST_PAGE >> 16, 0};
   struct process *p = &processes[t->process];
-  uint64_t at = t->asked.rip - LENGTH, to = place(copied_yield);
+  uint64_t at = t->asked.rip - LENGTH, to = address_in_program(copied_yield);
   unsigned char code[sizeof expected];
   read_memory(p, at, code, sizeof code);
   if (memcmp(code, expected, sizeof code)) return;

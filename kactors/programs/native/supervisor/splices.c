@@ -55,6 +55,7 @@ static void receive_into_pipe(struct thread *t, const struct side *source, const
   struct pollfd asked = {pipe->copy, 0, 0};
   if (poll_once(&asked, 1)) { broken_pipe(t, 0); return; }
   if (s && (s->stage == FRESH || s->stage == LISTENING)) { answer(t, -ENOTCONN); return; }
+  /* Only a peek: the pipe may take less, and the rest has to stay in the socket. */
   ssize_t size = s ? take_bytes(s, buffer, most, MSG_PEEK) : recv(source->copy, buffer, most, MSG_PEEK | MSG_DONTWAIT);
   if (size <= 0) {
     if (!s) answer(t, size ? -errno : 0);

@@ -77,6 +77,7 @@ static void reset_process(void) {
   setsid();
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, NULL);
+  /* Shells start background commands with SIGINT ignored; a program that inherited that would run differently. */
   for (int number = 1; number < NSIG; number++) signal(number, SIG_DFL);
   personality(ADDR_NO_RANDOMIZE);
   dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), 0);

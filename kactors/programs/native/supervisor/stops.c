@@ -51,13 +51,13 @@ void collect_reports(void) {
  * of a process is only reported after that of all others. */
 pid_t reap(pid_t tid, int *status) {
   if (take_report(tid, status)) return tid;
-  pid_t got = waitpid(tid, status, __WALL | WNOHANG);
-  while (got >= 0 && got != tid) {
-    if (got) keep_report(got, *status);
-    got = waitpid(-1, status, __WALL);
-    if (got < 0 && errno == EINTR) got = 0;
+  pid_t reporter = waitpid(tid, status, __WALL | WNOHANG);
+  while (reporter >= 0 && reporter != tid) {
+    if (reporter) keep_report(reporter, *status);
+    reporter = waitpid(-1, status, __WALL);
+    if (reporter < 0 && errno == EINTR) reporter = 0;
   }
-  return got;
+  return reporter;
 }
 
 /* -- the tick, which interrupts waits for threads that sleep in the kernel or compute ------- */
@@ -79,6 +79,7 @@ void set_tick(bool on) {
   uint64_t alarm = 1UL << (SIGALRM - 1);
   if (!kactors) {
     kactors = getppid();
+    /* Without SA_RESTART: the tick has to interrupt waitpid. */
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = on_tick}, NULL);
     sigaction(SIGCHLD, &(struct sigaction){.sa_handler = SIG_DFL, .sa_flags = SA_NOCLDSTOP}, NULL);
     setitimer(ITIMER_REAL, &(struct itimerval){{0, TICK_NS / 1000}, {0, TICK_NS / 1000}}, NULL);
@@ -150,9 +151,9 @@ bool await_stop(struct thread *t, int *status, bool ends_others) {
   pid_t tid = t->tid, leader = processes[t->process].pid;
   if (report_count && take_report(tid, status)) return true;
   for (int ticks = 0;;) {
-    pid_t got = waitpid(ends_others ? -1 : tid, status, __WALL);
-    if (got == tid || (got == leader && is_exec(*status))) return true; /* a thread that executes takes the first one's number */
-    if (got > 0) { keep_report(got, *status); continue; }
+    pid_t reporter = waitpid(ends_others ? -1 : tid, status, __WALL);
+    if (reporter == tid || (reporter == leader && is_exec(*status))) return true; /* a thread that executes takes the first one's number */
+    if (reporter > 0) { keep_report(reporter, *status); continue; }
     if (errno != EINTR && ends_others) fail("a thread of the program has vanished");
     ends_others = true;
     if (++ticks < 2) continue; /* the first tick may have come at once */

@@ -271,6 +271,7 @@ int64_t next_timer(int64_t next) {
 /* Lets all timers expire whose time has come; returns whether there was one. */
 bool expire_timers(void) {
   bool any = false;
+  /* Backwards, because a removal moves the last timer into the gap. */
   for (int i = timer_count - 1; i >= 0; i--) {
     struct timer *timer = &timers[i];
     if (!is_armed(timer) || timer->due > now_of(timer)) continue;

@@ -209,10 +209,10 @@ void deliver(struct sock *s) {
 ssize_t take_bytes(struct sock *s, void *to, size_t size, int flags) {
   int outer = outer_end(s);
   if (s->in.size && top_up(s) && !s->in.size) deliver(s);
-  ssize_t got = recv(outer, to, size, flags | MSG_DONTWAIT);
-  bool empty = got < 0 && errno == EAGAIN;
+  ssize_t received = recv(outer, to, size, flags | MSG_DONTWAIT);
+  bool empty = received < 0 && errno == EAGAIN;
   close(outer);
-  return got >= 0 ? got : empty && s->stage != BROKEN ? -1 : 0;
+  return received >= 0 ? received : empty && s->stage != BROKEN ? -1 : 0;
 }
 
 /* Ends a read at the end of the stream. */

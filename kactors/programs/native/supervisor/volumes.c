@@ -66,6 +66,7 @@ static long count_bytes(struct thread *t, struct volume *volume) {
 static bool has_room(struct thread *t, struct volume *volume, long growth) {
   if (growth <= 0) return true;
   if (volume->full) return false;
+  /* Counting walks the whole volume, so it is done only when the upper bound exceeds the capacity. */
   if (volume->capacity && volume->at_most + growth > volume->capacity && count_bytes(t, volume) + growth > volume->capacity) return false;
   volume->at_most += (growth + BLOCK - 1) / BLOCK * BLOCK;
   return true;

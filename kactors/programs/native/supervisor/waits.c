@@ -186,6 +186,7 @@ bool on_queue_call(struct thread *t) {
     default: return false;
   }
   if (end == INVALID) return true; /* the kernel refuses it */
+  /* The timeout is removed, because the kernel would count it in real time. */
   if (r->orig_rax == SYS_semtimedop) r->r10 = 0;
   else if (r->orig_rax == SYS_mq_timedsend || r->orig_rax == SYS_mq_timedreceive) r->r8 = 0;
   wait_in_kernel(t, end);
