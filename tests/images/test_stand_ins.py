@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kactors.images import ImageError, load_images
-from kactors.scenario import Scenario, Topology, deployment, service
+from kactors.scenario import Scale, Scenario, Topology, deployment, service
 
 DATABASE = """
 from kactors.images import StandIn
@@ -35,6 +35,17 @@ for address in socket.gethostbyname_ex("db.default.svc.cluster.local")[2]:
 print(ask(f"http://{address}:8080/members?as=started"))
 time.sleep(1000)
 """
+WAITING_CLIENT = """
+import contextlib, socket, time
+
+while True:
+    with contextlib.suppress(OSError):
+        connection = socket.create_connection(("db.default.svc.cluster.local", 80), 1)
+        connection.settimeout(None)
+        print(connection.recv(1) or "closed")
+        time.sleep(1000)
+    time.sleep(1)
+"""
 
 
 def test_pods_get_ready_when_a_program_has_started_their_stand_ins(
@@ -61,6 +72,25 @@ def test_pods_get_ready_when_a_program_has_started_their_stand_ins(
     assert not outcome.real_images
     lines = capsys.readouterr().out.splitlines()
     assert lines == ["503 not started ", "503 not started ", '{"started": [true, true]}']
+
+
+def test_a_container_that_ends_closes_its_connections(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "database.py").write_text(DATABASE)
+    (tmp_path / "client.py").write_text(WAITING_CLIENT)
+    Scenario(
+        name="stand-ins",
+        topology=Topology.of(masters=1, nodes=1),
+        workload=(service("db"),),
+        setup=(deployment("db", 1, image="example.org/database:3"),),
+        script=(Scale("db", replicas=0, at_s=5),),
+        programs=(f"python {tmp_path / 'client.py'}",),
+        images=(tmp_path / "database.py",),
+        chaos_s=6,
+    ).run()
+
+    assert capsys.readouterr().out == "closed\n"
 
 
 @pytest.mark.parametrize(

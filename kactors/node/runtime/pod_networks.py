@@ -18,7 +18,7 @@ from kactors.node.dns.pod_files import dns_config, hostname_of, hosts_file, reso
 from kactors.node.errors import ConnectionRefused
 from kactors.node.runtime.cri import SandboxStatus
 from kactors.node.runtime.shell import Terminal
-from kactors.runtime import open_nursery
+from kactors.runtime import CancelScope, cancel_scope, open_nursery
 from kactors.transport.streams import ByteStream, StreamError
 from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
 from kactors.transport.streams.sim.network import SimStream, SimStreamNetwork
@@ -62,6 +62,7 @@ class _PodNetwork:
     stack: TcpStack | None = None
     has_programs: bool = False
     servers: dict[int, Serve] | None = None
+    connections: dict[Endpoint, CancelScope] = attrs.Factory(dict)  # at simulated ports
 
     @property
     def on_host(self) -> bool:
@@ -164,9 +165,30 @@ class PodNetworks:
     def _simulated_port(self, network: _PodNetwork, port: int) -> Backlog | None:
         if not self._answers(network.sandbox.pod_uid, port):
             return None
-        serve = (network.servers or {}).get(port) or partial(self._answer_http, network.pod, port)
+        serve = partial(self._serve, network, port)
         accept = _SimulatedPort(lambda end: self._host.spawn(serve, SimStream(end), name="answer"))
         return cast("Backlog", accept)
+
+    async def _serve(self, network: _PodNetwork, port: int, stream: SimStream) -> None:
+        with cancel_scope() as scope, suppress(StreamError, ConnectionRefused):
+            network.connections[stream.endpoint] = scope
+            if serve := (network.servers or {}).get(port):
+                await serve(stream)
+            else:
+                await self._answer(network.pod, port, _StreamTerminal(stream))
+        del network.connections[stream.endpoint]
+        await stream.aclose()
+
+    def close_connections(self, pod_uid: str) -> None:
+        """Close the connections to a pod's containers without a process that have ended.
+
+        Linux does so for a process; else a client without a timeout would wait for minutes.
+        """
+        network = self._pods.get(pod_uid)
+        for endpoint, scope in tuple(network.connections.items()) if network else ():
+            if not self._answers(pod_uid, endpoint.port):
+                endpoint.close()  # at once: the sandbox may be removed at this very time
+                scope.cancel()
 
     def _simulated_host_port(self, port: int) -> Backlog | None:
         # Only declared ports: a container without any would take every port of the node.
@@ -175,11 +197,6 @@ class PodNetworks:
             if any(entry["containerPort"] == port for entry in declared):
                 return self._simulated_port(network, port)
         return None
-
-    async def _answer_http(self, pod: Object, port: int, stream: ByteStream) -> None:
-        with suppress(StreamError, ConnectionRefused):
-            await self._answer(pod, port, _StreamTerminal(stream))
-        await stream.aclose()
 
     # -- for the runtime of programs -----------------------------------------------------
 

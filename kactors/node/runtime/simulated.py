@@ -498,4 +498,5 @@ class SimulatedRuntime:
         if container.ends > self._now_ns():
             self._arm(container)  # it was woken a nanosecond too early
         elif self._notify is not None:
+            self.networks.close_connections(container.first.pod_uid)
             self._notify(container.first.pod_uid)
