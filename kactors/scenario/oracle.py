@@ -75,6 +75,10 @@ class Oracle:
     def look(self) -> None:
         """Check the cluster; called once in each virtual second."""
 
+    def needs_more_time(self) -> bool:
+        """Return whether the run should go on although ``converge_s`` is over."""
+        return False
+
     def waits(self) -> bool:
         """Return whether the run must continue before `finish` can be called.
 

@@ -12,8 +12,13 @@ from kactors.scenario.runner.end_state import EndState, History
 
 #: The run itself without faults, one with another seed, and one with slower programs, too.
 VARIANTS: Final = 3
-#: An operator may still be at work when all pods are ready.
-_QUIET_NS: Final = 20 * NANOSECONDS
+#: A controller may still be at work when all pods are ready.
+_QUIET_S: Final = 20
+#: Operators often wait for half a minute before they go on, and some for a minute. Only the last
+#: variant waits that long: it is made only for a difference that the others do not explain.
+_OPERATOR_QUIET_S: Final = (35, 35, 65)
+#: The time for an operator's timer, and for the start of its next pod.
+_NEXT_POD_S: Final = 120
 _SHOWN_MAX: Final = 3
 
 
@@ -46,20 +51,30 @@ class References:
 class EndRecorder(Oracle):
     """Records the end state of a run; reports no violations.
 
+    Args:
+        variant: the number of the run without faults, which decides how long it waits.
+
     Attributes:
         state: None if the run has not converged.
     """
 
     name: ClassVar[str] = "end recorder"
 
-    def __init__(self, scene: Scene) -> None:
+    def __init__(self, scene: Scene, variant: int = 0) -> None:
         super().__init__(scene)
+        self._variant = variant
         self.state: EndState | None = None
         self.history = History(scene.truth)
 
     def waits(self) -> bool:
-        """Wait until no object has been created, deleted or given another spec for a while."""
-        return self.scene.now_ns - self.history.changed_ns < _QUIET_NS
+        """Wait until nothing has changed for a while; see `History.changed_ns`."""
+        quiet_s = _OPERATOR_QUIET_S[self._variant] if self.history.has_custom else _QUIET_S
+        return self.scene.now_ns - self.history.changed_ns < quiet_s * NANOSECONDS
+
+    def needs_more_time(self) -> bool:
+        """Go on while an operator's pods get ready one after the other, as in a rolling upgrade."""
+        since_ns = self.scene.now_ns - self.history.ready_ns
+        return self.history.has_custom and since_ns < _NEXT_POD_S * NANOSECONDS
 
     def finish(self, *, converged: bool) -> None:
         """Record the end state."""

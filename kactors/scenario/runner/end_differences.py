@@ -100,7 +100,8 @@ def _object_differences(
             if not title.endswith(needless):
                 yield Difference("missing", title, f"{title} is missing, unlike without faults")
         elif not usual:
-            yield Difference("surplus", title, f"{title} exists, unlike without faults")
+            if not _is_harmless(title, state.facts[title]):
+                yield Difference("surplus", title, f"{title} exists, unlike without faults")
         elif count != usual:
             yield Difference("number", title, f"there are {count} {title}; without faults {usual}")
         elif state.facts[title] != first.facts[title]:
@@ -112,6 +113,16 @@ def _object_differences(
             facts = [other.facts[title] for other in references]
             if text := _other_value(state.facts[title], facts, known | _varying(facts)):
                 yield Difference("value", title, f"{title} {text}")
+
+
+def _is_harmless(title: str, facts: Facts) -> bool:
+    """Return whether an object is an empty ConfigMap that will be deleted with its owner.
+
+    Operators create such stores when they first look something up, which a restart may cause.
+    """
+    parts = {path.partition(".")[0] for path, _ in facts}
+    is_empty = parts.isdisjoint(("data", "binaryData"))
+    return title.startswith("ConfigMap ") and is_empty and "owners[]" in parts
 
 
 def _varying(references: Sequence[Facts]) -> set[str]:

@@ -7,12 +7,14 @@ learned in `kactors.scenario.runner.end_differences`.
 Source: Sieve (OSDI 2022), ``sieve_oracle/checker_common.py`` and its masks.
 """
 
+import json
 import re
 from base64 import b64decode
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from hashlib import blake2b
+from itertools import islice
 from typing import Any, Final
 
 import attrs
@@ -21,6 +23,7 @@ from kactors.api.meta import (
     annotations_of,
     generation_of,
     is_being_deleted,
+    is_true,
     labels_of,
     name_of,
     namespace_of,
@@ -84,7 +87,9 @@ class EndState:
         claims: all volume claims that have ever existed.
         leftovers: the volume claims that pods have used, and use no more.
         omissions: the traces of work that was left out or repeated.
-        milestones: the paths of the conditions that became true before another of their object.
+        milestones: the paths that only passing states have left: conditions that became true before
+            another of their object, and labels that first appeared while a spec was changed and
+            changed back.
     """
 
     counts: Counter[str]
@@ -100,17 +105,25 @@ class History:
     """Follows the stored objects of a run, for its end state.
 
     Attributes:
-        changed_ns: the true time of the last creation, deletion, or change of a spec or pod.
+        changed_ns: the true time of the last creation, deletion, change of a spec or pod, or new
+            state in the status of a custom resource.
+        ready_ns: the last true time at which a pod became ready for the first time.
+        has_custom: whether there has been a custom resource.
     """
 
     def __init__(self, truth: GroundTruth) -> None:
-        self.changed_ns = 0
+        self.changed_ns = self.ready_ns = 0
+        self.has_custom = False
         self._truth = truth
         self._deletions: Counter[str] = Counter()
         self._claims: set[str] = set()
         self._mounted: set[str] = set()
         self._addresses: set[str] = set()
         self._living: set[str] = set()  # uids
+        self._ready: set[str] = set()  # uids
+        self._states: set[str] = set()  # of custom resources
+        self._labels: dict[str, str] = {}  # in the order in which their keys first appeared
+        self._labels_before: dict[tuple[str, str], int] = {}  # their number when a spec was left
         self._omissions = OmissionHistory()
         truth.on_change.append(self._on_change)
 
@@ -124,8 +137,14 @@ class History:
         if change.resource == "pods":
             self.changed_ns = change.at_ns
             self._mounted.update(_claims_of(obj))
+            if uid_of(obj) not in self._ready and is_true(obj, "Ready"):
+                self._ready.add(uid_of(obj))
+                self.ready_ns = change.at_ns
         elif change.resource == CLAIMS:
             self._claims.add(thing(CLAIMS, change.namespace, change.name))
+        elif change.resource not in _BUILT_IN:
+            self._note_custom(change, obj)
+        self._labels.update(labels_of(obj))
         self._omissions.note(change, custom=change.resource not in _BUILT_IN)
         self._addresses.update(_addresses_of(change.resource, obj))
         if after is not None and not is_being_deleted(after):
@@ -134,6 +153,23 @@ class History:
             self._living.discard(uid_of(obj))
             if change.resource in HOLD_DATA and self._is_needed(before):
                 self._deletions[thing(change.resource, change.namespace, change.name)] += 1
+
+    def _note_custom(self, change: Change, obj: Object) -> None:
+        self.has_custom = True
+        status = obj.get("status")
+        # A state that comes again is no progress: some operators alternate between two for ever.
+        met = sorted(_true_conditions(status))
+        state = repr((uid_of(obj), generation_of(obj), _stable_status(status), met))
+        if state not in self._states:
+            self._states.add(state)
+            self.changed_ns = change.at_ns
+        if change.before is not None and change.before.get("spec") != obj.get("spec"):
+            self._labels_before.setdefault(_spec_key(change.before), len(self._labels))
+
+    def _labels_of_detour(self, resource: Object) -> Iterator[str]:
+        """Yield the paths of the labels that are new since a resource left its present spec."""
+        known = self._labels_before.get(_spec_key(resource), len(self._labels))
+        return (f"labels.{key}" for key in islice(self._labels, known, None))
 
     def _is_needed(self, obj: Object) -> bool:
         """Return whether an object belongs to a living resource.
@@ -170,6 +206,7 @@ class History:
                     # skipped: Kueue never sets PodsReady for a job that finishes while it is down.
                     last = max(met.values(), default="")
                     milestones.update(f"conditions.{name}" for name in met if met[name] < last)
+                    milestones.update(self._labels_of_detour(obj))
                 for content in self._contents(resource.plural, obj):
                     counts[title] += 1
                     facts.setdefault(title, Counter()).update(self._facts("", content, chosen))
@@ -198,8 +235,7 @@ class History:
             ],
             "finalizers": list(field(obj, "metadata", "finalizers") or ()),
         }
-        if isinstance(status, dict):  # a custom resource may have anything
-            content["status"] = {key: status[key] for key in _STATUS if key in status}
+        content["status"] = _stable_status(status)
         met = _true_conditions(status)
         content["ready"] = "Ready" in met
         if plural not in _BUILT_IN:
@@ -240,6 +276,16 @@ class History:
             return "<node>"
         text = _TIME.sub("<time>", _UID.sub("<uid>", text))
         return _ADDRESS.sub(lambda ip: "<address>" if ip[0] in self._addresses else ip[0], text)
+
+
+def _spec_key(resource: Object) -> tuple[str, str]:
+    return uid_of(resource), json.dumps(resource.get("spec"), sort_keys=True)
+
+
+def _stable_status(status: object) -> dict[str, Any]:
+    """Return the fields of a status that do not depend on the way; a custom one may be anything."""
+    fields = status if isinstance(status, dict) else {}
+    return {key: fields[key] for key in _STATUS if key in fields}
 
 
 def _true_conditions(status: object) -> dict[str, str]:

@@ -53,6 +53,8 @@ __all__ = [
 _ALIKE: Final = ("script", "calls", "clients", "api_clients", "load", "budget", "core")
 #: Time for which a cluster must stay settled.
 _HELD_S = 10
+#: The multiple of ``converge_s`` after which a run ends even if it still makes progress.
+_OVERTIME: Final = 3
 #: Maximum pods that an outcome explains.
 _PODS_MAX = 50
 #: A step with a longer text is named by its summary.
@@ -204,7 +206,7 @@ def without_faults(
         )
 
     def record_end_state() -> EndState | None:
-        options = Options(oracles=(EndRecorder,), each_second=each_second)
+        options = Options(oracles=(partial(EndRecorder, variant=variant),), each_second=each_second)
         with prepare(faultless, seed + SHARED * variant, options) as environment:
             environment.come_up()
             resume(environment, faultless, environment.seed)
@@ -350,9 +352,8 @@ class Course:
         environment, core = self.environment, self.environment.scene.core
         environment.timeline.phases["converge"] = self.clock.now_s
         self.injector.heal(None if self.scenario.core == "everything" else core)
-        until_s = self.scenario.chaos_s + self.scenario.converge_s
         held, waiting = 0, list[Awaited]()
-        while self.clock.now_s < until_s:
+        while self._has_time():
             view = environment.second(healed=core)
             self.goal_checker.look(view)
             self.clients.look(view)
@@ -372,6 +373,13 @@ class Course:
             waiting = [Awaited("time", text)]
         if held < _HELD_S and not environment.ends and self.liveness:
             environment.object_to_waiting("did not settle", waiting)
+
+    def _has_time(self) -> bool:
+        spent = (self.clock.now_s - self.scenario.chaos_s) / self.scenario.converge_s
+        oracles = self.environment.oracles
+        return spent < 1 or (
+            spent < _OVERTIME and any(oracle.needs_more_time() for oracle in oracles)
+        )
 
     def _finish_run(self, *, converged: bool) -> None:
         environment = self.environment

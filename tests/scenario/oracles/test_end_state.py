@@ -9,7 +9,7 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.cluster.cert_manager import cert_manager_definitions
-from kactors.scenario import FaultPlan
+from kactors.scenario import Apply, FaultPlan, Scale, Scenario, Topology, deployment
 from kactors.scenario.oracles.end_state import EndRecorder, References, SameEnd
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.run import Options, run
@@ -245,6 +245,54 @@ def test_only_the_condition_that_became_true_last_is_required() -> None:
     assert compared(without, *issuer(Finished="True")) == []
     assert "conditions.Finished None" in compared(without, *issuer(Started="True"))[0]
     assert compared(without, *issuer(Finished="True", Available="True")) == []
+
+
+def test_only_an_empty_config_map_with_an_owner_may_exist_in_addition() -> None:
+    owned = {"ownerReferences": [{"kind": "Database"}]}
+
+    assert compared(reference(), made("ConfigMap", "db", metadata=owned)) == []
+    assert compared(reference(), made("ConfigMap", "db", metadata=owned, data={"a": ""}))
+    assert compared(reference(), made("ConfigMap", "db"))
+    assert compared(reference(made("ConfigMap", "db", metadata=owned)))
+
+
+@pytest.mark.parametrize("last_size", [2, 3])
+def test_only_labels_from_a_change_that_was_taken_back_may_be_missing(last_size: int) -> None:
+    definition, resource = issuer()
+    first, smaller, last = ({**resource, "spec": {"size": size}} for size in (2, 1, last_size))
+    plain, cleaned = (pod("db", labels={"role": "a", **more}) for more in ({}, {"cleanup": "done"}))
+    without = reference(definition, first, plain, smaller, last, cleaned)
+
+    assert bool(compared(without, definition, last, plain)) == (last_size != 2)
+    assert compared(without, definition, last, pod("db"))
+
+
+def test_a_run_waits_half_a_minute_after_each_new_state_of_a_custom_resource() -> None:
+    stage = Stage(EndRecorder)
+    stage.write(*issuer())
+    waits = []
+    for seconds, ready in ((31, "False"), (40, "True"), (40, "False")):
+        stage.oracle.history.changed_ns = -seconds * 10**9
+        stage.write(issuer(Ready=ready)[1])
+        waits.append(stage.oracle.waits())
+
+    assert waits == [True, True, False]
+
+
+def test_a_compared_run_goes_on_while_the_pods_of_an_operator_get_ready() -> None:
+    definition, resource = cert_manager_definitions()[1], made("Issuer", "ca")
+    resource = {**resource, "apiVersion": "cert-manager.io/v1", "spec": {}}
+    scenario = Scenario(
+        name="slow",
+        topology=Topology.of(masters=1, nodes=1, dns_replicas=0),
+        workload=(definition, deployment("db", 1)),
+        script=(Apply(resource, at_s=0), Scale("db", replicas=2, at_s=1)),
+        chaos_s=2,
+        converge_s=5,
+    )
+
+    assert run(scenario, 0, Options(oracles=()))[0].signature.startswith("liveness: did not settle")
+    assert not run(scenario, 0, Options(oracles=(EndRecorder,)))[0].violations
 
 
 def after_making_again(obj: Object, *others: Object) -> list[str]:

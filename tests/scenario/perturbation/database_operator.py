@@ -5,6 +5,7 @@
 * ``goes-on``: after the finalizer, it makes the Secret again if that has gone with its owner.
 * ``elect``: it works only while it holds a Lease.
 * ``generated``: it makes a Secret with a generated name, unless it finds one.
+* ``timer``: it makes a last ConfigMap after a minute, or at once after a restart.
 * ``old``: the version before the label ``version``.
 """
 
@@ -81,7 +82,8 @@ def reconcile(database: Any) -> None:
         if "goes-on" in sys.argv and time.monotonic() - began_s > 1:  # until then it is cached
             ensure("secrets", name, metadata=owned)
         return
-    if "finalizers" not in metadata:
+    is_new = "finalizers" not in metadata
+    if is_new:
         call("PATCH", f"{DATABASES}/{name}", {"metadata": {"finalizers": ["example.com/data"]}})
     if "generated" in sys.argv and not call("GET", f"{CORE}/secrets?labelSelector=key")["items"]:
         generated = {"generateName": f"{name}-key-", "labels": {"key": name}}
@@ -101,6 +103,9 @@ def reconcile(database: Any) -> None:
         }
         if (ensure("configmaps", name, data=data) or {}).get("data") != data:
             call("PATCH", f"{CORE}/configmaps/{name}", {"data": data})
+    if "timer" in sys.argv:
+        time.sleep(60 if is_new else 0)
+        ensure("configmaps", f"{name}-done")
     if "by-name" in sys.argv:  # a write without effect, which is not the cause of the next change
         call("PATCH", f"{DATABASES}/{name}", {})
 

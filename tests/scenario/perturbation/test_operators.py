@@ -83,6 +83,14 @@ def test_the_late_write_of_a_former_leader_makes_a_duplicate() -> None:
     assert "the program is an administrator: --deployment gives it its own rights" in done.stderr
 
 
+@pytest.mark.slow
+@pytest.mark.usefixtures("deploy")
+def test_runs_without_faults_wait_for_the_timer_of_an_operator() -> None:
+    done, result = perturbed("timer", "--pattern=crash", "--workload=db-create")
+
+    assert (result["failures"], result["runs"]) == ([], 3), done.stdout
+
+
 @pytest.mark.usefixtures("deploy")
 def test_an_upgrade_is_a_workload() -> None:
     options = ("--upgrade-from=python manager.py old", "--pattern=crash", "--workload=upgrade")
