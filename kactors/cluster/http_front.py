@@ -23,6 +23,7 @@ from kactors.cluster.plan import ActorPlan, Blueprint
 from kactors.controllers.certificates.authority import BACKDATED, SigningAuthority, key_from_seed
 from kactors.transport.endpoint import split_endpoint
 from kactors.transport.envelope import Address
+from kactors.transport.streams.tls import repeatable_server_context
 
 HTTP_FRONT = "kube-apiserver-http"
 
@@ -120,10 +121,6 @@ def serving_context(
 ) -> ssl.SSLContext:
     """Return the TLS context of the apiservers of a simulated cluster.
 
-    OpenSSL's random numbers do not depend on the seed. So that runs are repeatable nevertheless,
-    the length of messages must not depend on them: signatures use Ed25519, and the key exchange
-    X25519.
-
     Args:
         ips: the cluster IPs of the Service ``kubernetes``, at which pods connect.
     """
@@ -143,17 +140,11 @@ def serving_context(
         now=valid.not_valid_before_utc + BACKDATED,
         lifetime=valid.not_valid_after_utc - valid.not_valid_before_utc,
     )
-    secret = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    with TemporaryDirectory(prefix="kactors-") as directory:  # OpenSSL takes files alone
-        file = Path(directory, "apiserver.pem")
-        file.write_text(secret + certificate, encoding="ascii")
-        context.load_cert_chain(file)
+    secret = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    context = repeatable_server_context(secret + certificate.encode())
     context.load_verify_locations(cadata=signing.pem)
     context.verify_mode = ssl.CERT_OPTIONAL
     context.set_alpn_protocols(["http/1.1"])
-    context.set_ecdh_curve("X25519")
-    context.num_tickets = 0
     return context
 
 

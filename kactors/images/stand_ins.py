@@ -1,8 +1,8 @@
-"""Stand-ins: Python classes that answer HTTP for the simulated containers of an image."""
+"""Stand-ins: Python classes that answer for the simulated containers of an image."""
 
 import json
 import runpy
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, ClassVar, Self
 from urllib.parse import parse_qsl, unquote
@@ -11,6 +11,7 @@ import attrs
 
 from kactors.images.errors import ImageError
 from kactors.images.names import invalid_reference
+from kactors.transport.streams import ByteStream
 
 
 @attrs.frozen
@@ -42,21 +43,29 @@ class HttpCall:
 
 
 class StandIn:
-    """Answers HTTP for one run of a container; a subclass sets `image`, and defines `answer`.
+    """Answers for one run of a container; a subclass sets `image`, and defines `answer` or `serve`.
 
     Attributes:
         image: the name of the image; without a tag it stands for all tags.
         ports: the ports to answer at if the container declares none.
         pod: the pod as it was when the container started.
         ip: the address of the pod.
+        environment: the environment variables of the container, also those from Secrets.
     """
 
     image: ClassVar[str] = ""
     ports: ClassVar[tuple[int, ...]] = ()
 
-    def __init__(self, pod: dict[str, Any], ip: str, running: Callable[[], list[Any]]) -> None:
+    def __init__(
+        self,
+        pod: dict[str, Any],
+        ip: str,
+        environment: Mapping[str, str],
+        running: Callable[[], list[Any]],
+    ) -> None:
         self.pod = pod
         self.ip = ip
+        self.environment = environment
         self._running = running
 
     @property
@@ -71,6 +80,10 @@ class StandIn:
             A status, a text, a value to send as JSON, or a status with a text or value. None is
             the status 404.
         """
+        raise NotImplementedError
+
+    async def serve(self, stream: ByteStream) -> None:
+        """Handle a connection in another protocol than HTTP; it is closed afterwards."""
         raise NotImplementedError
 
 
@@ -91,6 +104,9 @@ def read_stand_ins(path: Path) -> list[type[StandIn]]:
     for stand_in in stand_ins:
         if reason := invalid_reference(str(stand_in.image)):
             raise ImageError(f"{stand_in.image!r} in {path} is not the name of an image: {reason}")
-        if stand_in.answer is StandIn.answer:
-            raise ImageError(f"{stand_in.__name__} in {path} has no method answer(self, call)")
+        if stand_in.answer is StandIn.answer and stand_in.serve is StandIn.serve:
+            raise ImageError(
+                f"{stand_in.__name__} in {path} has no method answer(self, call) "
+                "or serve(self, stream)"
+            )
     return stand_ins

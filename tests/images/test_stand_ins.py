@@ -46,6 +46,27 @@ while True:
         time.sleep(1000)
     time.sleep(1)
 """
+GREETER = """
+from kactors.images import StandIn
+
+class Greeter(StandIn):
+    image = "example.org/greeter"
+
+    async def serve(self, stream):
+        await stream.send_all(await stream.receive_some() + self.environment["password"].encode())
+"""
+GUEST = """
+import socket, ssl, time
+
+time.sleep(20)
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+for wrap in (lambda plain: plain, context.wrap_socket):
+    with wrap(socket.create_connection(("db.default.svc.cluster.local", 8080))) as connection:
+        connection.sendall(b"open ")
+        print(connection.makefile().read())
+time.sleep(1000)
+"""
 
 
 def test_pods_get_ready_when_a_program_has_started_their_stand_ins(
@@ -91,6 +112,36 @@ def test_a_container_that_ends_closes_its_connections(
     ).run()
 
     assert capsys.readouterr().out == "closed\n"
+
+
+def test_a_stand_in_speaks_its_own_protocol_with_and_without_tls_and_reads_secrets(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "greeter.py").write_text(GREETER)
+    (tmp_path / "guest.py").write_text(GUEST)
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "users"}}
+    container = {
+        "readinessProbe": {"httpGet": {"port": 8080}},
+        "ports": [{"containerPort": 8080}],
+        "envFrom": [{"secretRef": {"name": "users"}}],
+    }
+    names = service("db")
+    names["spec"]["clusterIP"] = "None"
+    outcome = Scenario(
+        name="stand-ins",
+        topology=Topology.of(masters=1, nodes=1),
+        workload=(
+            secret | {"stringData": {"password": "sesame"}},
+            names,
+            deployment("db", 1, image="example.org/greeter", container=container),
+        ),
+        programs=(f"python {tmp_path / 'guest.py'}",),
+        images=(tmp_path / "greeter.py",),
+        chaos_s=30,
+    ).run()
+
+    assert not outcome.violations
+    assert capsys.readouterr().out.splitlines() == ["open sesame", "open sesame"]
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,8 @@ OpenSSL performs the handshake and encrypts; only the transport of the bytes is 
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Final, TypeVar
 
 from kactors.runtime import Lock, current_host, move_on_after
@@ -33,6 +35,23 @@ BY_HOST_CLOCK: Final = 0x200000
 #: Virtual time begins in the past. A certificate that begins so much later was issued by the
 #: machine's clock, outside of the simulation, and its times say nothing here.
 _ISSUED_ELSEWHERE_SECONDS: Final = 30 * 86_400
+
+
+def repeatable_server_context(pem: bytes) -> ssl.SSLContext:
+    """Return a server's context for simulations, from an Ed25519 key and its certificate.
+
+    OpenSSL's random numbers do not depend on the seed. So that runs are repeatable nevertheless,
+    the length of messages must not depend on them: signatures use Ed25519, and the key exchange
+    X25519.
+    """
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    with TemporaryDirectory(prefix="kactors-") as directory:  # OpenSSL takes files alone
+        file = Path(directory, "server.pem")
+        file.write_bytes(pem)
+        context.load_cert_chain(file)
+    context.set_ecdh_curve("X25519")
+    context.num_tickets = 0
+    return context
 
 
 async def connect_tls(raw: ByteStream, context: ssl.SSLContext, server_name: str) -> "TlsStream":

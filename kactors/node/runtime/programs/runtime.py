@@ -402,7 +402,7 @@ class ProgramRuntime(SimulatedRuntime):
             """Return whether the container is running in this life of the machine."""
             return machine.up and machine.incarnation == life and container.answers(self._now_ns())
 
-        stand_in = self._cluster_stand_ins.start(kind, pod, sandbox.ip, runs)
+        stand_in = self._cluster_stand_ins.start(kind, pod, sandbox.ip, container.environment, runs)
         self._stand_ins[status.id] = stand_in
         for port in (*(declared["containerPort"] for declared in container.ports), *kind.ports):
             self.networks.serve(sandbox, port, partial(serve, stand_in, port, self._clock.wall_ns))

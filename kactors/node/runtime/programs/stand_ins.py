@@ -1,10 +1,17 @@
 """Connects the stand-ins of images to the ports and probes of simulated containers."""
 
 import json
-from collections.abc import Callable
-from functools import partial
+import ssl
+from collections.abc import Callable, Mapping
+from contextlib import aclosing, suppress
+from datetime import UTC, datetime
+from functools import cache, partial
 from inspect import isawaitable
 from typing import Final
+
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from kactors.api.behaviour_annotations import PREFIX
 from kactors.api.meta import annotations_of, owner_of_controller
@@ -12,7 +19,8 @@ from kactors.api.objects import Object
 from kactors.images import HttpCall, StandIn
 from kactors.transport.http.messages import Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits
-from kactors.transport.streams import ByteStream
+from kactors.transport.streams import ByteStream, StreamError
+from kactors.transport.streams.tls import OptionalTlsStream, repeatable_server_context
 
 _OK: Final = 200
 _NOT_FOUND: Final = 404
@@ -24,9 +32,16 @@ class RunningStandIns:
     def __init__(self) -> None:
         self._members: dict[type[StandIn], list[tuple[StandIn, Callable[[], bool]]]] = {}
 
-    def start(self, kind: type[StandIn], pod: Object, ip: str, runs: Callable[[], bool]) -> StandIn:
+    def start(
+        self,
+        kind: type[StandIn],
+        pod: Object,
+        ip: str,
+        environment: Mapping[str, str],
+        runs: Callable[[], bool],
+    ) -> StandIn:
         """Return the stand-in of a container that has just started."""
-        stand_in = kind(pod, ip, partial(self._running, kind))
+        stand_in = kind(pod, ip, environment, partial(self._running, kind))
         self._members.setdefault(kind, []).append((stand_in, runs))
         return stand_in
 
@@ -45,8 +60,8 @@ def as_server(pod: Object, container: str) -> Object:
 
 
 async def response_of(stand_in: StandIn, call: HttpCall) -> Response:
-    """Return a stand-in's answer as a response."""
-    answer = stand_in.answer(call)
+    """Return a stand-in's answer as a response; one that speaks no HTTP passes all probes."""
+    answer = _OK if type(stand_in).answer is StandIn.answer else stand_in.answer(call)
     if isawaitable(answer):
         answer = await answer
     if answer is None or isinstance(answer, int):
@@ -60,7 +75,13 @@ async def response_of(stand_in: StandIn, call: HttpCall) -> Response:
 async def serve(
     stand_in: StandIn, port: int, wall_ns: Callable[[], int], stream: ByteStream
 ) -> None:
-    """Answer the requests of one connection."""
+    """Answer the requests of one connection, under TLS if the client begins a handshake."""
+    stream = OptionalTlsStream(stream, _tls_context)
+    if type(stand_in).serve is not StandIn.serve:
+        async with aclosing(stream):
+            with suppress(StreamError):  # the client has gone
+                await stand_in.serve(stream)
+        return
 
     async def handle(exchange: Exchange) -> Response:
         request = exchange.request
@@ -68,3 +89,14 @@ async def serve(
         return await response_of(stand_in, call)
 
     await HttpConnection(stream, handle, HttpLimits(), wall_ns).run()
+
+
+@cache
+def _tls_context() -> ssl.SSLContext:
+    """Return a context with a self-signed certificate, for clients that do not verify it."""
+    key = Ed25519PrivateKey.from_private_bytes(bytes(32))
+    name = x509.Name.from_rfc4514_string("CN=stand-in")
+    times = (datetime(year, 1, 1, tzinfo=UTC) for year in (2000, 2100))
+    certificate = x509.CertificateBuilder(name, name, key.public_key(), 1, *times).sign(key, None)
+    secret = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    return repeatable_server_context(secret + certificate.public_bytes(Encoding.PEM))
