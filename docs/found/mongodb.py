@@ -1,6 +1,7 @@
 """A stand-in for MongoDB without data; it needs ``pip install pymongo``.
 
-A replica set begins with its oldest member, and is a shard while it runs with ``--shardsvr``.
+A replica set begins with its oldest member that is no arbiter, and is a shard while it runs
+with ``--shardsvr``.
 """
 
 import hashlib
@@ -114,9 +115,11 @@ class MongoDB(StandIn):
         return states
 
     def newest_config(self):
-        peers = self.replica_set() or [self]
-        first = {"_id": self.set_name, "version": 1, "members": [{"_id": 0, "host": peers[0].host}]}
-        return max((peer.config or first for peer in peers), key=lambda config: config["version"])
+        peers = self.replica_set()
+        members = [{"_id": 0, "host": peer.host} for peer in peers if "arbiter" not in peer.host]
+        first = {"_id": self.set_name, "version": 1, "members": members[:1]}
+        configs = (peer.config for peer in peers if peer.config)
+        return max(configs, key=lambda config: config["version"], default=first)
 
     def replica_set(self):
         return [peer for peer in self.peers if peer.set_name == self.set_name]

@@ -16,8 +16,9 @@ class Database(StandIn):
 
     async def answer(self, call):
         self.started |= (call.method, call.path) == ("POST", "/start") and call.json() == "now"
+        members = [peer.started for peer in self.peers]  # also while a peer does not listen yet
         if call.path == "/members":
-            return {call.query["as"]: [peer.started for peer in self.peers]}
+            return {call.query["as"]: members}
         return 200 if self.started else (503, "not started")
 """
 CLIENT = """
@@ -78,11 +79,18 @@ def test_pods_get_ready_when_a_program_has_started_their_stand_ins(
     container = {"readinessProbe": probe, "ports": [{"containerPort": 8080}]}
     names = service("db")
     names["spec"] |= {"clusterIP": "None", "publishNotReadyAddresses": True}
+    database = deployment(
+        "db",
+        2,
+        image="example.org/database:3",
+        behaviour={"up-seconds": "uniform(0,15)"},
+        container=container,
+    )
     outcome = Scenario(
         name="stand-ins",
         topology=Topology.of(masters=1, nodes=1),
         workload=(names,),
-        setup=(deployment("db", 2, image="example.org/database:3", container=container),),
+        setup=(database,),
         programs=(f"python {tmp_path / 'client.py'}",),
         images=(tmp_path / "database.py",),
         chaos_s=1,

@@ -399,8 +399,10 @@ class ProgramRuntime(SimulatedRuntime):
         machine, life = self._host, self._host.incarnation
 
         def runs() -> bool:
-            """Return whether the container is running in this life of the machine."""
-            return machine.up and machine.incarnation == life and container.answers(self._now_ns())
+            """Return whether the container runs, or still starts, in this life of the machine."""
+            if not machine.up or machine.incarnation != life:
+                return False
+            return self._now_ns() < container.ends and not container.hangs(self._now_ns())
 
         stand_in = self._cluster_stand_ins.start(kind, pod, sandbox.ip, container.environment, runs)
         self._stand_ins[status.id] = stand_in
