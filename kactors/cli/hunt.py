@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
-from itertools import groupby
+from itertools import groupby, takewhile
 from math import inf
 from pathlib import Path
+from time import monotonic, time  # noqa: TID251 - a time limit is real time, which no run sees
 from typing import TYPE_CHECKING, Final
 
 import attrs
@@ -33,6 +34,8 @@ if TYPE_CHECKING:
 
 #: Seeds of a hunt that ends with its time limit.
 _SEEDS_OF_A_TIME_LIMIT = 10_000
+#: The part of a time limit that is kept for shrinking as soon as there is a failure.
+_FOR_SHRINKING: Final = 1 / 3
 #: The modules that are imported once for all workers.
 _PRELOAD: Final = ("kactors.cli.shrinking",)
 #: Maximum missed probes that are named; a short hunt misses most.
@@ -45,7 +48,10 @@ _PROBES_SHOWN = 5
 @images_option
 @replays_option
 @click.option(
-    "--shrink", is_flag=True, help="Shrink one run of each kind of failure after the search."
+    "--shrink",
+    is_flag=True,
+    help="Shrink one run of each kind of failure after the search; in the last third of a time "
+    "limit.",
 )
 @reference_option
 @keep_going_option
@@ -104,8 +110,12 @@ def hunt(
     campaign = Campaign(alike=SHARED)
     failures = FailureFiles(replays)
 
+    until = hunting.until
+
     def at_once(group: Group, run: Run) -> None:
         if failures.add(run):
+            if shrink and hunting.until == until < inf:
+                hunting.until -= _FOR_SHRINKING * (hunting.wall_s + until - monotonic())
             _announce_failure(run, Path(group.name), failures, images)
 
     def add_run(run: Run) -> None:
@@ -133,6 +143,7 @@ def hunt(
             at_once=at_once,
         )
         if shrink and not hunting.interrupted:
+            hunting.until = until
             _shrink(campaign, names, hunting, failures, images, reference=reference)
     campaign.complete = hunting.complete
     wall_s = hunting.wall_s
@@ -190,13 +201,18 @@ def _shrink(
         failure.shrunk_faults = smaller.faults
         failure.file = replays.write(failure.run)
 
+    # The workers watch the time themselves, so that each returns its smallest run so far.
+    until = time() + hunting.until - monotonic()
     shrinking = attrs.evolve(hunting, resume=None, until=inf, lost=[])
     shrinking.make_runs(
-        partial(shrink_seeds, images=images), groups, lambda _: None,
+        partial(shrink_seeds, images=images, until=until),
+        takewhile(lambda _: time() < until, groups), lambda _: None,
         kind=Smaller, what="shrinking failures", total=len(groups), preload=_PRELOAD,
         at_once=replace_with_smaller,
     )  # fmt: skip
     hunting.interrupted = shrinking.interrupted
+    if groups and time() >= until:
+        click.echo("The time limit has ended the shrinking: kactors shrink FILE goes on.", err=True)
 
 
 def _show_summary(campaign: Campaign, wall_s: float) -> None:

@@ -2,7 +2,9 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from math import inf
 from pathlib import Path
+from time import time  # noqa: TID251 - a time limit is real time, which no run sees
 
 import attrs
 
@@ -31,7 +33,7 @@ class Smaller:
         replay: its replay token.
         faults: the number of remaining faults.
         runs: the number of runs during the search.
-        complete: False if Ctrl-C ended the search: a smaller one may exist.
+        complete: False if Ctrl-C or the time limit ended the search: a smaller one may exist.
     """
 
     signature: str
@@ -57,6 +59,7 @@ def shrink_file(
     images: Sequence[str] = (),
     on_smaller: Callable[[Smaller], None] | None = None,
     progress: Callable[[str], None] | None = None,
+    until: float = inf,
 ) -> Smaller | None:
     """Shrink a scenario that fails with a seed; return None if it does not fail.
 
@@ -69,6 +72,7 @@ def shrink_file(
         on_smaller: called with each simpler failing run, beginning with the original one.
         progress: called with a text after each second of virtual time, perhaps in a copy of this
             process.
+        until: the time since 1970 after which no run begins; workers share no other clock.
 
     Raises:
         BrokenFile: the scenario cannot be run.
@@ -100,8 +104,9 @@ def shrink_file(
         if later_seeds:
             scenario = attrs.evolve(scenario, later_seeds=later_seeds)
         shrunk = shrink(
-            scenario, chosen, ddmin, runs_max=runs_max, attempt=attempt, on_smaller=told
-        )
+            scenario, chosen, ddmin, runs_max=runs_max, attempt=attempt, on_smaller=told,
+            has_time=lambda: time() < until,
+        )  # fmt: skip
     if shrunk is None:
         return None
     smallest = _shrunk_case(loaded, chosen, shrunk.outcome, shrunk.runs)
@@ -114,11 +119,12 @@ def shrink_seeds(
     later_seeds: tuple[tuple[int, int], ...],
     seeds: Sequence[int],
     images: Sequence[str] = (),
+    until: float = inf,
 ) -> Iterator[Smaller | Death]:
     """Shrink runs of a scenario file, in a worker."""
     for seed in seeds:
         shrunk = shrink_file(
-            path, seed, reference=reference, later_seeds=later_seeds, images=images
+            path, seed, reference=reference, later_seeds=later_seeds, images=images, until=until
         )
         yield shrunk or Death("did not fail again")
 

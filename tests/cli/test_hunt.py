@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
+from kactors.cli.shrinking import shrink_file
 from tests.cli.test_mutants import INTERRUPTIBLE
 from tests.cli.test_run import FAILING
 from tests.scenario.tiny import LINES
@@ -172,6 +173,26 @@ def test_a_directory_that_cannot_be_written_costs_the_files_alone(tmp_path: Path
     assert "1 runs: 0 held, 1 violated" in done.stdout
     assert "kactors replay kactors-1:" in done.stdout
     assert f"Warning: cannot write '{nowhere}': " in done.stderr
+
+
+@pytest.mark.slow
+def test_shrinking_does_not_begin_after_the_time_limit(tmp_path: Path) -> None:
+    (tmp_path / "failing.py").write_text(FAILING)
+
+    done = call("hunt", tmp_path / "failing.py", "--jobs", 1, "--replays", tmp_path / "replays",
+                "--time-limit", "0.001s", "--shrink")  # fmt: skip
+
+    assert "1 runs: 0 held, 1 violated" in done.stdout
+    assert "The time limit has ended the shrinking" in done.stderr
+
+
+def test_shrinking_ends_at_its_time_with_the_smallest_run_so_far(tmp_path: Path) -> None:
+    (tmp_path / "failing.py").write_text(FAILING)
+
+    smallest = shrink_file(str(tmp_path / "failing.py"), until=0)
+
+    assert smallest is not None
+    assert not smallest.complete
 
 
 def test_broken_files_are_found_before_the_hunt(tmp_path: Path) -> None:

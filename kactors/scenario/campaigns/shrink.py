@@ -39,6 +39,10 @@ Attempt = Callable[[Scenario, int], Outcome]
 """Runs a scenario with a seed."""
 
 
+class _OutOfTime(Exception):
+    """Ends a search whose time is over."""
+
+
 class Minimise(Protocol):
     """A delta debugging function such as `kactors.evidence.delta_debugging.ddmin`."""
 
@@ -73,6 +77,7 @@ def shrink(
     runs_max: int = RUNS_MAX,
     attempt: Attempt | None = None,
     on_smaller: Callable[[Outcome, int], None] = lambda _outcome, _runs: None,
+    has_time: Callable[[], bool] = lambda: True,
 ) -> Shrunk | None:
     """Return the simplest scenario that fails in the same way; None if the run does not fail.
 
@@ -82,6 +87,7 @@ def shrink(
         attempt: runs a scenario; by default `run` without options.
         on_smaller: called with each simpler failing run, beginning with the original one, and the
             number of runs so far.
+        has_time: returns False to end the search before its next run, as Ctrl-C does.
     """
     attempt = attempt or _plain_run
     outcome = attempt(scenario, seed)
@@ -90,6 +96,8 @@ def shrink(
 
     def again(smaller: Scenario) -> Outcome | None:
         """Run a smaller scenario; return its outcome if it fails in the same way."""
+        if not has_time():
+            raise _OutOfTime
         try:
             repeated = attempt(smaller, seed)
         except (InvalidTopology, ScenarioError):  # such as a goal whose object was left out
@@ -104,7 +112,7 @@ def shrink(
     complete = True
     try:
         _run_shrink_passes(search, minimise, lambda smaller: attempt(smaller, seed).signature)
-    except KeyboardInterrupt:
+    except (KeyboardInterrupt, _OutOfTime):
         complete = False
     return Shrunk(search.failure.scenario, search.failure, runs_max - search.left, complete)
 
