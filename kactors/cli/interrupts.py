@@ -1,11 +1,14 @@
 """Handles Ctrl-C and SIGTERM: an interrupted command keeps its partial result."""
 
 import math
+import os
 import signal
+import sys
 import time  # noqa: TID251 - signals come in real time
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from types import FrameType
+from typing import Any
 
 import attrs
 
@@ -53,6 +56,36 @@ def interrupts() -> Generator[Callable[[], bool]]:
         yield lambda: pressed
     finally:
         signal.signal(signal.SIGINT, before)
+
+
+@contextmanager
+def no_lost_ctrl_c() -> Generator[None]:
+    """Raise KeyboardInterrupt again if Python has ignored it.
+
+    Python ignores exceptions in destructors, callbacks of weak references and the hooks of a fork.
+    """
+    before = sys.unraisablehook
+
+    def on_ignored(ignored: Any) -> None:
+        process = os.getpid()
+
+        def interrupt(_frame: FrameType, event: str, _argument: object) -> None:
+            if event.endswith("call"):  # the first event is the return from the hook
+                sys.setprofile(None)
+                if os.getpid() == process:
+                    raise KeyboardInterrupt
+
+        if ignored.exc_type is KeyboardInterrupt:
+            # A new signal would be handled in this hook, whose exceptions are ignored, too.
+            sys.setprofile(interrupt)
+        else:
+            before(ignored)
+
+    sys.unraisablehook = on_ignored
+    try:
+        yield
+    finally:
+        sys.unraisablehook = before
 
 
 @contextmanager

@@ -9,7 +9,7 @@ from typing import Any, Final
 import click
 
 from kactors import __version__
-from kactors.cli.interrupts import sigterm_as_ctrl_c
+from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
 from kactors.cli.loading import loading_modules
 from kactors.wire.compiled_code import keep_compiled
 
@@ -88,7 +88,7 @@ class LazyGroup(click.Group):
 
     def invoke(self, ctx: click.Context) -> Any:
         """Call a command; SIGTERM ends it as Ctrl-C does."""
-        with sigterm_as_ctrl_c():
+        with sigterm_as_ctrl_c(), no_lost_ctrl_c():
             return super().invoke(ctx)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

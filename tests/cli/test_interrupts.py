@@ -1,11 +1,12 @@
 """Signals that ask a command to stop."""
 
 import signal
+import weakref
 
 import pytest
 
 from kactors.cli import interrupts
-from kactors.cli.interrupts import sigterm_as_ctrl_c
+from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
 
 
 @pytest.fixture
@@ -25,6 +26,17 @@ def test_two_signals_of_timeout_are_one_request(pass_time: list[float]) -> None:
         pass_time[0] += 1.0
         with pytest.raises(KeyboardInterrupt):
             signal.raise_signal(signal.SIGINT)
+
+
+def test_ctrl_c_in_a_callback_whose_exceptions_are_ignored_still_interrupts() -> None:
+    def collect() -> None:
+        garbage = {1}
+        reference = weakref.ref(garbage, lambda _: signal.default_int_handler(signal.SIGINT, None))
+        del garbage
+        str(reference).upper()
+
+    with no_lost_ctrl_c(), pytest.raises(KeyboardInterrupt):
+        collect()
 
 
 def test_a_repeated_sigterm_does_not_disturb_how_a_command_ends(pass_time: list[float]) -> None:
