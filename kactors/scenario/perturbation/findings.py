@@ -6,6 +6,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from contextlib import suppress
 from fnmatch import fnmatchcase
+from math import inf
 from typing import Final
 
 import attrs
@@ -28,6 +29,10 @@ _LOG_UNUSUAL: Final = 6
 #: Words with digits, such as times and identifiers.
 _VARIABLE: Final = re.compile(r"\b(?=\w*\d)\w+")
 _LOG_RECENT_S: Final = 5.0
+#: Lines that a program prints this soon after its first one only say that it starts.
+_LOG_START_S: Final = 3.0
+#: The place of a call in a stack trace of Go.
+_GO_FRAME: Final = re.compile(r"\t\S+\.go:\d+")
 _LOG_FIELDS: Final = ("level", "log.level", "msg", "message", "error")
 #: Lines with the level of errors, in the formats of zap, logfmt and klog.
 _ERROR: Final = re.compile(r"^error: |\bERROR\b|level=error|^E\d{4} ")
@@ -124,7 +129,8 @@ def evidence_of(perturbed: Perturbed, trial: Trial, faultless: Observed) -> Evid
     steps = sorted((step.at_s, _step_summary(step)) for step in trial.outcome.scenario.script)
     history, usual = _history(observed, title), _history(faultless, title)
     field = _FIELD.match(trial.differences[0].text.removeprefix(subject)) if subject else None
-    log = _around(observed.log, at_s, faultless.log)
+    panic = _panic(observed.log) if violation.by == "program" else ()
+    log = panic or _around(observed.log, at_s, faultless.log)
     return Evidence(subject, tuple(steps), history, usual, log, field[1] if field else "")
 
 
@@ -184,6 +190,19 @@ def lasting_error(observed: Observed) -> str:
     return last if len(last) <= _ERROR_MAX else f"{last[:half]} ... {last[-half:]}"
 
 
+def _panic(log: Sequence[Line]) -> tuple[Line, ...]:
+    """Return the last panic of Go in a log, with the lines before it and its innermost calls."""
+    starts = [number for number, (_, text) in enumerate(log) if text.startswith("panic: ")]
+    if not starts:
+        return ()
+    frames = [
+        (round(at_s, 3), f"at {frame[0].strip()}")
+        for at_s, text in log[starts[-1] :]
+        if (frame := _GO_FRAME.match(text)) and "runtime/panic.go" not in text
+    ]
+    return (*readable(log[: starts[-1] + 1])[-_LOG_BEFORE:], *frames[:_LOG_UNUSUAL])
+
+
 def _around(log: Sequence[Line], at_s: float, usual_log: Sequence[Line]) -> tuple[Line, ...]:
     """Return the lines of a log around a time, and the last ones that the usual log lacks."""
     lines = readable(log)
@@ -192,8 +211,12 @@ def _around(log: Sequence[Line], at_s: float, usual_log: Sequence[Line]) -> tupl
     firsts: dict[str, Line] = {}  # operators repeat an error with each attempt
     for line in lines[middle:]:
         firsts.setdefault(_VARIABLE.sub("", line[1]), line)
-    # After a restart, the first lines only say that the program starts.
-    usual = {_VARIABLE.sub("", text) for _, text in readable(usual_log)}
+    usual: dict[str, float] = {}
+    for line_s, text in readable(usual_log):
+        usual.setdefault(_VARIABLE.sub("", text), line_s)
+    started_s = min(min(usual.values(), default=0.0) + _LOG_START_S, 0.0)
     after = list(firsts.items())
+    # Of the lines with which a program starts, one shows the restart.
+    after[1:] = [(text, line) for text, line in after[1:] if usual.get(text, inf) >= started_s]
     unusual = [line for text, line in after[_LOG_AFTER:] if text not in usual]
     return (*before, *(line for _, line in after[:_LOG_AFTER]), *unusual[-_LOG_UNUSUAL:])

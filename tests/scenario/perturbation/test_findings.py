@@ -1,21 +1,44 @@
-"""The evidence of a finding has the lines of the log that explain it."""
+"""The evidence of a finding has the lines of the log and the history that explain it."""
 
-from kactors.scenario.perturbation.findings import _around
+from kactors.scenario.perturbation.findings import _around, _history, _panic
+from kactors.scenario.perturbation.observation import ObjectEvent, Observed
 
 
-def test_after_a_restart_the_log_shows_the_lines_that_a_run_without_faults_lacks() -> None:
-    start = [f"started part {name}" for name in "uvwxyz"]
-    usual = [(0.0, text) for text in (*start, "request 4f2 is done")]
-    later = (
-        *start,
-        "request 9c1 is done",
-        "claim is not ready, try 1",
-        "claim is not ready, try 2",
-    )
-    log = [(1.0, "creating claim"), *((5.0, text) for text in later)]
+def test_after_a_restart_the_log_shows_the_work_and_unusual_lines_instead_of_the_banner() -> None:
+    banner = [f"started part {name}" for name in "uvwxyz"]
+    work = [f"request 4f2 for {name} is done" for name in "ghi"]
+    usual = [*((-20.0, text) for text in banner), *((1.0, text) for text in work)]
+    later = (*banner, *work, "claim is not ready, try 1", "claim is not ready, try 2")
+    log = [(1.0, "creating claim"), *((5.0, text.replace("4f2", "9c1")) for text in later)]
 
     assert [text for _, text in _around(log, 1.0, usual)] == [
         "creating claim",
-        *start[:3],
+        "started part u",
+        "request 9c1 for g is done",
+        "request 9c1 for h is done",
         "claim is not ready, try 1",
     ]
+
+
+def test_a_panic_is_shown_with_the_places_of_its_calls() -> None:
+    printed = (
+        "reading the budget",
+        "panic: runtime error: invalid memory address",
+        "panic({0x14, 0x21})",
+        "\t/go/src/runtime/panic.go:860 +0x13a",
+        "main.reconcile(0x15, {0x13, 0x15})",
+        "\t/src/budget.go:42 +0x1f",
+    )
+    shown = [text for _, text in _panic([(1.0, text) for text in printed])]
+
+    assert shown == [*printed[:2], "at /src/budget.go:42"]
+
+
+def test_the_history_of_a_varying_name_has_all_objects_that_fit_it() -> None:
+    events = tuple(
+        ObjectEvent(1.0, "secrets", f"Secret {name}", name, "created", (), None)
+        for name in ("token-k3", "db", "token-p0")
+    )
+    history = _history(Observed(events, (), (), 0, False, ()), "Secret token-*")
+
+    assert [text for _, text in history] == ["Secret token-k3 created", "Secret token-p0 created"]
