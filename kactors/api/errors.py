@@ -463,8 +463,11 @@ class PatchFailed(KactorsError):
 
 
 class UnknownKind(KactorsError, LookupError):
-    """The registry has no such resource or kind."""
+    """The registry has no such resource or kind; ``kind`` has its name if a kind was asked for."""
 
-    def __init__(self, asked: str, why: str = "there is no such entry in the registry") -> None:
+    def __init__(
+        self, asked: str, why: str = "there is no such entry in the registry", *, kind: str = ""
+    ) -> None:
         super().__init__(f"{asked} was asked for; {why}")
         self.asked = asked
+        self.kind = kind

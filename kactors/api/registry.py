@@ -86,7 +86,7 @@ class Registry:
         """
         entry = self._by_kind.get((api_version, kind))
         if entry is None:
-            raise UnknownKind(f"the kind {kind!r} of {api_version!r}")
+            raise UnknownKind(f"the kind {kind!r} of {api_version!r}", kind=kind)
         return entry
 
     def of_object(self, obj: Object) -> Resource:

@@ -1,6 +1,6 @@
 """Reads the objects of YAML and JSON files, for workloads and steps."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
@@ -89,3 +89,20 @@ def _objects_in_document(value: Any, line: int) -> Iterator[Object]:
         yield value
     else:
         raise MalformedDocument("an object needs apiVersion, kind and metadata.name", line)
+
+
+def leaves_of(
+    value: Any, path: tuple[str | int, ...] = ()
+) -> Iterator[tuple[tuple[str | int, ...], Any]]:
+    """Yield every member of nested maps and lists with its path, parents first."""
+    members: Iterable[tuple[Any, Any]] = ()
+    if isinstance(value, dict | list):
+        members = value.items() if isinstance(value, dict) else enumerate(value)
+    for key, member in members:
+        yield (*path, key), member
+        yield from leaves_of(member, (*path, key))
+
+
+def texts_in(value: Any) -> Iterator[str]:
+    """Yield all texts in nested maps and lists."""
+    return (member for _, member in leaves_of(value) if isinstance(member, str))

@@ -36,6 +36,7 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.scenario import Scenario
 
 _WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
+_CANNOT_START: Final = " ends at every start"
 _LAST_LINES: Final = 5
 _REFUSAL: Final = re.compile(r"^Patch.*? is refused: (.*): make it fit the cluster$")
 
@@ -237,9 +238,11 @@ class _Campaign:
             self._start(workload)
             trial, ends = self._without_faults(workload, replicas=replicas)
         except InvalidScenario as problem:
-            if not (
-                self.stage.environment.is_up and (self.prepared or self.waiting or self.skipped)
-            ):
+            # These would be the same for each workload.
+            is_general = not self.stage.environment.is_up or (
+                _CANNOT_START in str(problem) and not self.prepared
+            )
+            if is_general or not (self.prepared or self.waiting or self.skipped):
                 raise
             self.skipped.append(str(problem))
             self.on_note(str(problem))

@@ -2,9 +2,9 @@
 
 import json
 import shlex
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from kactors.api.meta import annotations_of, kind_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
@@ -19,7 +19,7 @@ from kactors.cluster.manifests import (
 from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.images.names import invalid_reference
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.manifest_files import files_in, objects_in
+from kactors.scenario.manifest_files import files_in, leaves_of, objects_in, texts_in
 
 _DEFINITION: Final = "CustomResourceDefinition"
 _WORKLOADS: Final = ("Deployment", "StatefulSet")
@@ -331,23 +331,6 @@ class Installation:
         ]
         spec = {key: value for key, value in service["spec"].items() if key != "selector"}
         return {**service, "spec": {**spec, "ports": ports}}
-
-
-def leaves_of(
-    value: Any, path: tuple[str | int, ...] = ()
-) -> Iterator[tuple[tuple[str | int, ...], Any]]:
-    """Yield every member of nested maps and lists with its path, parents first."""
-    members: Iterable[tuple[Any, Any]] = ()
-    if isinstance(value, dict | list):
-        members = value.items() if isinstance(value, dict) else enumerate(value)
-    for key, member in members:
-        yield (*path, key), member
-        yield from leaves_of(member, (*path, key))
-
-
-def texts_in(value: Any) -> Iterator[str]:
-    """Yield all texts in nested maps and lists."""
-    return (member for _, member in leaves_of(value) if isinstance(member, str))
 
 
 def _api_group_of(obj: Object) -> str:

@@ -252,7 +252,7 @@ class Observation:
         for write in reversed(self._unanswered):
             creates = write.verb == "create" and not write.name
             if (
-                write.resource == change.resource
+                write.resource == change.resource.partition(".")[0]
                 and 0 <= at_s - write.at_s <= _ANSWERED_S  # the clock begins again at 0
                 and (write.subresource or not of_status)
                 and (change.before is None if creates else write.name in {"", change.name})
@@ -276,9 +276,9 @@ class Observation:
         )
         custom = tuple(
             obj
-            for kind in truth.resources()
-            if kind.plural not in _BUILT_IN
-            for obj in truth.objects(kind.plural).values()
+            for name in truth.names()
+            if name not in _BUILT_IN
+            for obj in truth.objects(name).values()
         )
         log = tuple((seconds(at_ns), _COLOURS.sub("", line)) for at_ns, line in self._log.lines)
         events = tuple(self._events)

@@ -19,8 +19,9 @@ from kactors.api.objects import Object
 from kactors.cluster.cert_manager import GROUP
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario, load
+from kactors.scenario.manifest_files import leaves_of, texts_in
 from kactors.scenario.perturbation.campaign import Workload
-from kactors.scenario.perturbation.installation import Installation, leaves_of, texts_in
+from kactors.scenario.perturbation.installation import Installation
 from kactors.scenario.perturbation.observation import Observed
 from kactors.scenario.script.steps import Apply, Delete, Patch, Step
 

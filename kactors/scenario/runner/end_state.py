@@ -180,7 +180,7 @@ class History:
         for holder in (obj, self._truth.get("namespaces", "", namespace_of(obj)) or {}):
             if owners := field(holder, "metadata", "ownerReferences"):
                 return any(owner.get("uid") in self._living for owner in owners)
-        custom = [kind.plural for kind in self._truth.resources() if kind.plural not in _BUILT_IN]
+        custom = [plural for plural in self._truth.names() if plural not in _BUILT_IN]
         return not any(map(self._truth.changed, custom)) or any(
             not is_being_deleted(resource)
             for plural in custom
@@ -193,21 +193,21 @@ class History:
         counts: Counter[str] = Counter()
         facts: dict[str, Facts] = {}
         milestones: set[str] = set()
-        for resource in truth.resources():
-            for obj in truth.objects(resource.plural).values():
-                if _is_left_out(resource.plural, obj) or _is_retired(resource.plural, obj):
+        for plural in truth.names():
+            for obj in truth.objects(plural).values():
+                if _is_left_out(plural, obj) or _is_retired(plural, obj):
                     continue
                 # Names of provisioned volumes contain uids, which differ from run to run.
-                title = _UID.sub("<uid>", _title(truth, resource.plural, obj))
-                chosen = _CHOSEN_FOR_PODS if resource.plural == "pods" else _CHOSEN
-                if resource.plural not in _BUILT_IN:
+                title = _UID.sub("<uid>", _title(truth, plural, obj))
+                chosen = _CHOSEN_FOR_PODS if plural == "pods" else _CHOSEN
+                if plural not in _BUILT_IN:
                     met = _true_conditions(obj.get("status"))
                     # Only the condition that became true last is required. Earlier ones may be
                     # skipped: Kueue never sets PodsReady for a job that finishes while it is down.
                     last = max(met.values(), default="")
                     milestones.update(f"conditions.{name}" for name in met if met[name] < last)
                     milestones.update(self._labels_of_detour(obj))
-                for content in self._contents(resource.plural, obj):
+                for content in self._contents(plural, obj):
                     counts[title] += 1
                     facts.setdefault(title, Counter()).update(self._facts("", content, chosen))
         in_use = {claim for pod in truth.objects("pods").values() for claim in _claims_of(pod)}

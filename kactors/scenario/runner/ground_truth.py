@@ -76,8 +76,8 @@ class GroundTruth:
 
     Create it before the cluster runs.
 
-    Custom resources are followed from their definition on, unless their plural name is already in
-    use.
+    Custom resources are followed from their definition on; if their plural is already in use, by a
+    name with their group, such as ``jobs.batch.volcano.sh``.
 
     Attributes:
         revision: the revision of the latest change.
@@ -99,6 +99,7 @@ class GroundTruth:
         self._objects: dict[str, dict[Name, Object]] = {
             resource.plural: {} for resource in REGISTRY
         }
+        self._qualified: dict[bytes, str] = {}  # such names by prefix
         #: The value written to each key at each revision; none for a deletion.
         self._written: OrderedDict[tuple[int, bytes], bytes | None] = OrderedDict()
         self._places: dict[str, tuple[object, int]] = {}
@@ -134,8 +135,12 @@ class GroundTruth:
                 yield obj
 
     def resources(self) -> tuple[Resource, ...]:
-        """Return all resources, custom ones last."""
-        return tuple(self._prefixes.values())
+        """Return all resources that are known by their plural, custom ones last."""
+        return tuple(kind for key, kind in self._prefixes.items() if key not in self._qualified)
+
+    def names(self) -> tuple[str, ...]:
+        """Return the names of all resources, as `objects` takes them."""
+        return tuple(self._objects)
 
     # -- following -----------------------------------------------------------------------
 
@@ -193,22 +198,22 @@ class GroundTruth:
         resource = self._resource_of(kv.key)
         if resource is None:
             return
-        self.writes += resource.plural not in SIGNS_OF_LIFE
-        namespace, name = name_in(prefix_of(resource), kv.key)
-        objects = self._objects[resource.plural]
-        self._changed[resource.plural] = kv.mod_revision
+        prefix = prefix_of(resource)
+        plural = self._qualified.get(prefix, resource.plural)
+        self.writes += plural not in SIGNS_OF_LIFE
+        namespace, name = name_in(prefix, kv.key)
+        objects = self._objects[plural]
+        self._changed[plural] = kv.mod_revision
         before = objects.get((namespace, name))
         if value is None:
             after = None
             objects.pop((namespace, name), None)
         else:
             after = objects[namespace, name] = decode(value, kv.mod_revision)
-            if resource.plural == "customresourcedefinitions":
+            if plural == "customresourcedefinitions":
                 self._define(after)
         if self.on_change:
-            change = Change(
-                kv.mod_revision, self._now_ns(), resource.plural, namespace, name, before, after
-            )
+            change = Change(kv.mod_revision, self._now_ns(), plural, namespace, name, before, after)
             for listener in self.on_change:
                 listener(change)
 
@@ -217,10 +222,13 @@ class GroundTruth:
         for served in resources_of(definition):
             # With a conversion webhook, even the stored version is served through a conversion.
             resource = served if served.conversion is None else served.conversion.stored
-            if resource.plural not in self._objects:
-                self._prefixes[prefix_of(resource)] = resource
-                self._objects[resource.plural] = {}
-                self._changed[resource.plural] = 0
+            prefix, name = prefix_of(resource), resource.plural
+            if prefix not in self._prefixes:
+                if name in self._objects:
+                    name = self._qualified[prefix] = resource.qualified_name
+                self._prefixes[prefix] = resource
+                self._objects[name] = {}
+                self._changed[name] = 0
 
     def _resource_of(self, key: bytes) -> Resource | None:
         """Return the resource of a key, by the longest matching prefix."""

@@ -2,6 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
+from itertools import takewhile
 
 import attrs
 
@@ -14,6 +15,7 @@ from kactors.client.errors import ClientError
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.runtime import Event, move_on_after, open_nursery, sleep
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.view import ScenarioClock
 from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
 from kactors.scenario.script.steps import Apply
@@ -197,11 +199,9 @@ def _may_be_early(step: AnyStep, refusal: Exception, tries: int) -> bool:
         return False
     if isinstance(refusal, UnknownKind):
         # An operator may make the definition from an earlier object, and may be down meanwhile.
-        earlier = repr([manifest.get("spec") for manifest in step.manifests[:-1]])
-        kinds = (repr(manifest.get("kind")) for manifest in step.manifests)
-        return tries < _EARLY_TRIES or any(
-            kind in earlier and kind in str(refusal) for kind in kinds
-        )
+        earlier = takewhile(lambda manifest: manifest.get("kind") != refusal.kind, step.manifests)
+        named = texts_in([manifest.get("spec") for manifest in earlier])
+        return tries < _EARLY_TRIES or refusal.kind in filter(None, named)
     return tries < _EARLY_TRIES and isinstance(refusal, Forbidden) and "found" in str(refusal)
 
 

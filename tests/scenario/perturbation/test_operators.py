@@ -8,6 +8,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
+from kactors.scenario import Scenario, Topology, deployment
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.perturbation import Workload, perturb
 
 
 def kactors(*words: str) -> Result:
@@ -100,6 +103,16 @@ def test_an_upgrade_is_a_workload() -> None:
     assert "1 of 1: db-upgrade: crash after patch configmaps, number 1 (db): held" in done.stderr
 
 
+@pytest.mark.slow
+def test_a_kind_with_the_plural_of_a_built_in_one_is_followed(deploy: Path) -> None:
+    for file in (deploy / "crd.yaml", Path("manager.py")):
+        file.write_text(file.read_text().replace("databases", "jobs"))
+    done, _ = perturbed("", "--pattern=slow", "--workload=recreate")
+
+    assert done.exit_code == 0
+    assert "stands still after patch jobs, number 1 (db): held" in done.stderr
+
+
 @pytest.mark.usefixtures("deploy")
 def test_no_run_begins_after_the_budget() -> None:
     done, result = perturbed("", "--budget=0.001s")
@@ -110,13 +123,25 @@ def test_no_run_begins_after_the_budget() -> None:
     assert "all ended in the same state" not in done.stdout
 
 
-@pytest.mark.usefixtures("deploy")
-def test_a_program_that_ends_at_every_start_is_refused_with_its_last_words() -> None:
+def test_a_cluster_that_never_comes_up_is_said_once_for_all_workloads() -> None:
+    stuck = deployment("web", 1, container={"resources": {"requests": {"cpu": "999"}}})
+    topology = Topology.of(masters=1, nodes=1, dns_replicas=0)
+    scenario = Scenario(name="stuck", topology=topology, workload=(stuck,), come_up_s=5)
+    notes: list[str] = []
+
+    with pytest.raises(InvalidScenario, match="never came up"):
+        perturb([Workload(scenario)] * 2, "kube-scheduler", on_note=notes.append)
+    assert notes == ["stuck: running without faults"]
+
+
+def test_a_program_that_ends_at_every_start_is_refused_once_for_all_samples(deploy: Path) -> None:
+    other = "{apiVersion: example.com/v1, kind: Database, metadata: {name: other}}"
+    (deploy / "other.yaml").write_text(other)
     Path("manager.py").write_text("open('src/missing.py')")
     done, _ = perturbed("")
 
     assert done.exit_code == 2
-    assert "manager ends at every start: FileNotFoundError: " in done.stderr
+    assert done.stderr.count("manager ends at every start: FileNotFoundError: ") == 1
     assert "src/missing.py" in done.stderr
 
 

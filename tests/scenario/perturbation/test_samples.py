@@ -1,6 +1,7 @@
 """An operator's manifests become an installation and the changes that users make."""
 
 import asyncio
+import json
 from pathlib import Path
 
 import attrs
@@ -8,11 +9,27 @@ import pytest
 
 from kactors.api.meta import name_of
 from kactors.client.resources import MERGE_PATCH
+from kactors.cluster.cert_manager import cert_manager_definitions
 from kactors.programs.native import NativeUnavailable, check_available
-from kactors.scenario import Apply, Delete, Patch, Scenario, Topology, manifests, service
+from kactors.scenario import (
+    Apply,
+    At,
+    Delay,
+    Delete,
+    FaultPlan,
+    For,
+    Patch,
+    Scenario,
+    Topology,
+    manifests,
+    service,
+)
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.perturbation.installation import Installation
-from kactors.scenario.perturbation.samples import changes_of
+from kactors.scenario.perturbation.samples import Samples, changes_of
+from kactors.transport.latency import Uniform
+
+RBAC = "rbac.authorization.k8s.io"
 
 
 def test_changes_follow_from_the_names_of_fields() -> None:
@@ -75,6 +92,22 @@ def test_an_operator_that_may_read_the_trusted_authorities_finds_them(deploy: Pa
 
     (trust,) = (obj for obj in objects if obj["kind"] == "ConfigMap")
     assert "BEGIN CERTIFICATE" in trust["data"]["requestheader-client-ca-file"]
+
+
+def test_no_stand_in_runs_beside_cert_manager_itself(deploy: Path) -> None:
+    role = {
+        "kind": "Role",
+        "metadata": {"name": "r"},
+        "rules": [{"apiGroups": ["cert-manager.io"]}],
+    }
+    (deploy / "role.json").write_text(json.dumps({"apiVersion": f"{RBAC}/v1", **role}))
+    files = (str(deploy / "role.json"), str(deploy / "crd.yaml"), str(deploy / "sample.yaml"))
+    assert Samples("./manager", files)._may_use_cert_manager()
+
+    (deploy / "own.json").write_text(json.dumps(cert_manager_definitions()[0]))
+    itself = Samples("./manager", (str(deploy),))
+    assert not itself.installation.controllers
+    assert not itself._may_use_cert_manager()
 
 
 def test_manifests_are_read_as_kubectl_reads_them(tmp_path: Path) -> None:
@@ -150,6 +183,10 @@ def test_a_webhook_is_served_with_the_certificate_of_the_stand_in(deploy: Path) 
         attrs.evolve(scenario, script=(*steps, Apply(other, at_s=3))).run()
     outcome = attrs.evolve(scenario, script=(*steps, Apply(sample, at_s=3, patience_s=2))).run()
     assert outcome.signature == "liveness: step Apply"  # the same object was accepted before
+    script = (*steps, Apply(other, at_s=3, patience_s=2))
+    faults = FaultPlan((Delay("m1", "n1", Uniform(0.001, 0.002), start=At(0), end=For(1)),))
+    denied = attrs.evolve(scenario, script=script, faults=faults).run().timeline.steps[-1]
+    assert denied.tries > 1  # a fault may have misled the webhook
 
 
 OTHER_DEPLOYMENT = """
@@ -244,6 +281,9 @@ def test_an_object_waits_for_the_definition_that_an_earlier_one_asks_for(deploy:
     )
 
     assert scenario.run().violations == ()
+    mention = service("maker", selector={"Database": "none"})  # a key asks for nothing
+    with pytest.raises(InvalidScenario, match="the kind 'Database'"):
+        attrs.evolve(scenario, script=(Apply((mention, sample), at_s=0),)).run()
 
 
 async def idle() -> None:
