@@ -1,7 +1,7 @@
 """Perturbation of one controller: tests every fault plan that a run without faults suggests.
 
-In the order of reading: `campaign`, `stage` (one run), `observation` (its records), `plans`,
-`findings`; and `samples`, which derives workloads from an operator's manifests.
+In the order of reading: `campaign`, `stage` (one run), `observation` (its records), `moments`,
+`plans`, `findings`; and `samples`, which derives workloads from an operator's manifests.
 
 Source: Sieve (OSDI 2022), which tests controllers by perturbing their view of the cluster's state.
 """

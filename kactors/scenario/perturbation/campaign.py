@@ -28,8 +28,9 @@ from kactors.scenario.perturbation.findings import (
     lasting_error,
     readable,
 )
+from kactors.scenario.perturbation.moments import Rank
 from kactors.scenario.perturbation.observation import Observed
-from kactors.scenario.perturbation.plans import PATTERNS, Perturbed, Planner, Rank
+from kactors.scenario.perturbation.plans import PATTERNS, Perturbed, Planner
 from kactors.scenario.perturbation.stage import Stage, Trial, second_replica, started
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.outcome import Outcome
@@ -50,6 +51,7 @@ class Workload:
         further: derives more workloads from the run without faults.
         needs_writes: whether it is an error if the component changes nothing without faults.
         known: the resources and names of objects whose creation another workload has, too.
+        undoes: whether each step undoes the one before it.
     """
 
     scenario: Scenario
@@ -57,6 +59,7 @@ class Workload:
     further: Callable[[Observed], Iterable["Workload"]] = lambda _: ()
     needs_writes: bool = False
     known: frozenset[tuple[str, str]] = frozenset()
+    undoes: bool = False
 
 
 @attrs.define(eq=False)
@@ -252,7 +255,9 @@ class _Campaign:
             self._note_failure(prepared, _WITHOUT_FAULTS, trial)
             return None
         component = component_of(scenario, self.stage.name)
-        planner = Planner(scenario, component, trial.observed, workload.since_s, workload.known)
+        earlier = [plan for other in self.prepared for plan in other.plans if not plan.rank]
+        context = (workload.since_s, workload.known, workload.undoes, earlier)
+        planner = Planner(scenario, component, trial.observed, *context)
         plans = planner.leader_plans() if replicas else planner.plans()
         prepared.plans = [plan for plan in plans if plan.pattern in self.patterns]
         writes = sum(write.at_s >= workload.since_s for write, _ in trial.observed.writes)

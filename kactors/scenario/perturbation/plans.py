@@ -7,8 +7,7 @@ and informers of different kinds that are not in step, as in kubernetes#88097.
 import re
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from enum import IntEnum
-from itertools import pairwise
+from itertools import chain, pairwise
 from math import ceil
 from typing import Final
 
@@ -22,8 +21,8 @@ from kactors.faults.plan import FaultPlan
 from kactors.faults.services import StaleCaches
 from kactors.faults.when import At, For, Messages, Sent, Start, Until, When
 from kactors.scenario.perturbation.component import STORED_S, Component
+from kactors.scenario.perturbation.moments import Moment, Rank, Reversal, reversals, usual_words_of
 from kactors.scenario.perturbation.observation import ObjectEvent, Observed, Written
-from kactors.scenario.runner.end_state import HOLD_DATA
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.aimed_faults import conflicts, late_caches, late_watches, written
 
@@ -47,16 +46,11 @@ _STEP_S: Final = 0.5
 _RETURN_S: Final = 30.0
 #: The first equal writes that are perturbed, besides the last one.
 _FIRST: Final = 2
+#: The crashes of a workload that are tried before the next workload begins.
+_FIRST_CRASHES: Final = 2
+#: Maximum time that an operator gets to repeat a deletion while its cache is old.
+_REACTION_S: Final = 60.0
 _DELETIONS: Final = ("deleted", "gone")
-
-
-class Rank(IntEnum):
-    """The order in which plans are tried."""
-
-    LIKELIEST = 0
-    LIKELY = 1
-    POSSIBLE = 2
-    UNLIKELY = 3
 
 
 @attrs.frozen
@@ -79,60 +73,13 @@ class Perturbed:
     chaos_s: float = 0.0
     between: tuple[ObjectEvent, ...] = ()
 
-
-@attrs.frozen
-class _Moment:
-    """A write with its effect, and the effects of the writes around it in the same attempt.
-
-    Attributes:
-        repeated: whether an equal write comes earlier, here or in another workload.
-        dismantling: whether the user has just deleted a resource.
-        usual_words: the words that all names of created objects have.
-    """
-
-    write: Written
-    event: ObjectEvent
-    former: ObjectEvent | None
-    following: ObjectEvent | None
-    repeated: bool
-    dismantling: bool
-    usual_words: frozenset[str]
-
     @property
-    def rank(self) -> Rank:
-        """The likelihood that a crash here leaves work undone for good."""
-        event, following = self.event, self.following
-        if following is None or self.repeated:
-            return Rank.UNLIKELY if self.repeated else Rank.POSSIBLE
-        if event.effect == following.effect == "created":
-            # One check often guards several objects with similar names.
-            common = _words_of(event.family) & _words_of(following.family) - self.usual_words
-            kind = {event.resource.removesuffix("s")}
-            likeliest = event.resource == following.resource and bool(common - kind)
-        elif event.effect == "deleted":
-            # A deletion removes what is checked; but a finalizer repeats its work until the end.
-            likeliest = not self.dismantling
-        elif event.is_custom and following.is_custom:
-            # The second of two records of one action is often not written again.
-            fills = any(path.startswith("+status") for path in following.details)
-            acted = self.former is not None and not self.former.is_custom
-            return Rank.LIKELIEST if acted and fills else Rank.POSSIBLE
-        else:
-            # After a change, the next attempt finds nothing to do, and so nothing to record.
-            likeliest = event.effect == "changed" and following.is_custom
-        return Rank.LIKELIEST if likeliest else Rank.LIKELY
-
-
-def _words_of(name: str) -> frozenset[str]:
-    return frozenset(re.findall(r"[a-z]+", name))
-
-
-def _usual_words(events: Sequence[ObjectEvent]) -> frozenset[str]:
-    """Return the words that are in more than half of the names of created objects."""
-    names = [_words_of(event.family) for event in events if event.effect == "created"]
-    return frozenset(
-        word for name in names for word in name if 2 * sum(word in n for n in names) > len(names)
-    )
+    def code_path(self) -> str:
+        """The writes around the moment, without the numbers that tell members apart."""
+        writes = [
+            (event.effect, event.family, event.resource, event.details) for event in self.between
+        ]
+        return re.sub(r"\d+", "0", str(writes))
 
 
 @attrs.frozen
@@ -142,6 +89,8 @@ class Planner:
     Attributes:
         since_s: earlier moments are not perturbed, because another scenario has them, too.
         known: the resources and names of objects whose creation another scenario has, too.
+        undoes: whether each step undoes the one before it.
+        earlier: the plans of other scenarios; crashes between equal writes come later here.
     """
 
     scenario: Scenario
@@ -149,6 +98,8 @@ class Planner:
     seen: Observed
     since_s: float = 0.0
     known: frozenset[tuple[str, str]] = frozenset()
+    undoes: bool = False
+    earlier: Sequence[Perturbed] = ()
 
     def plans(self) -> list[Perturbed]:
         """Return the plans for one replica, the likeliest first."""
@@ -165,7 +116,7 @@ class Planner:
             *self._unseen_pods(),
             *self._unseen_steps(),
             *map(self._pause_plan, deletions if self.component.sort != "built-in" else ()),
-            *map(self._crash_plan, moments),
+            *self._crash_plans(moments),
             *self._unseen_objects(),
             *map(self._stale_cache_plan, firsts),
             *map(self._reordered_list_plan, self.seen.resources if not self.since_s else ()),
@@ -197,11 +148,11 @@ class Planner:
         """The time from a restart until the component is at work again."""
         return self.seen.lease_s + _START_S
 
-    def _moments(self) -> list[_Moment]:
+    def _moments(self) -> list[Moment]:
         """Return the writes that differ in object, fields or step; of equal ones only a few."""
         steps = self._step_times
         writes = [pair for pair in self.seen.writes if pair[0].at_s >= self.since_s]
-        usual_words = _usual_words([event for _, event in writes])
+        usual_words = usual_words_of([event for _, event in writes])
         dismantling = {
             bisect_right(steps, event.at_s)
             for event in self.seen.events
@@ -209,7 +160,7 @@ class Planner:
         }
         if self.component.sort == "built-in":
             writes = [pair for pair in writes if pair[0].at_s < self.scenario.chaos_s]
-        equal: dict[tuple[object, ...], list[_Moment]] = {}
+        equal: dict[tuple[object, ...], list[Moment]] = {}
         events = [None, *(event for _, event in writes), None]
         for number, (write, event) in enumerate(writes):
             step = bisect_right(steps, write.at_s)
@@ -228,7 +179,7 @@ class Planner:
             again = event.effect == "created" and (event.resource, event.family) in self.known
             repeated = (again or bool(group)) and self.component.sort != "built-in"
             context = (repeated, step in dismantling, usual_words)
-            group.append(_Moment(write, event, former, following, *context))
+            group.append(Moment(write, event, former, following, *context))
         chosen = [
             moment for group in equal.values() for moment in (*group[:_FIRST], *group[_FIRST:][-1:])
         ]
@@ -244,14 +195,28 @@ class Planner:
     def _write_trigger(self, write: Written, delay: float = 0.0) -> When:
         return written(self.component, write.verb, write.resource, write.occurrence, delay)
 
-    def _crash_plan(self, moment: _Moment) -> Perturbed:
+    def _crash_plans(self, moments: list[Moment]) -> Iterator[Perturbed]:
+        """Yield a crash for each moment; only a few that are new have the first rank."""
+        tried = {plan.code_path for plan in self.earlier if plan.pattern == "crash"}
+        firsts = 0
+        for plan in map(self._crash_plan, moments):
+            if plan.rank != Rank.LIKELIEST:
+                yield plan
+            elif plan.code_path in tried or firsts == _FIRST_CRASHES:
+                yield attrs.evolve(plan, rank=Rank.VERY_LIKELY)
+            else:
+                tried.add(plan.code_path)
+                firsts += 1
+                yield plan
+
+    def _crash_plan(self, moment: Moment) -> Perturbed:
         write = moment.write
         faults = self.component.crash(self._write_trigger(write), _AWAY_S)
         span = (write.at_s, write.at_s + _AWAY_S)
         plan = self._plan("crash", f"crash after {write}", moment.rank, span, *faults)
         return attrs.evolve(plan, between=tuple(filter(None, (moment.event, moment.following))))
 
-    def _stale_cache_plan(self, moment: _Moment) -> Perturbed:
+    def _stale_cache_plan(self, moment: Moment) -> Perturbed:
         write, component = moment.write, self.component
         stale: Fault = late_caches(self._write_trigger(write), _AWAY_S)
         if component.sort == "program" and self.seen.reads_caches:
@@ -264,50 +229,60 @@ class Planner:
         plan = self._plan("stale", f"stale caches after {write}", rank, span, stale, restart)
         return attrs.evolve(plan, between=(moment.event,))
 
-    def _reverted_state_plans(self, moments: list[_Moment]) -> Iterator[Perturbed]:
-        """Yield plans in which a state comes back that later steps have reversed."""
+    def _reverted_state_plans(self, moments: list[Moment]) -> Iterator[Perturbed]:
+        """Yield plans in which a state comes back that has made the component delete an object."""
         if self.component.sort == "built-in" or not self.seen.reads_caches:
             return
-        attempts: list[list[tuple[_Moment, float]]] = []
-        for moment in moments:
-            event = moment.event
-            again = [
-                later.at_s
-                for later in self.seen.events
-                if later.title == event.title
-                and later.effect == "created"
-                and later.at_s > event.at_s
-            ]
-            if event.effect == "deleted" and again:
-                if not attempts or event.at_s - attempts[-1][-1][0].event.at_s >= _ATTEMPT_S:
-                    attempts.append([])
-                attempts[-1].append((moment, again[-1]))
-        for attempt in attempts:
-            # One state justifies all deletions of an attempt. From an earlier one than that before
-            # the first deletion of data, a write may be refused, which ends the attempt.
-            first, _ = min(attempt, key=lambda pair: pair[0].event.resource not in HOLD_DATA)
-            for moment, again_s in attempt:
-                rank, write = Rank.LIKELIEST if moment is first else Rank.POSSIBLE, moment.write
-                for plan in self._old_cache_plans(
-                    f"before {write}", rank, self._write_trigger(write), again_s
-                ):
-                    yield attrs.evolve(plan, between=(moment.event,))
+        steps = self._step_times
+        attempts: list[list[Reversal]] = []
+        for reversal in reversals(self.seen, steps, [moment.event for moment in moments]):
+            if not attempts or reversal.at_s - attempts[-1][-1].at_s >= _ATTEMPT_S:
+                attempts.append([])
+            attempts[-1].append(reversal)
+        # One state justifies all deletions of an attempt. From an earlier one than that before
+        # the first deletion of data, a write may be refused, which ends the attempt.
+        firsts = [min(attempt, key=Reversal.keeps_data) for attempt in attempts]
+        best = min(firsts, key=Reversal.keeps_data, default=None)
         for step_s in self._change_times:
             if step_s >= self.since_s:
+                # An operator that replaces an object for a new spec does so for the old one, too.
+                replaces = best is not None and best.is_replacement and best.step_s == step_s
+                ranks = (Rank.LIKELIEST if replaces else Rank.POSSIBLE, Rank.POSSIBLE)
                 start = At(round(max(0.0, step_s - 0.01), 3))
-                yield from self._old_cache_plans(
-                    f"before the step at {step_s:g} s", Rank.POSSIBLE, start, step_s
-                )
+                reaction_s = best.reaction_s if best and replaces else 0.0
+                when = f"before the step at {step_s:g} s"
+                yield from self._old_cache_plans(when, ranks, start, step_s, reaction_s)
+        for reversal in chain(*attempts):
+            rank = Rank.VERY_LIKELY if reversal in firsts else Rank.POSSIBLE
+            first_rank = Rank.LIKELIEST if reversal is best else rank
+            # For a replacement, the old object is the reason to delete; otherwise the old spec is.
+            ranks = (rank, first_rank) if reversal.is_replacement else (first_rank, rank)
+            write = reversal.deletion.write
+            assert write is not None, reversal
+            start = self._write_trigger(write)
+            times = (reversal.again_s, reversal.reaction_s)
+            for plan in self._old_cache_plans(f"before {write}", ranks, start, *times):
+                yield attrs.evolve(plan, between=(reversal.deletion,))
 
     def _old_cache_plans(
-        self, when: str, rank: Rank, start: Start, reversed_s: float
+        self,
+        when: str,
+        ranks: tuple[Rank, Rank],
+        start: Start,
+        reversed_s: float,
+        reaction_s: float,
     ) -> Iterator[Perturbed]:
-        """Yield plans in which all caches are old, or only that of a kind which the steps change.
+        """Yield plans in which only the cache of a kind that the steps change is old, or all are.
 
         Among old objects, an operator's first update is refused, and it may get no further.
+
+        Args:
+            ranks: that of the plans for one kind, and that of the plan for all.
+            reaction_s: the time that the component needs to act on the old state once more.
         """
         restart_s = ceil(max(reversed_s, min(self.seen.quiet_s, reversed_s + _RETURN_S))) + 1
-        restart, end = self.component.restarted(At(restart_s)), Until(restart_s + self._back_s)
+        acted_s = restart_s + ceil(min(reaction_s, _REACTION_S))
+        restart, end = self.component.restarted(At(restart_s)), Until(acted_s + self._back_s)
         wishes = dict.fromkeys(
             event.resource
             for event in self.seen.events
@@ -318,7 +293,8 @@ class Planner:
             stale = StaleCaches(self.component.host, resource, start=start, end=end)
             caches = "caches" if resource == "*" else f"a cache of {resource}"
             text = f"restarts at {restart_s} s, and reads {caches} from {when}"
-            yield self._plan("stale", text, rank, (restart_s, restart_s), stale, restart)
+            rank = ranks[resource == "*"]
+            yield self._plan("stale", text, rank, (restart_s, acted_s), stale, restart)
 
     def _unseen_steps(self) -> Iterator[Perturbed]:
         """Yield plans in which the component misses the state between two steps."""
@@ -331,7 +307,9 @@ class Planner:
                     f"does not see the state between the steps at {first_s:g} s and {second_s:g} s"
                 )
                 away = self.component.away(At(start_s), round(end_s - start_s, 3))
-                yield self._plan("unseen", text, Rank.LIKELIEST, (start_s, end_s), away)
+                # An operator that misses a change and its reversal has nothing to do.
+                rank = Rank.VERY_LIKELY if self.undoes else Rank.LIKELIEST
+                yield self._plan("unseen", text, rank, (start_s, end_s), away)
 
     def _unseen_pods(self) -> Iterator[Perturbed]:
         """Yield plans in which the next step comes before the component has seen new pods ready."""
@@ -386,7 +364,7 @@ class Planner:
         restart = self.component.restarted(At(1.1))
         return self._plan("reordered", text, Rank.UNLIKELY, (1.1, 1 + _LATE_S), late, restart)
 
-    def _late_watch_plan(self, moment: _Moment) -> Perturbed:
+    def _late_watch_plan(self, moment: Moment) -> Perturbed:
         write = moment.write
         late = late_watches(self.component, self._write_trigger(write))
         rank = Rank.POSSIBLE if moment.event.effect == "created" else Rank.UNLIKELY
@@ -394,7 +372,7 @@ class Planner:
         plan = self._plan("late", f"watches are late after {write}", rank, span, late)
         return attrs.evolve(plan, between=(moment.event,))
 
-    def _pause_plan(self, moment: _Moment) -> Perturbed:
+    def _pause_plan(self, moment: Moment) -> Perturbed:
         """Return the plan in which an attempt goes on when a deletion has had all its effects."""
         write, event = moment.write, moment.event
         pause = Pause(self.component.host, start=self._write_trigger(write), end=For(_AWAY_S))
@@ -411,7 +389,7 @@ class Planner:
         fault = conflicts(self.component, resource, until_s)
         return self._plan("conflict", text, Rank.POSSIBLE, (self.since_s, until_s), fault)
 
-    def _former_leader_plan(self, moment: _Moment) -> Perturbed:
+    def _former_leader_plan(self, moment: Moment) -> Perturbed:
         write = moment.write
         fields = {"verb": write.verb, "resource": write.resource}
         route = ("api.request", self.component.writers, f"*/{APISERVER}*")

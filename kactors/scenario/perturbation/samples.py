@@ -45,9 +45,19 @@ _NUMBER_SETTING: Final = re.compile(
 )
 #: The workloads that show more bugs come first.
 _ORDER: Final = (
-    "larger", "off-and-on", "down-and-up", "changed", "up-and-down", "down-up-and-down",
-    "down-to-zero", "on-off-and-on", "mirrored",
+    "larger", "changed", "off-and-on", "down-and-up", "down-up-and-down", "down-to-zero",
+    "up-and-down", "on-off-and-on", "mirrored",
 )  # fmt: skip
+#: The workloads in which each step undoes the one before it.
+_UNDOING: Final = ("off-and-on", "down-and-up", "down-up-and-down", "on-off-and-on")
+#: The workloads with one name that come before those with the next name.
+_EQUAL_FIRST: Final = 2
+#: Nothing competes with the only master, and renewals would be a third of an idle cluster's work.
+_KNOBS: Final = {
+    "election.lease_duration": 600,
+    "election.renew_deadline": 300,
+    "election.retry_period": 60,
+}
 #: Parts of pods and claims that a resource passes on; their fields are not the operator's own.
 _PASSED_ON: Final = ("affinity", "containers", "emptyDir", "initContainers", "limits", "override")
 #: Names of fields that do not help to tell workloads apart.
@@ -165,9 +175,7 @@ class Samples:
         if self.earlier:
             yield self._workload(sample, _UPGRADE, "outlives an upgrade", (), gap_s)
         stored = next((obj for obj in seen.custom if _identity(obj) == _identity(sample)), sample)
-        written = {path for path, _ in leaves_of(sample)}
-        # The defaults of the definition come last: many have no effect in this sample.
-        for change in sorted(changes_of(stored), key=lambda change: change.path not in written):
+        for change in _most_varied_first(changes_of(stored), sample):
             pointer = "".join(f"/{_escape_pointer(key)}" for key in change.path)
             steps = [
                 Patch(
@@ -182,7 +190,8 @@ class Samples:
             field = ".".join(map(str, change.path))
             words = [str(key) for key in change.path[1:] if key not in _FILLERS]
             name = f"{'.'.join(words)}-{change.name}"
-            yield self._workload(sample, name, f"gets other values of {field}", steps, gap_s)
+            workload = self._workload(sample, name, f"gets other values of {field}", steps, gap_s)
+            yield attrs.evolve(workload, undoes=change.name in _UNDOING)
 
     def _may_use_cert_manager(self) -> bool:
         """Return whether the operator has rights for cert-manager, which is not installed."""
@@ -233,7 +242,7 @@ class Samples:
         nodes = max(counts, default=1) + 2  # members often refuse to share a node
         pool = f"NodePool(count={nodes}, capacity={{'cpu': '64', 'memory': '512Gi'}})"
         release = f", kubernetes={self.kubernetes!r}" if self.kubernetes else ""
-        return f"masters=1, pools=({pool},), dns_replicas=1{release}"
+        return f"masters=1, pools=({pool},), dns_replicas=1, knobs={_KNOBS}{release}"
 
 
 def changes_of(resource: Object) -> list[_Change]:
@@ -256,6 +265,19 @@ def changes_of(resource: Object) -> list[_Change]:
         elif not parts_off:
             changes += (_Change(name, path, values) for name, values in _other_values(path, value))
     return sorted(changes, key=lambda change: _ORDER.index(change.name))
+
+
+def _most_varied_first(changes: list[_Change], sample: Object) -> list[_Change]:
+    """Return changes in an order in which many fields of one sort do not delay the other sorts."""
+    written = {path for path, _ in leaves_of(sample)}
+    # The defaults of the definition come last: many have no effect in this sample.
+    changes = sorted(changes, key=lambda change: change.path not in written)
+    names = [change.name for change in changes]
+    keys = [
+        (change.path not in written, names[:index].count(change.name) // _EQUAL_FIRST, index)
+        for index, change in enumerate(changes)
+    ]
+    return [changes[index] for *_, index in sorted(keys)]
 
 
 def _other_values(path: FieldPath, value: Any) -> Iterator[tuple[str, tuple[Any, ...]]]:
