@@ -85,9 +85,9 @@ class Sender:
         self, source: Address, target: Address, number: int, deadline_ns: int, payload: bytes
     ) -> None:
         """Send a request."""
-        mine = self._incarnation
+        own_life = self._incarnation
         self.put(
-            _new(Envelope, (_REQUEST, source, mine, target, 0, number, 0, deadline_ns, payload))
+            _new(Envelope, (_REQUEST, source, own_life, target, 0, number, 0, deadline_ns, payload))
         )
 
     def ask_at_once(self, source: Address, target: Address, number: int, payload: bytes) -> None:
@@ -96,8 +96,8 @@ class Sender:
         The exceptions are when other messages to this host are queued, or when the transport
         carries them.
         """
-        mine = self._incarnation
-        request = _new(Envelope, (_REQUEST, source, mine, target, 0, number, 0, -1, payload))
+        own_life = self._incarnation
+        request = _new(Envelope, (_REQUEST, source, own_life, target, 0, number, 0, -1, payload))
         if self._deliver is not None and self.is_direct(target):
             self._deliver(request)
         else:
@@ -113,8 +113,8 @@ class Sender:
 
     def cancel(self, source: Address, target: Address, number: int) -> None:
         """Cancel a request whose answer is not needed."""
-        mine = self._incarnation
-        self.put(_new(Envelope, (Kind.CANCEL, source, mine, target, 0, number, 0, -1, b"")))
+        own_life = self._incarnation
+        self.put(_new(Envelope, (Kind.CANCEL, source, own_life, target, 0, number, 0, -1, b"")))
 
     def reply(self, request: Envelope, answer: object) -> None:
         """Send the answer to a request.
@@ -135,9 +135,12 @@ class Sender:
 
     def _send_reply(self, kind: Kind, request: Envelope, payload: bytes) -> None:
         _, requester, requester_life, target, _, number, _, _, _ = request
-        mine = self._incarnation
+        own_life = self._incarnation
         self.put(
-            _new(Envelope, (kind, target, mine, requester, requester_life, number, 0, -1, payload))
+            _new(
+                Envelope,
+                (kind, target, own_life, requester, requester_life, number, 0, -1, payload),
+            )
         )
 
     def emit(
@@ -151,9 +154,11 @@ class Sender:
         payload: bytes,
     ) -> None:
         """Send a message of a stream: an event, a credit or its end."""
-        mine = self._incarnation
+        own_life = self._incarnation
         self.put(
-            _new(Envelope, (kind, source, mine, target, incarnation, stream, number, -1, payload))
+            _new(
+                Envelope, (kind, source, own_life, target, incarnation, stream, number, -1, payload)
+            )
         )
 
     def _route(self, envelope: Envelope) -> None:
@@ -195,7 +200,7 @@ def _discard(envelope: Envelope) -> None:
     del envelope
 
 
-KEPT: Final = 100
+_DEAD_LETTERS_MAX: Final = 100
 
 
 class DeadLetters:
@@ -208,7 +213,7 @@ class DeadLetters:
 
     def __init__(self, host: Host, recorder: Recorder | None) -> None:
         self.counts: Counter[str] = Counter()
-        self.latest: deque[DeadLetter] = deque(maxlen=KEPT)
+        self.latest: deque[DeadLetter] = deque(maxlen=_DEAD_LETTERS_MAX)
         self._host = host
         self._recorder = recorder
 

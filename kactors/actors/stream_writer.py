@@ -233,12 +233,12 @@ class StreamWriter(Generic[EventT]):
                 await self._raise_broken()
 
     async def _wait_for_credit(self) -> None:
-        mine: Waiter[None] = waiter()
-        self._waiting[mine] = None
+        sleeper: Waiter[None] = waiter()
+        self._waiting[sleeper] = None
         try:
-            await mine.wait()
+            await sleeper.wait()
         finally:
-            self._waiting.pop(mine, None)
+            self._waiting.pop(sleeper, None)
 
     def welcome(self) -> None:
         """Send the first heartbeat, which opens the stream for the reader."""

@@ -64,7 +64,7 @@ def workload_of(name: str, nodes: int, pods: int) -> Workload:
     return workload
 
 
-def workload_on(name: str, objects: Sequence[Object], pods: int, *, where: str) -> Workload:
+def workload_on(name: str, objects: Sequence[Object], pods: int, *, dump_name: str) -> Workload:
     """Return a workload that schedules a test case's pods in an existing cluster.
 
     Args:
@@ -74,7 +74,7 @@ def workload_on(name: str, objects: Sequence[Object], pods: int, *, where: str) 
     params = {"initNodes": 1, "initPods": 1, "measurePods": pods}
     (known,) = read_config(OWN_CONFIG, partial(_params_if_named, CASES[name].name, params))
     steps = (CreateObjects(index=0, objects=tuple(objects)), known.measured)
-    return attrs.evolve(known, name=f"{where}_{pods}Pods", operations=steps)
+    return attrs.evolve(known, name=f"{dump_name}_{pods}Pods", operations=steps)
 
 
 def _params_if_named(wanted: str, params: Mapping[str, int], name: str) -> Mapping[str, int] | None:

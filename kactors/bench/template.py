@@ -22,7 +22,7 @@ from kactors.wire.documents import MalformedDocument, decoded
 
 Number = int | float
 
-_PLACE: Final = re.compile(r"\{\{-?(.*?)-?\}\}")
+_PLACEHOLDER: Final = re.compile(r"\{\{-?(.*?)-?\}\}")
 
 
 def _on_integers(function: Callable[[int, int], int]) -> Callable[[Number, Number], Number]:
@@ -87,7 +87,9 @@ class Template:
             BrokenTemplate: a placeholder cannot be evaluated.
         """
         values: dict[str, Number | str] = {".Index": index, ".Count": count, **dict(self.values)}
-        return [_evaluate(expression.split(), values) for expression in _PLACE.findall(self.text)]
+        return [
+            _evaluate(expression.split(), values) for expression in _PLACEHOLDER.findall(self.text)
+        ]
 
     def parse(self, values: Iterable[Number | str]) -> Object:
         """Insert values for the placeholders, and parse the resulting object.
@@ -96,7 +98,7 @@ class Template:
             BrokenConfig: the result is not an object.
         """
         left = iter(values)
-        return _parse_object(self.file, _PLACE.sub(lambda _: str(next(left)), self.text))
+        return _parse_object(self.file, _PLACEHOLDER.sub(lambda _: str(next(left)), self.text))
 
 
 class _Form:
@@ -109,7 +111,7 @@ class _Form:
     FIRST: Final = 987_654_321_000_000
 
     def __init__(self, template: Template) -> None:
-        count = len(_PLACE.findall(template.text))
+        count = len(_PLACEHOLDER.findall(template.text))
         self._marks = {self.FIRST + number: number for number in range(count)}
         self._text = re.compile("|".join(map(str, self._marks)))
         self._form = template.parse(self._marks)
@@ -162,7 +164,7 @@ def _check_template(template: Template) -> Template:
     except BrokenTemplate as problem:
         line = 1 + text[: text.find("{{")].count("\n")
         raise BrokenConfig(template.file, line, str(problem)) from problem
-    return template if _PLACE.search(text) else Template(template.file, text, first)
+    return template if _PLACEHOLDER.search(text) else Template(template.file, text, first)
 
 
 def _evaluate(words: list[str], values: Mapping[str, Number | str]) -> Number | str:

@@ -84,7 +84,7 @@ def _draw_timeline(layout: Layout, failure: Failure) -> str:
         for lane in layout.lanes
     )
     bars = "".join(_draw_bar(bar, failure) for bar in layout.bars)
-    placed = sorted((bar for bar in layout.bars if bar.place), key=lambda bar: bar.place)
+    placed = sorted((bar for bar in layout.bars if bar.rank), key=lambda bar: bar.rank)
     points = " ".join(f"{bar.dot:.1f},{bar.top + _BAR:.1f}" for bar in placed)
     dots = "".join(_draw_linearization_point(bar) for bar in placed)
     return (
@@ -102,7 +102,7 @@ def _draw_bar(bar: Bar, failure: Failure) -> str:
     kinds = ["bar"]
     if bar.operation is failure.blocked:
         kinds.append("blocked")
-    elif not bar.place:
+    elif not bar.rank:
         kinds.append("unplaced")
     if bar.open_ended:
         kinds.append("open")
@@ -118,9 +118,9 @@ def _draw_bar(bar: Bar, failure: Failure) -> str:
 def _draw_linearization_point(bar: Bar) -> str:
     y = bar.top + _BAR
     return (
-        f"<g class=dot><title>{bar.place}. {escape(str(bar.operation))}</title>"
+        f"<g class=dot><title>{bar.rank}. {escape(str(bar.operation))}</title>"
         f'<circle cx="{bar.dot:.1f}" cy="{y:.1f}" r="3.2"/>'
-        f'<text x="{bar.dot + 5:.1f}" y="{y + 9:.1f}">{bar.place}</text></g>'
+        f'<text x="{bar.dot + 5:.1f}" y="{y + 9:.1f}">{bar.rank}</text></g>'
     )
 
 

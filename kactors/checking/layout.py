@@ -28,8 +28,8 @@ class Bar:
     Attributes:
         label: the text, truncated to the bar's width.
         open_ended: whether the operation had not returned at the end of the drawing.
-        place: the position in the linearization, from 1; 0 if it is not part of it.
-        dot: the horizontal position at which the operation takes effect, if it has a place.
+        rank: the position in the linearization, from 1; 0 if it is not part of it.
+        dot: the horizontal position at which the operation takes effect, if it has a rank.
     """
 
     operation: Operation
@@ -38,7 +38,7 @@ class Bar:
     right: float
     top: float
     open_ended: bool
-    place: int
+    rank: int
     dot: float
 
 
@@ -94,7 +94,7 @@ def lay_out(failure: Failure, most: int) -> Layout:
                 right=right,
                 top=tops[index],
                 open_ended=is_open,
-                place=places.get(id(operation), 0),
+                rank=places.get(id(operation), 0),
                 dot=dots[index],
             )
         )

@@ -253,12 +253,12 @@ class LeaseModel(ObjectModel):
                 return state if may_be_over else REFUSED
             held = state is not None and str(operation.result) == state.holder and may_last
             return state if held else REFUSED
-        mine = state is not None and state.holder == client
+        is_holder = state is not None and state.holder == client
         if name == "release":
-            return None if mine else state
-        if name == "renew" and not (mine and may_last):
+            return None if is_holder else state
+        if name == "renew" and not (is_holder and may_last):
             return REFUSED
-        if name == "acquire" and not (mine or may_be_over):
+        if name == "acquire" and not (is_holder or may_be_over):
             return REFUSED
         action: Any = operation.action
         length_ns = inf if action.argument is None else float(action.argument) * 1e9

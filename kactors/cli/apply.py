@@ -77,7 +77,7 @@ def apply(
             try:
                 done = await apply_manifest(client, manifest, overwrite=overwrite)
             except (ApiError, ClientError, PatchConflict) as problem:
-                click.echo(f"Error: {manifest.place}: {refusal(problem)}", err=True)
+                click.echo(f"Error: {manifest.location}: {refusal(problem)}", err=True)
                 succeeded = False
             else:
                 click.echo(f"{manifest.label} {done}")

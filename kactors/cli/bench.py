@@ -260,7 +260,7 @@ def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Wor
         for obj in by_kind[kind]
         if field(obj, "status", "phase") not in {"Succeeded", "Failed"}
     ]
-    return workload_on(case, objects, pods, where=dump.stem)
+    return workload_on(case, objects, pods, dump_name=dump.stem)
 
 
 def _choose(

@@ -86,8 +86,8 @@ class ControlPlaneProgram(Actor):
     def leading(self) -> bool:
         """True if the program holds the Lease, and has acquired it since its last start."""
         holder = self._holder() or ""
-        mine = holder.partition("_")[0] == self.host.name
-        return mine and holder != self._former and self.program.running
+        held_by_this_host = holder.partition("_")[0] == self.host.name
+        return held_by_this_host and holder != self._former and self.program.running
 
     def check(self, time: float) -> None:
         """Check that the program can replace its component.

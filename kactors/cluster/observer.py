@@ -233,9 +233,9 @@ class Observer:
             for container in life.runtime.containers():
                 if container.running:
                     box = sandboxes[container.sandbox_id]
-                    whose = (node, box.namespace, box.name, container.pod_uid)
+                    owner = (node, box.namespace, box.name, container.pod_uid)
                     details = (container.name, container.image, container.id, container.attempt)
-                    running.append(RunningContainer(*whose, *details, box.ip))
+                    running.append(RunningContainer(*owner, *details, box.ip))
         return running
 
     def node_of_pod(self, selector: str) -> str | None:

@@ -24,7 +24,7 @@ class Wakeup:
         if self._set:
             await checkpoint()
         else:
-            mine: Waiter[None] = waiter()
-            self._waiter = mine
-            await mine.wait()
+            sleeper: Waiter[None] = waiter()
+            self._waiter = sleeper
+            await sleeper.wait()
         self._set = False

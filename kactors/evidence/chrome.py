@@ -52,7 +52,7 @@ class ChromeTrace:
 
     def _trace_events(self, record: Record) -> Iterator[dict[str, Any]]:
         microseconds = self._last_us = record.true_ns / 1000
-        process, thread, names = self._place(record)
+        process, thread, names = self._track_of(record)
         yield from names
         here: dict[str, Any] = {"ts": microseconds, "pid": process, "tid": thread}
         facts = {
@@ -99,7 +99,7 @@ class ChromeTrace:
             arrow["bp"] = "e"  # bind to the slice around it, not to the next one
         yield arrow
 
-    def _place(self, record: Record) -> tuple[int, int, list[dict[str, Any]]]:
+    def _track_of(self, record: Record) -> tuple[int, int, list[dict[str, Any]]]:
         """Return the process and thread of a record, and naming events for new ones."""
         names: list[dict[str, Any]] = []
         if not self._processes:

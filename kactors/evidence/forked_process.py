@@ -37,17 +37,17 @@ class Copy(Generic[T]):
 
     def __init__(self, function: Callable[[], T]) -> None:
         context = multiprocessing.get_context("fork")
-        self.pipe, theirs = context.Pipe(duplex=False)
+        self.pipe, child_end = context.Pipe(duplex=False)
         silent, self._held = context.Pipe(duplex=False)
 
         def work() -> None:
             self._held.close()
             leave_signals_to_parent()
             end_with_parent(silent.fileno())
-            send(theirs, lambda: (function(),))
+            send(child_end, lambda: (function(),))
 
         self._process = context.Process(target=work)
-        with theirs, silent:
+        with child_end, silent:
             self._process.start()
 
     def result(self) -> T | Death:

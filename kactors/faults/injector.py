@@ -281,10 +281,10 @@ class Injector:
         """Return the counters for each kind of fault in the plan, sorted by kind."""
         counts: dict[str, Counts] = {}
         for kind in sorted({course.fault.kind for course in self._courses}):
-            mine = [course for course in self._courses if course.fault.kind == kind]
-            fired = [course.effect for course in mine if course.effect is not None]
+            courses = [course for course in self._courses if course.fault.kind == kind]
+            fired = [course.effect for course in courses if course.effect is not None]
             felt = sum(effect.felt() for effect in fired)
-            counts[kind] = Counts(armed=len(mine), fired=len(fired), felt=felt)
+            counts[kind] = Counts(armed=len(courses), fired=len(fired), felt=felt)
         return counts
 
     def spans(self) -> tuple[FiredFault, ...]:

@@ -190,7 +190,7 @@ class NodeRouter:
 
 def _is_reachable(source: TcpStack, target: TcpStack) -> bool:
     rules = source.network.rules
-    ends = source.place, target.place
+    ends = source.host_name, target.host_name
     return not (target.paused or rules.link(*ends).silent or rules.link(*reversed(ends)).silent)
 
 

@@ -19,7 +19,7 @@ class ScenarioTime(Protocol):
         ...
 
 
-_KEPT: Final = 10_000
+_CHANGES_MAX: Final = 10_000
 _QUIET: Final = ("leases", "events")
 _PATHS_MAX: Final = 12
 #: Bookkeeping that says nothing about what was changed.
@@ -37,7 +37,7 @@ class ChangeHistory:
     def __init__(self, clock: ScenarioTime, records: Records | None = None) -> None:
         self._clock = clock
         self._records = records
-        self._changes: deque[Change] = deque(maxlen=_KEPT)
+        self._changes: deque[Change] = deque(maxlen=_CHANGES_MAX)
 
     def add(self, change: Change) -> None:
         """Add a change."""
@@ -84,10 +84,10 @@ class ChangeHistory:
     def _author_of(self, change: Change) -> str:
         """Return the user who made a change, or else the component that is responsible for it."""
         author = None if self._records is None else self._records.author(change)
-        return who(change) if author is None else author_text(author).removeprefix("the ")
+        return manager_of(change) if author is None else author_text(author).removeprefix("the ")
 
 
-def who(change: Change) -> str:
+def manager_of(change: Change) -> str:
     """Return the field manager of a change, or else the component that is responsible for it.
 
     This cluster's components do not set a field manager, so they are recognized by the changed

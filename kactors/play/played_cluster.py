@@ -39,7 +39,7 @@ from kactors.scenario.why.pods import troubled
 from kactors.wire import decode
 from kactors.wire.errors import WireError
 
-_KEPT: Final = 5_000
+_MESSAGES_MAX: Final = 5_000
 _LISTED: Final = 100
 _TEXT: Final = 160
 
@@ -51,7 +51,7 @@ class MessagesSeen(Digest):
 
     def __init__(self) -> None:
         super().__init__()
-        self.latest: deque[tuple[int, Name, Name, bytes]] = deque(maxlen=_KEPT)
+        self.latest: deque[tuple[int, Name, Name, bytes]] = deque(maxlen=_MESSAGES_MAX)
 
     def add(
         self, time_ns: int, sequence: int, source: Name, target: Name, payload: bytes, **form: bool

@@ -28,7 +28,7 @@ from kactors.scenario.script.steps import (
 from kactors.transport.http.messages import Request
 
 #: Maximum requests kept for lists; all writes are kept.
-_KEPT: Final = 500
+_REQUESTS_MAX: Final = 500
 _WRITES: Final = frozenset({"POST", "PUT", "PATCH", "DELETE"})
 #: Questions in the form of a POST, which change nothing.
 _QUESTIONS: Final = ("accessreviews", "rulesreviews", "tokenreviews", "selfsubjectreviews")
@@ -79,7 +79,7 @@ class RequestsDone:
     """
 
     def __init__(self, clock: ScenarioClock, truth: GroundTruth) -> None:
-        self.latest: deque[AnsweredRequest] = deque(maxlen=_KEPT)
+        self.latest: deque[AnsweredRequest] = deque(maxlen=_REQUESTS_MAX)
         self.writes: list[AnsweredRequest] = []
         self._clock = clock
         self._truth = truth

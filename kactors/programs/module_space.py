@@ -39,7 +39,7 @@ from kactors.programs.modules import HIDDEN, stand_ins
 _LARGE: Final = frozenset({"kubernetes", "kubernetes_asyncio", "botocore", "googleapiclient"})
 """Generated packages; their only state is exchanged by `kactors.programs.modules`."""
 
-_OURS: Final = frozenset(
+_SIMULATOR_PACKAGES: Final = frozenset(
     [
         "kactors",
         "greenlet",
@@ -150,7 +150,12 @@ def is_private(name: str) -> bool:
     top = name.partition(".")[0]
     if top == _MAIN or top in HIDDEN:
         return True
-    if top in sys.stdlib_module_names or top in _OURS or top in _LARGE or top in _TABLE.needed:
+    if (
+        top in sys.stdlib_module_names
+        or top in _SIMULATOR_PACKAGES
+        or top in _LARGE
+        or top in _TABLE.needed
+    ):
         return False
     location = _location_of(sys.modules.get(top) or sys.modules.get(name))
     if not location or (top.startswith("_") and _LIBRARY.search(location) is not None):
@@ -357,7 +362,11 @@ def _remember_shared() -> None:
             del known[owner][name]
     for name, module in tuple(sys.modules.items()):
         top = name.partition(".")[0]
-        if module in known or top in _OURS or any(part in name for part in _STATELESS):
+        if (
+            module in known
+            or top in _SIMULATOR_PACKAGES
+            or any(part in name for part in _STATELESS)
+        ):
             continue
         if top in sys.stdlib_module_names or is_private(name):
             continue

@@ -55,8 +55,8 @@ def resolve(
         text = port if isinstance(port, str) else port.decode()
         port = int(text) if text.isdecimal() else _SERVICES.get(text, 0)
     if not host:
-        any_of_mine, mine = _OWN[family == socket.AF_INET6]
-        host = any_of_mine if flags & socket.AI_PASSIVE else mine
+        wildcard, loopback = _OWN[family == socket.AF_INET6]
+        host = wildcard if flags & socket.AI_PASSIVE else loopback
     infos = [
         (kind, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", socket_address(address, port or 0))
         for address in addresses_of(process, host)

@@ -63,12 +63,12 @@ class StreamTransport(asyncio.Transport):
         server: ProgramServer | None = None,
     ) -> None:
         names = endpoint.stack.network.names
-        ours = socket_address(names.address(endpoint.stack.name), endpoint.port)
-        theirs = peer_address(endpoint)
+        local = socket_address(names.address(endpoint.stack.name), endpoint.port)
+        remote = peer_address(endpoint)
         known = {
-            "peername": theirs,
-            "sockname": ours,
-            "socket": SimulatedSocket(ours, theirs, endpoint),
+            "peername": remote,
+            "sockname": local,
+            "socket": SimulatedSocket(local, remote, endpoint),
         }
         super().__init__(known | (extra or {}))
         self._loop = loop

@@ -41,15 +41,15 @@ class _Pair:
 
     def __init__(self, process: Process, descriptor: int | None) -> None:
         # Not `socket.socketpair`, whose sockets have the methods that programs get.
-        theirs, self.inner = _socket.socketpair()
+        program_end, self.inner = _socket.socketpair()
         self.inner.setblocking(False)
-        theirs.setblocking(False)
+        program_end.setblocking(False)
         if descriptor is None:
-            self.descriptor = theirs.detach()
+            self.descriptor = program_end.detach()
         else:
             self.descriptor = descriptor
-            os.dup2(theirs.fileno(), descriptor, inheritable=False)
-            theirs.close()
+            os.dup2(program_end.fileno(), descriptor, inheritable=False)
+            program_end.close()
         self.inode = os.fstat(self.descriptor).st_ino
         self.process = process
         process.wires.add(self)
@@ -83,9 +83,9 @@ class Wire(_Pair):
         """The addresses of both sides."""
         endpoint = self.endpoint
         names = endpoint.stack.network.names
-        ours = socket_address(names.address(endpoint.stack.name), endpoint.port)
-        theirs = peer_address(endpoint)
-        return ours, theirs
+        local = socket_address(names.address(endpoint.stack.name), endpoint.port)
+        remote = peer_address(endpoint)
+        return local, remote
 
     def pump(self) -> None:
         """Move bytes in both directions, as far as there is room."""

@@ -176,11 +176,11 @@ class RaftLog:
         a conflict use this, so that a probe skips a whole term (paper, end of section 5.3).
         """
         while index > 0:
-            ours = self.term(index)
-            if ours is None:
+            own_term = self.term(index)
+            if own_term is None:
                 return index, 0
-            if ours <= term:
-                return index, ours
+            if own_term <= term:
+                return index, own_term
             index -= 1
         return 0, 0
 

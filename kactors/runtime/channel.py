@@ -161,13 +161,13 @@ class SendChannel(_End[T]):
             await cancel_shielded_checkpoint()
 
     async def _send_later(self, value: T) -> None:
-        mine: Waiter[Answer[None]] = waiter()
+        sleeper: Waiter[Answer[None]] = waiter()
         senders = self._channel.senders
-        senders[mine] = (value, self)
+        senders[sleeper] = (value, self)
         try:
-            answer = await mine.wait()
+            answer = await sleeper.wait()
         finally:
-            senders.pop(mine, None)
+            senders.pop(sleeper, None)
         if not isinstance(answer, tuple):
             raise answer
 
@@ -187,8 +187,8 @@ class SendChannel(_End[T]):
             return
         self._closed = True
         channel = self._channel
-        mine = [sender for sender, (_, end) in channel.senders.items() if end is self]
-        for sender in mine:
+        own_senders = [sender for sender, (_, end) in channel.senders.items() if end is self]
+        for sender in own_senders:
             del channel.senders[sender]
             sender.wake(_closed("sending"))
         channel.send_ends -= 1
@@ -247,13 +247,13 @@ class ReceiveChannel(_End[T]):
         return value
 
     async def _receive_later(self) -> T:
-        mine: Waiter[Answer[T]] = waiter()
+        sleeper: Waiter[Answer[T]] = waiter()
         channel = self._channel
-        channel.receivers[mine] = self
+        channel.receivers[sleeper] = self
         try:
-            answer = await mine.wait()
+            answer = await sleeper.wait()
         finally:
-            channel.receivers.pop(mine, None)
+            channel.receivers.pop(sleeper, None)
         if not isinstance(answer, tuple):
             raise answer
         return answer[0]
@@ -274,8 +274,8 @@ class ReceiveChannel(_End[T]):
             return
         self._closed = True
         channel = self._channel
-        mine = [receiver for receiver, end in channel.receivers.items() if end is self]
-        for receiver in mine:
+        own_receivers = [receiver for receiver, end in channel.receivers.items() if end is self]
+        for receiver in own_receivers:
             del channel.receivers[receiver]
             receiver.wake(_closed("receiving"))
         channel.receive_ends -= 1

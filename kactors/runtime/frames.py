@@ -4,7 +4,7 @@ import linecache
 from types import CoroutineType, FrameType, GeneratorType
 from typing import Any, Final
 
-_OURS: Final = "/kactors/runtime/"
+_RUNTIME_FOLDER: Final = "/kactors/runtime/"
 
 
 def where(coroutine: object) -> str:
@@ -26,7 +26,7 @@ def where(coroutine: object) -> str:
         if frame is not None:
             outermost = outermost or frame
             file = frame.f_code.co_filename
-            if _OURS not in file and "/trio/" not in file:
+            if _RUNTIME_FOLDER not in file and "/trio/" not in file:
                 innermost = frame
     frame = innermost or outermost
     if frame is None:

@@ -61,12 +61,12 @@ class Semaphore:
             self._value -= 1
             await cancel_shielded_checkpoint()
             return
-        mine: Waiter[None] = waiter()
-        self._waiters[mine] = None
+        sleeper: Waiter[None] = waiter()
+        self._waiters[sleeper] = None
         try:
-            await mine.wait()
+            await sleeper.wait()
         finally:
-            self._waiters.pop(mine, None)
+            self._waiters.pop(sleeper, None)
 
     def release(self) -> None:
         """Increment the value, or let the longest waiting task acquire the semaphore.
@@ -169,9 +169,9 @@ class Event:
         if self._set:
             await checkpoint()
             return
-        mine: Waiter[None] = waiter()
-        self._waiters[mine] = None
+        sleeper: Waiter[None] = waiter()
+        self._waiters[sleeper] = None
         try:
-            await mine.wait()
+            await sleeper.wait()
         finally:
-            self._waiters.pop(mine, None)
+            self._waiters.pop(sleeper, None)

@@ -30,7 +30,7 @@ SECTOR_BYTES: Final = 512
 BLOCK_BYTES: Final = 1 << 20
 """Large files are compressed in blocks of this size, a multiple of a sector's."""
 
-_NOTHING, _EVERYTHING, _SOME = range(3)
+_NOTHING, _EVERYTHING, _A_PART = range(3)
 
 
 @attrs.frozen(weakref_slot=False)
@@ -298,7 +298,7 @@ class Content:
         if not queue or medium is None:
             return False
         mode = chance.below(3)
-        if mode == _SOME and torn:
+        if mode == _A_PART and torn:
             return self._apply_torn_writes(medium, queue, chance)
         if mode != _NOTHING:
             survivors = len(queue) if mode == _EVERYTHING else chance.below(len(queue) + 1)

@@ -294,9 +294,9 @@ def _read_certificate_file(path: Path) -> bytes:
 def _check_time(path: Path, certificate: x509.Certificate, now: datetime) -> None:
     begin, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
     if not begin <= now <= end:
-        when = "not valid yet" if now < begin else "no longer valid"
+        problem = "not valid yet" if now < begin else "no longer valid"
         raise CertificateExpiredError(
-            f"the certificate in {path} is {when} at {now.isoformat()}: it holds from "
+            f"the certificate in {path} is {problem} at {now.isoformat()}: it holds from "
             f"{begin.isoformat()} to {end.isoformat()}; issue it again, or set the clock"
         )
 

@@ -61,7 +61,7 @@ def compile_decoder(layout: Layout, tables: Tables) -> Decoder:
             return full(raw[: layout.head + len(layout.fields)], depth)
         if field_count < layout.required:
             field = layout.fields[max(field_count, 0)]
-            raise Malformed(f"{field.where} is missing and has no default: the bytes are cut short")
+            raise Malformed(f"{field.path} is missing and has no default: the bytes are cut short")
         if field_count not in shorter:
             shorter[field_count] = _DecoderWriter(
                 layout, field_count, tables, other_length
@@ -123,19 +123,19 @@ class _DecoderWriter(ExpressionWriter):
         if self._layout.tag is None or only_sets_fields(self._layout.cls):
             return [f"    {call}"]
         # A value that a validator or a converter rejects came from outside.
-        ours = self._source.name("ours", (WireError, RecursionError))
+        own_errors = self._source.name("ours", (WireError, RecursionError))
         refused = self._source.name("refused", partial(_raise_rejected, self._layout.cls))
         return [
             "    try:",
             f"        {call}",
-            f"    except {ours}:",
+            f"    except {own_errors}:",
             "        raise",
             "    except Exception as error:",
             f"        {refused}(error)",
         ]
 
     def _field_expression(self, field: Field) -> str:
-        return self.expression(field.shape, f"f_{field.name}", 1, field.where)
+        return self.expression(field.shape, f"f_{field.name}", 1, field.path)
 
     def _scalar(self, shape: Scalar, x: str, field_path: str) -> str:
         """Return the source of an expression that decodes a scalar."""

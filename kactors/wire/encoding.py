@@ -66,7 +66,7 @@ class _EncoderWriter(ExpressionWriter):
         if layout.tag is not None:
             lines.append(f"        {layout.tag!r},")
         lines += [
-            f"        {self.expression(field.shape, f'f_{field.name}', 1, field.where)},"
+            f"        {self.expression(field.shape, f'f_{field.name}', 1, field.path)},"
             for field in layout.fields
         ]
         lines.append("    )")

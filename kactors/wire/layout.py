@@ -20,7 +20,7 @@ class Field:
         keyword: whether the constructor takes it by name only.
         default: the default as text; ``None`` for a required field.
         shape: the shape of its value.
-        where: ``Class.field``, for errors.
+        path: ``Class.field``, for errors.
     """
 
     name: str
@@ -28,7 +28,7 @@ class Field:
     keyword: bool
     default: str | None
     shape: Shape
-    where: str
+    path: str
 
 
 @attrs.frozen
@@ -90,7 +90,7 @@ def message_layout(cls: type, tag: str, is_message: Callable[[type], bool]) -> L
                 keyword=bool(attribute.kw_only),
                 default=_describe_default(attribute.default),
                 shape=Parser(field_path, is_message).parse(hints[attribute.name]),
-                where=field_path,
+                path=field_path,
             )
         )
     return Layout(cls, tag, tuple(fields))
@@ -117,7 +117,7 @@ def record_layout(cls: type, is_message: Callable[[type], bool]) -> Layout:
                 keyword=False,
                 default=repr(defaults[name]) if name in defaults else None,
                 shape=Parser(field_path, is_message).parse(hints[name]),
-                where=field_path,
+                path=field_path,
             )
         )
     return Layout(cls, None, tuple(fields))

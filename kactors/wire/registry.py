@@ -233,7 +233,7 @@ class Registry:
             try:
                 pack(part)
             except PACK_FAILURES:
-                return unpackable(field.where, error)
+                return unpackable(field.path, error)
         return unpackable(layout.cls.__qualname__, error)  # one array less was just not too deep
 
 

@@ -263,11 +263,11 @@ class Parser:
     """Parses the annotation of one field.
 
     Attributes:
-        where: the field, as ``Class.field``, for errors.
+        path: the field, as ``Class.field``, for errors.
         is_message: whether a class is registered.
     """
 
-    where: str
+    path: str
     is_message: Callable[[type], bool]
 
     def parse(self, annotation: object, nesting: int = 0) -> Shape:
@@ -362,9 +362,9 @@ class Parser:
 
     def _parse_literal(self, annotation: object, values: tuple[Any, ...]) -> Shape:
         shapes: list[Shape] = [
-            Constant(scalar, mine)
+            Constant(scalar, of_type)
             for scalar in (bool, int, str, bytes)
-            if (mine := tuple(value for value in values if type(value) is scalar))
+            if (of_type := tuple(value for value in values if type(value) is scalar))
         ]
         if None in values:
             shapes.append(Nothing())
@@ -404,7 +404,7 @@ class Parser:
     def _unsupported_error(self, annotation: object, instead: str) -> UnsupportedField:
         plain = isinstance(annotation, type) and not typing.get_args(annotation)
         name = str(getattr(annotation, "__qualname__", annotation) if plain else annotation)
-        return UnsupportedField(self.where, found=name, instead=instead)
+        return UnsupportedField(self.path, found=name, instead=instead)
 
 
 def _marks(cls: type) -> bool:

@@ -11,11 +11,11 @@ from kactors.wire.errors import FrameTooLarge, TooDeep
 from kactors.wire.limits import DEFAULT_LIMITS, Buffer, Limits, unpack
 from kactors.wire.plain import PLAIN, checked_plain, malformed, refuse, surely_plain
 
-_WHERE = "a plain value"
+_LABEL = "a plain value"
 #: Refuses tuples and subclasses, which would come back as something else.
 _pack_strictly: Final[Callable[[object], bytes]] = Packer(strict_types=True).pack
-_to_encode = partial(checked_plain, partial(refuse, _WHERE, PLAIN), _WHERE)
-_decoded = partial(checked_plain, partial(malformed, _WHERE, PLAIN), _WHERE)
+_to_encode = partial(checked_plain, partial(refuse, _LABEL, PLAIN), _LABEL)
+_decoded = partial(checked_plain, partial(malformed, _LABEL, PLAIN), _LABEL)
 
 
 def encode_value(value: Any, limits: Limits = DEFAULT_LIMITS) -> bytes:
@@ -28,7 +28,7 @@ def encode_value(value: Any, limits: Limits = DEFAULT_LIMITS) -> bytes:
     try:
         data = pack(_to_encode(value, limits.depth))
     except FAILURES as error:
-        raise unpackable(_WHERE, error) from error
+        raise unpackable(_LABEL, error) from error
     if len(data) > limits.size_bytes:
         raise FrameTooLarge(len(data), limit_bytes=limits.size_bytes)
     return data
@@ -67,4 +67,4 @@ def decode_value(data: Buffer, limits: Limits = DEFAULT_LIMITS) -> Any:
     try:
         return _decoded(value, limits.depth)
     except RecursionError:
-        raise TooDeep(_WHERE) from None
+        raise TooDeep(_LABEL) from None

@@ -180,7 +180,7 @@ class _Frame:
     line: int
     key: str | None = None
     merging: bool = False
-    given: set[str] = attrs.field(factory=set)
+    seen_keys: set[str] = attrs.field(factory=set)
     size: int = 1
 
 
@@ -274,11 +274,11 @@ class _Builder:
 
     def _set_key(self, key: str, line: int) -> None:
         frame = self.frames[-1]
-        if key in frame.given:
+        if key in frame.seen_keys:
             if self.repeated is None:
                 raise MalformedDocument(f"the key {key!r} stands there twice: keep one", line)
             self.repeated.append((line, key))
-        frame.given.add(key)
+        frame.seen_keys.add(key)
         frame.key = key
         self.lines[(*frame.path, key)] = line
 

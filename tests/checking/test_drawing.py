@@ -136,9 +136,9 @@ def check_geometry(layout: Layout) -> None:
         assert rows.get(bar.top, -1.0) < bar.left
         rows[bar.top] = bar.right
         assert 0 < bar.left < bar.right <= layout.width
-        if bar.place:
+        if bar.rank:
             assert bar.left < bar.dot < bar.right
-    dots = [bar.dot for bar in sorted(layout.bars, key=lambda bar: bar.place) if bar.place]
+    dots = [bar.dot for bar in sorted(layout.bars, key=lambda bar: bar.rank) if bar.rank]
     assert dots == sorted(dots)
     assert all(lane.bottom <= layout.height for lane in layout.lanes)
 

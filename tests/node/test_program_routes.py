@@ -80,7 +80,7 @@ class Network:
                     return "refused"
             return "no answer"
 
-        return self.world.call(stack.place, main)
+        return self.world.call(stack.host_name, main)
 
     def ask_dns(self, source, name, kind):
         """Return the sender and the bytes of the answer to a datagram for the DNS Service."""

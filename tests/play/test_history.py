@@ -1,7 +1,7 @@
 """The history of objects."""
 
 from kactors.api.objects import Object
-from kactors.play.history import ChangeHistory, changed_paths, who
+from kactors.play.history import ChangeHistory, changed_paths, manager_of
 from kactors.scenario.runner.ground_truth import Change
 
 
@@ -39,11 +39,11 @@ def test_who_made_a_change_is_told() -> None:
     made: Object = {"metadata": {"ownerReferences": [owner]}, "spec": {}, "status": {}}
     bound: Object = {**made, "spec": {"nodeName": "n1"}}
 
-    assert who(change(None, {"metadata": {"managedFields": fields}})) == "kubectl"
-    assert who(change(None, made)) == "ReplicaSet controller"
-    assert who(change(made, bound)) == "scheduler"
-    assert who(change(bound, {**bound, "status": {"phase": "Running"}})) == "kubelet of n1"
-    assert who(change(bound, None)) == ""
+    assert manager_of(change(None, {"metadata": {"managedFields": fields}})) == "kubectl"
+    assert manager_of(change(None, made)) == "ReplicaSet controller"
+    assert manager_of(change(made, bound)) == "scheduler"
+    assert manager_of(change(bound, {**bound, "status": {"phase": "Running"}})) == "kubelet of n1"
+    assert manager_of(change(bound, None)) == ""
 
 
 def test_signs_of_life_are_no_history() -> None:

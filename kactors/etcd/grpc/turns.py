@@ -122,9 +122,9 @@ class Turns:
         )
         revision = answer.header.revision
         if not answer.succeeded:
-            (mine,) = _kvs_of_response(answer, 0)
-            revision = mine.create_revision
-            if mine.value != value:
+            (own_key,) = _kvs_of_response(answer, 0)
+            revision = own_key.create_revision
+            if own_key.value != value:
                 await self.proclaim(key, revision, lease, value)
         holders = _kvs_of_response(answer, 1)
         if holders and holders[0].create_revision < revision:

@@ -94,24 +94,24 @@ class Applier:
         for entry in entries:
             index, term = entry.index, entry.term
             pending = waiting.pop(index, None) if waiting else None
-            mine = pending is not None and pending.term == term
+            proposed_here = pending is not None and pending.term == term
             answer: EntryResult | None = None
             if entry.data:
                 self.applied_bytes += len(entry.data)
-                if pending is not None and mine and pending.entered is not None:
+                if pending is not None and proposed_here and pending.entered is not None:
                     entered = pending.entered  # what was encoded here need not be decoded here
                 else:
                     entered = _decode_command(entry.data)
                 if isinstance(entered, MemberUpdated):
                     answer = self._apply_member_update(index, term, entered.member)
                 else:
-                    answer = store.apply(index, term, entered, answered=mine)
+                    answer = store.apply(index, term, entered, answered=proposed_here)
             elif entry.change is not None:
                 answer = self._apply_conf_change(entry)
             else:
                 store.skip(index, term)
             if pending is not None:
-                pending.proposer.wake(answer if mine else None)
+                pending.proposer.wake(answer if proposed_here else None)
 
     def adopt(self, store: Store) -> None:
         """Replace the store's state with a leader's snapshot."""

@@ -262,18 +262,18 @@ async def compare_hashes(
     Raises:
         EtcdError: an alarm could not be activated.
     """
-    mine = hash_kv(store, HashKV())
+    own_hash = hash_kv(store, HashKV())
     differing: list[int] = []
     for peer in peers:
         try:
-            theirs = await ask(peer, HashKV(mine.hash_revision))
+            peer_hash = await ask(peer, HashKV(own_hash.hash_revision))
         except (RequestError, EtcdError):
             continue
-        comparable = (theirs.compact_revision, theirs.hash_revision) == (
-            mine.compact_revision,
-            mine.hash_revision,
+        comparable = (peer_hash.compact_revision, peer_hash.hash_revision) == (
+            own_hash.compact_revision,
+            own_hash.hash_revision,
         )
-        if comparable and theirs.hash != mine.hash:
+        if comparable and peer_hash.hash != own_hash.hash:
             differing.append(peer)
     for peer in differing:
         await write(Alarm(AlarmAction.ACTIVATE, peer, AlarmType.CORRUPT))

@@ -170,14 +170,14 @@ class WatchServer:
                 await checkpoint()  # others have their turn while much is encoded
 
     async def _wait_for_events(self, stream: _Stream, request: Watch, spoke: float) -> None:
-        mine: Waiter[None] = waiter()
-        stream.waiting = mine
+        sleeper: Waiter[None] = waiter()
+        stream.waiting = sleeper
         if request.progress_notify:
             due = spoke + self._progress_seconds
-            await mine.wait_for(max(0.0, due - current_time()) + 1e-6, None)
+            await sleeper.wait_for(max(0.0, due - current_time()) + 1e-6, None)
             stream.waiting = None
         else:
-            await mine.wait()
+            await sleeper.wait()
 
 
 def _remove_stream(table: dict[K, dict[_Stream, None]], key: K, stream: _Stream) -> None:

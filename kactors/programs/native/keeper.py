@@ -71,12 +71,12 @@ class Keeper:
         self.abandoned: list[str] = []
         name = tempfile.mkdtemp(prefix=f"kactors-{self._owner:07}-", dir=parent)
         self.base = self.location = Path(name).resolve()
-        self._socket, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        with theirs:
+        self._socket, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        with child_end:
             self._process = subprocess.Popen(
                 ["kactors-keeper"],  # noqa: S607 - only its name
                 executable=tracer(),
-                stdin=theirs.fileno(),
+                stdin=child_end.fileno(),
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,
                 cwd=self.base,

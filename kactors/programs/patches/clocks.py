@@ -62,12 +62,12 @@ def _simulated_gmtime(thread: "ProgramThread", seconds: float | None = None) -> 
     return _gmtime(wall(thread) if seconds is None else seconds)
 
 
-def _simulated_strftime(thread: "ProgramThread", form: str, when: Any = None) -> str:
-    return _strftime(form, _simulated_gmtime(thread) if when is None else when)
+def _simulated_strftime(thread: "ProgramThread", form: str, moment: Any = None) -> str:
+    return _strftime(form, _simulated_gmtime(thread) if moment is None else moment)
 
 
-def _as_text(thread: "ProgramThread", when: Any = None) -> str:
-    return _asctime(_simulated_gmtime(thread) if when is None else when)
+def _as_text(thread: "ProgramThread", moment: Any = None) -> str:
+    return _asctime(_simulated_gmtime(thread) if moment is None else moment)
 
 
 def _seconds_as_text(thread: "ProgramThread", seconds: float | None = None) -> str:

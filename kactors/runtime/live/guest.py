@@ -80,9 +80,9 @@ class GuestRun:
 
         async def first(*args: Any) -> Any:
             """Run the main function as the first task of the host."""
-            ours = current.runtime.current_host()
-            assert isinstance(ours, LiveHost)
-            self._host.set_result(ours)
+            live_host = current.runtime.current_host()
+            assert isinstance(live_host, LiveHost)
+            self._host.set_result(live_host)
             return await async_fn(*args)
 
         try:

@@ -63,8 +63,11 @@ class FailedConnection:
             service = f"Service {route.service.removeprefix('default/')}"
             target = f"{service} ({target})" if reached else service
         now_ns = caller.network.scheduler.now_ns
-        host, since_ns = peer.stack.place if reached else "", endpoint.failing_since_ns or now_ns
-        return cls(caller.place, host, target, outcome, route.problem, since_ns, now_ns)
+        host, since_ns = (
+            peer.stack.host_name if reached else "",
+            endpoint.failing_since_ns or now_ns,
+        )
+        return cls(caller.host_name, host, target, outcome, route.problem, since_ns, now_ns)
 
     def text(self, records: Records) -> str:
         """Return the target, the outcome, and the cause as far as the records show it."""

@@ -83,12 +83,14 @@ def run_series(
         while True:
             while len(running) < processes and (following := next(waiting, None)) is not None:
                 arguments, size = following
-                ours, theirs = context.Pipe(duplex=False)
+                parent_end, child_end = context.Pipe(duplex=False)
                 silent, held = context.Pipe(duplex=False)
-                process = context.Process(target=_work, args=(theirs, silent, function, arguments))
-                with theirs, silent:
+                process = context.Process(
+                    target=_work, args=(child_end, silent, function, arguments)
+                )
+                with child_end, silent:
                     process.start()
-                running[ours] = _Worker(process, held, range(begun, begun + size))
+                running[parent_end] = _Worker(process, held, range(begun, begun + size))
                 begun += size
             if not running:
                 return

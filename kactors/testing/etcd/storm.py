@@ -79,7 +79,7 @@ class _Draw:
         """Draw a duration."""
         return For(float(self.pick(_SECONDS)))
 
-    def when(self) -> dict[str, Any]:
+    def period(self) -> dict[str, Any]:
         """Draw the start and the end of a fault."""
         return {"start": self.at(), "end": self.lasting()}
 
@@ -119,7 +119,7 @@ def _leader_alone(draw: _Draw) -> tuple[Fault, ...]:
     """Disconnect the leader from all members, but not from clients."""
     if len(draw.members) < 2:
         return ()
-    return (Partition((("@leader",), draw.rest()), **draw.when()),)
+    return (Partition((("@leader",), draw.rest()), **draw.period()),)
 
 
 def _old_leader_returns(draw: _Draw) -> tuple[Fault, ...]:
@@ -152,12 +152,12 @@ def _cut_at_handover(draw: _Draw) -> tuple[Fault, ...]:
     """Disconnect a leader during its transfer of leadership."""
     if len(draw.members) < 2:
         return ()
-    when = When(
+    start_trigger = When(
         Delivered("etcd.move_leader"),
         occurrence=1 + draw.rng.below(3),
         delay=draw.pick((0.0, 0.001, 0.02)),
     )
-    return (Partition((("@leader",), draw.rest()), start=when, end=For(3.0)),)
+    return (Partition((("@leader",), draw.rest()), start=start_trigger, end=For(3.0)),)
 
 
 def _conflict_and_bounce(draw: _Draw) -> tuple[Fault, ...]:
@@ -177,13 +177,13 @@ def _draw_bridge(draw: _Draw) -> tuple[Fault, ...]:
         return ()
     middle = (len(names) - 1) // 2
     left, right = names[:middle], names[middle + 1 :]
-    return (Bridge(left, (names[middle],), right, **draw.when()),)
+    return (Bridge(left, (names[middle],), right, **draw.period()),)
 
 
 def _draw_ring(draw: _Draw) -> tuple[Fault, ...]:
     if len(draw.members) < 4:  # a ring of three cuts no link
         return ()
-    return (Ring(draw.members, **draw.when()),)
+    return (Ring(draw.members, **draw.period()),)
 
 
 def _draw_torn_write(draw: _Draw) -> tuple[Fault, ...]:
@@ -210,7 +210,7 @@ def _lose_disk(draw: _Draw) -> tuple[Fault, ...]:
 
 def _draw_cut(draw: _Draw) -> tuple[Fault, ...]:
     one_way = draw.rng.below(2) == 1
-    return (Cut(*draw.link(), **draw.when(), one_way=one_way),)
+    return (Cut(*draw.link(), **draw.period(), one_way=one_way),)
 
 
 def _draw_flapping(draw: _Draw) -> tuple[Fault, ...]:
@@ -220,10 +220,10 @@ def _draw_flapping(draw: _Draw) -> tuple[Fault, ...]:
 
 #: One maker for each sort of trouble.
 FAULTS: Final[tuple[Maker, ...]] = (
-    lambda draw: (Bounce(draw.host(), **draw.when()),),
-    lambda draw: (Reboot(draw.host(), **draw.when()),),
-    lambda draw: (Pause(draw.host(), **draw.when()),),
-    lambda draw: (Isolate(draw.host(), direction=draw.pick(tuple(Direction)), **draw.when()),),
+    lambda draw: (Bounce(draw.host(), **draw.period()),),
+    lambda draw: (Reboot(draw.host(), **draw.period()),),
+    lambda draw: (Pause(draw.host(), **draw.period()),),
+    lambda draw: (Isolate(draw.host(), direction=draw.pick(tuple(Direction)), **draw.period()),),
     _leader_alone,
     _old_leader_returns,
     _rotate_leaders,
@@ -237,29 +237,29 @@ FAULTS: Final[tuple[Maker, ...]] = (
     _draw_torn_write,
     _draw_crash,
     _lose_disk,
-    lambda draw: (Loss("*", "*", draw.pick((0.05, 0.3)), **draw.when()),),
-    lambda draw: (Duplicate("*", "*", 0.3, spread=draw.pick((0.01, 3.0)), **draw.when()),),
-    lambda draw: (Reorder("*", "*", 0.3, spread=draw.pick((0.01, 1.0)), **draw.when()),),
-    lambda draw: (Delay(*draw.link(), Exponential(draw.pick((0.05, 0.5))), **draw.when()),),
-    lambda draw: (Clog(*draw.link(), **draw.when()),),
-    lambda draw: (Throttle(*draw.link(), 2000.0, **draw.when()),),
+    lambda draw: (Loss("*", "*", draw.pick((0.05, 0.3)), **draw.period()),),
+    lambda draw: (Duplicate("*", "*", 0.3, spread=draw.pick((0.01, 3.0)), **draw.period()),),
+    lambda draw: (Reorder("*", "*", 0.3, spread=draw.pick((0.01, 1.0)), **draw.period()),),
+    lambda draw: (Delay(*draw.link(), Exponential(draw.pick((0.05, 0.5))), **draw.period()),),
+    lambda draw: (Clog(*draw.link(), **draw.period()),),
+    lambda draw: (Throttle(*draw.link(), 2000.0, **draw.period()),),
     lambda draw: swizzle_clog(
         draw.rng, draw.members, at=draw.at().seconds, seconds=draw.lasting().seconds
     ),
     lambda draw: rolling_bounce(
         draw.rng, draw.members, at=draw.at().seconds, down=0.3, up=draw.pick((0.2, 2.0))
     ),
-    lambda draw: (SlowDisk(draw.host(), draw.slowness(), **draw.when()),),
-    lambda draw: (StalledDisk(draw.host(), **draw.when()),),
-    lambda draw: (DiskSyncError(draw.host(), **draw.when()),),
-    lambda draw: (DiskWriteError(draw.host(), 0.2, **draw.when()),),
+    lambda draw: (SlowDisk(draw.host(), draw.slowness(), **draw.period()),),
+    lambda draw: (StalledDisk(draw.host(), **draw.period()),),
+    lambda draw: (DiskSyncError(draw.host(), **draw.period()),),
+    lambda draw: (DiskWriteError(draw.host(), 0.2, **draw.period()),),
     lambda draw: (
-        DiskReadError(draw.host(), 0.5, **draw.when()),
+        DiskReadError(draw.host(), 0.5, **draw.period()),
         Bounce(draw.host(), start=draw.at(), end=For(0.2)),
     ),
-    lambda draw: (DiskFull(draw.host(), 1000, **draw.when()),),
+    lambda draw: (DiskFull(draw.host(), 1000, **draw.period()),),
     lambda draw: (KillActor(f"{draw.host()}/etcd", start=draw.at()),),
-    lambda draw: (ClockDrift(draw.host(), draw.drift(), **draw.when()),),
+    lambda draw: (ClockDrift(draw.host(), draw.drift(), **draw.period()),),
     lambda draw: (ClockJump(draw.host(), draw.pick((3600.0, -3600.0)), start=draw.at()),),
 )
 

@@ -135,14 +135,14 @@ class Truth:
         """Check all changes after a revision."""
         mvcc, index = store.mvcc, store.applied_index
         since = max(since, mvcc.compacted)
-        mine = [change.kv for change in mvcc.log[mvcc.position(since + 1) :]]
+        actual = [change.kv for change in mvcc.log[mvcc.position(since + 1) :]]
         upto = self._after[index][0]
-        true = [
+        expected = [
             kv
             for change in self.model.history[max(0, since - 1) : upto - 1]
             for kv, _ in change.changes
         ]
-        self._compare_state(member, index, f"changes after {since}", mine, true)
+        self._compare_state(member, index, f"changes after {since}", actual, expected)
 
     def check_whole(self, member: str, store: Store) -> None:
         """Check the complete state of a member at its applied index."""
@@ -156,16 +156,16 @@ class Truth:
             self._compare_state(member, index, "keys", mvcc.range(_ALL), list(state.values()))
             self._compare_history(member, store, mvcc.compacted)
             hanging = {kv.key: kv.lease for kv in state.values() if kv.lease}
-            mine = {key: lease.id for lease in store.lessor for key in lease.keys}
-            self._compare_state(member, index, "keys of leases", mine, hanging)
+            actual = {key: lease.id for lease in store.lessor for key in lease.keys}
+            self._compare_state(member, index, "keys of leases", actual, hanging)
 
     def _compare_state(
-        self, member: str, index: int, name: str, mine: object, true: object
+        self, member: str, index: int, name: str, actual: object, expected: object
     ) -> None:
-        if mine != true:
+        if actual != expected:
             text = (
-                f"After entry {index} member {member} has the {name} {shown(mine):.300}, but "
-                f"the log gives {shown(true):.300}."
+                f"After entry {index} member {member} has the {name} {shown(actual):.300}, but "
+                f"the log gives {shown(expected):.300}."
             )
             self.note(Promise.ONE_STATE, text, name.split(" after ", maxsplit=1)[0])
 

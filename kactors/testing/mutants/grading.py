@@ -23,7 +23,7 @@ _ENDLESS = "a trial ends"
 
 
 @attrs.frozen
-class Found:
+class FailedSchedule:
     """A schedule that violated a property.
 
     Attributes:
@@ -47,7 +47,7 @@ class Try:
 
     mutant: str
     seed: int
-    found: Found | None
+    found: FailedSchedule | None
     trials: int
     cpu_s: float
     shrunk: str = ""
@@ -106,11 +106,15 @@ def hunt_mutant(
             try:
                 run = next(runs)
             except EndlessLoop as problem:
-                finding = Found(_ENDLESS, f"Schedule {trials - 1} of seed {seed}: {problem}", "")
+                finding = FailedSchedule(
+                    _ENDLESS, f"Schedule {trials - 1} of seed {seed}: {problem}", ""
+                )
                 continue
             if run.signature:
                 outcome = run.outcome
-                finding = Found(outcome.violation.invariant, run.text, str(outcome.schedule))
+                finding = FailedSchedule(
+                    outcome.violation.invariant, run.text, str(outcome.schedule)
+                )
         result = Try(mutant.name, seed, finding, trials, time.process_time() - began)
         yield result
         if shrinks and outcome is not None:

@@ -56,7 +56,7 @@ class Mark:
 
     member: int
     at: float
-    what: str
+    kind: str
     text: str
 
 
@@ -90,9 +90,9 @@ def lay_out(recorder: Recorder, most: int) -> DiagramLayout:
         stretches=_role_stretches(happenings, shown, places, width, members),
         arrows=_message_arrows(shown, places),
         marks=[
-            Mark(happening.member, places[count], happening.what, str(happening.detail))
+            Mark(happening.member, places[count], happening.kind, str(happening.detail))
             for count, happening in enumerate(shown)
-            if happening.what in ("start", "stop", "fault", "violation")
+            if happening.kind in ("start", "stop", "fault", "violation")
         ],
         width=max(_NARROW, width + _RIGHT),
         height=_TOP + LANE * len(members) + 40,
@@ -124,21 +124,21 @@ def _role_stretches(
 ) -> list[Stretch]:
     present: dict[int, MemberView | None] = dict.fromkeys(members)
     for happening in happenings[: len(happenings) - len(shown)]:
-        if happening.what == "view":
+        if happening.kind == "view":
             present[happening.member] = happening.detail
-        elif happening.what == "stop":
+        elif happening.kind == "stop":
             present[happening.member] = None
     began = dict.fromkeys(members, float(_LEFT))
     stretches = []
     for count, event in enumerate(shown):
-        if event.what not in ("view", "stop"):
+        if event.kind not in ("view", "stop"):
             continue
         view = present[event.member]
-        if view is not None and event.what == "view" and event.detail[:4] == view[:4]:
+        if view is not None and event.kind == "view" and event.detail[:4] == view[:4]:
             continue  # a longer log is no new period
         if view is not None:
             stretches.append(Stretch(event.member, began[event.member], places[count], view))
-        present[event.member] = event.detail if event.what == "view" else None
+        present[event.member] = event.detail if event.kind == "view" else None
         began[event.member] = places[count]
     for member, view in present.items():
         if view is not None:
@@ -150,12 +150,12 @@ def _message_arrows(shown: Sequence[RecordedStep], places: Sequence[float]) -> l
     sent = {
         happening.number: (happening, places[count])
         for count, happening in enumerate(shown)
-        if happening.what == "send"
+        if happening.kind == "send"
     }
     arrows = []
     arrived: set[int] = set()
     for count, happening in enumerate(shown):
-        if happening.what != "receive":
+        if happening.kind != "receive":
             continue
         arrived.add(happening.number)
         begin = sent[happening.number][1] if happening.number in sent else float(_LEFT)
@@ -265,14 +265,14 @@ def _draw_arrow(arrow: Arrow, layout: DiagramLayout, implementation: Implementat
 def _draw_mark(mark: Mark, layout: DiagramLayout) -> str:
     bottom = layout.height - 26
     title = f"<title>{escape(mark.text)}</title>"
-    if mark.what == "violation":
+    if mark.kind == "violation":
         middle = layout.lanes.get(mark.member, 60.0)
         return (
             f'<g>{title}<line class=violation x1="{mark.at:.1f}" x2="{mark.at:.1f}" y1="40" '
             f'y2="{bottom:.0f}"/><circle class=violation cx="{mark.at:.1f}" cy="{middle:.0f}" '
             f'r="{LANE / 4:.0f}"/>{_verdict(mark, layout)}</g>'
         )
-    if mark.what == "fault":
+    if mark.kind == "fault":
         name = escape(mark.text.partition("Kind.")[2].partition(",")[0].rstrip(")").lower())
         return (
             f'<g>{title}<line class=fault x1="{mark.at:.1f}" x2="{mark.at:.1f}" y1="64" '
@@ -280,7 +280,7 @@ def _draw_mark(mark: Mark, layout: DiagramLayout) -> str:
             f'rotate(-28)">{name.replace("_", " ")}</text></g>'
         )
     y = layout.lanes.get(mark.member, 0.0)
-    sign = "✕" if mark.what == "stop" else "▸"
+    sign = "✕" if mark.kind == "stop" else "▸"
     return f'<g>{title}<text class=life x="{mark.at - 5:.1f}" y="{y + 5:.1f}">{sign}</text></g>'
 
 

@@ -11,7 +11,7 @@ class RecordedStep:
     """An event of a run.
 
     Attributes:
-        what: ``send``, ``receive``, ``start``, ``stop``, ``view``, ``fault`` or ``violation``;
+        kind: ``send``, ``receive``, ``start``, ``stop``, ``view``, ``fault`` or ``violation``;
             ``rewritten`` if a member removed or replaced entries of its log.
         member: the member where it happened; 0 is none in particular.
         peer: the other end of a message.
@@ -20,7 +20,7 @@ class RecordedStep:
     """
 
     at_ns: int
-    what: str
+    kind: str
     member: int
     peer: int = 0
     number: int = 0

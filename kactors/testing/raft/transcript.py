@@ -20,17 +20,17 @@ def transcript(
     A message is shown when it arrives, or when it was sent if it never arrives. Immediate
     repetitions are shown once.
     """
-    arrived = {happening.number for happening in recorder.happenings if happening.what == "receive"}
+    arrived = {happening.number for happening in recorder.happenings if happening.kind == "receive"}
     shown: list[str] = []
     printed: set[str] = set()
     repeated = 0
     for happening in recorder.happenings:
-        if happening.what == "send" and happening.number in arrived:
+        if happening.kind == "send" and happening.number in arrived:
             continue
         text = _describe_happening(happening, implementation)
         if text is None:
             continue
-        if happening.what not in ("send", "receive"):
+        if happening.kind not in ("send", "receive"):
             printed.clear()
         elif text in printed:
             repeated += 1
@@ -49,11 +49,11 @@ def transcript(
 
 def _describe_happening(happening: RecordedStep, implementation: Implementation) -> str | None:
     member, peer, detail = happening.member, happening.peer, happening.detail
-    match happening.what:
+    match happening.kind:
         case "receive" | "send":
             if type(detail).__name__.startswith(_ROUTINE):
                 return None
-            lost = happening.what == "send"
+            lost = happening.kind == "send"
             ends = f"{member}->{peer}" if lost else f"{peer}->{member}"
             text = implementation.describe(detail)
             if len(text) > _MESSAGE_MAX:
@@ -64,7 +64,7 @@ def _describe_happening(happening: RecordedStep, implementation: Implementation)
         case "rewritten":
             return f"{member}     removes {_entries_text(detail)} from its log"
         case "start" | "stop":
-            return f"{member}     {happening.what} {detail}".rstrip()
+            return f"{member}     {happening.kind} {detail}".rstrip()
         case "fault":
             return f"fault {detail}"
         case _:

@@ -171,10 +171,10 @@ class World:
         self.observer.note(f"{STOPPED}{kind}", text, member)
         self.check()
 
-    def note(self, member: int, what: str, text: str) -> None:
+    def note(self, member: int, kind: str, text: str) -> None:
         """Record an event that is not a message."""
         if self.recorder is not None:
-            self.recorder.event(self.now_ns, member, what, text)
+            self.recorder.event(self.now_ns, member, kind, text)
 
     # Faults
 

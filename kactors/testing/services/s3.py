@@ -15,7 +15,12 @@ from kactors.testing.services.http import ServiceRequest, ServiceResponse, serve
 
 _SPACE: Final = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 _LISTED_MAX: Final = 1000
-_KEPT: Final = ("content-type", "content-encoding", "cache-control", "content-disposition")
+_STORED_HEADERS: Final = (
+    "content-type",
+    "content-encoding",
+    "cache-control",
+    "content-disposition",
+)
 
 
 @attrs.frozen
@@ -135,7 +140,7 @@ class S3:
                 headers = {
                     name: value
                     for name, value in request.headers.items()
-                    if name in _KEPT or name.startswith("x-amz-meta-")
+                    if name in _STORED_HEADERS or name.startswith("x-amz-meta-")
                 }
                 stored = _store_object(objects, key, _body(request), headers)
                 return ServiceResponse(headers={"ETag": stored.tag})

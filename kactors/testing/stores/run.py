@@ -357,32 +357,32 @@ def _last_lines(text: str) -> str:
 def _draw_fault(chance: Random, kind: str, members: tuple[str, ...]) -> Fault:
     """Return a random fault of a kind, lasting a few seconds."""
     member = chance.choice(members)
-    when: dict[str, Any] = {
+    period: dict[str, Any] = {
         "start": At(round(chance.uniform(0.0, 0.7 * _STORM), 1)),
         "end": For(round(chance.uniform(0.5, 8.0), 1)),
     }
     others = tuple(name for name in members if name != member)
     cuts: tuple[Callable[[], Fault], ...] = (
-        lambda: Partition(((member,), others), **when),
-        lambda: Partition(((member,), others), one_way=True, **when),
-        lambda: Isolate(member, **when),
+        lambda: Partition(((member,), others), **period),
+        lambda: Partition(((member,), others), one_way=True, **period),
+        lambda: Isolate(member, **period),
     )
     match kind:
         case "power":
-            return Bounce(member, **when)
+            return Bounce(member, **period)
         case "kill":
-            return Reboot(member, **when)
+            return Reboot(member, **period)
         case "pause":
-            return Pause(member, **when)
+            return Pause(member, **period)
         case "cut":
             return chance.choice(cuts)()
         case "disk":
-            return StalledDisk(member, **when)
+            return StalledDisk(member, **period)
         case "slow":
-            return Delay(member, "*", Constant(round(chance.uniform(0.01, 0.8), 2)), **when)
+            return Delay(member, "*", Constant(round(chance.uniform(0.01, 0.8), 2)), **period)
     if chance.chance(0.5):
-        return ClockJump(member, round(chance.uniform(-60.0, 60.0), 1), start=when["start"])
-    return ClockDrift(member, chance.choice((-100_000, -1000, 1000, 100_000)), **when)
+        return ClockJump(member, round(chance.uniform(-60.0, 60.0), 1), start=period["start"])
+    return ClockDrift(member, chance.choice((-100_000, -1000, 1000, 100_000)), **period)
 
 
 def check_store(store: Store) -> None:

@@ -74,14 +74,14 @@ class SpdyStream:
     number: int
     headers: Mapping[str, str]
     _session: "SpdySession"
-    _put: SendChannel[bytes]
-    _got: ReceiveChannel[bytes]
+    _arriving: SendChannel[bytes]
+    _arrived: ReceiveChannel[bytes]
     _ended: bool = False
 
     async def receive(self) -> bytes:
         """Return the next received bytes; empty at the end."""
         try:
-            return await self._got.receive()
+            return await self._arrived.receive()
         except EndOfChannel:
             return b""
 
@@ -92,7 +92,7 @@ class SpdyStream:
 
     def ignore(self) -> None:
         """Ignore all further bytes."""
-        self._got.close()
+        self._arrived.close()
 
     async def end(self) -> None:
         """End this side's half of the stream."""
@@ -147,8 +147,8 @@ class SpdySession:
     async def open(self, headers: Mapping[str, str]) -> SpdyStream:
         """Open a stream, as a client; its data arrives while a task calls `accept`."""
         number, self._next = self._next, self._next + 2
-        put, got = open_channel[bytes](_WAITING_MAX)
-        stream = self._open[number] = SpdyStream(number, headers, self, put, got)
+        arriving, arrived = open_channel[bytes](_WAITING_MAX)
+        stream = self._open[number] = SpdyStream(number, headers, self, arriving, arrived)
         body = struct.pack(">IIH", number, 0, 0) + self._compress_headers(headers)
         await self._send(struct.pack(">HHI", _VERSION, _SYN_STREAM, len(body)) + body)
         return stream
@@ -187,7 +187,7 @@ class SpdySession:
             return
         try:
             if body:
-                await stream._put.send(body)
+                await stream._arriving.send(body)
         except BrokenResourceError:
             pass
         if flags & _FIN:
@@ -196,14 +196,16 @@ class SpdySession:
     def _close_stream(self, number: int) -> None:
         stream = self._open.pop(number, None)
         if stream is not None:
-            stream._put.close()
+            stream._arriving.close()
 
     async def _on_stream(self, flags: int, body: bytes) -> SpdyStream:
         if len(body) < 10:
             raise MalformedMessage(400, "a stream is opened with too few bytes")
         (number,) = struct.unpack_from(">I", body)
-        put, got = open_channel[bytes](_WAITING_MAX)
-        stream = SpdyStream(number, dict(self._decompress_headers(body[10:])), self, put, got)
+        arriving, arrived = open_channel[bytes](_WAITING_MAX)
+        stream = SpdyStream(
+            number, dict(self._decompress_headers(body[10:])), self, arriving, arrived
+        )
         self._open[number] = stream
         if flags & _FIN:
             self._close_stream(number)

@@ -8,7 +8,14 @@ import pytest
 from kactors.testing.engine import Subject
 from kactors.testing.mutants import MutantError
 from kactors.testing.mutants.corpus import load_corpus
-from kactors.testing.mutants.grading import Found, Try, grade, hunt_mutant, percentile, try_mutant
+from kactors.testing.mutants.grading import (
+    FailedSchedule,
+    Try,
+    grade,
+    hunt_mutant,
+    percentile,
+    try_mutant,
+)
 
 CORPUS = load_corpus("tests.mutants")
 EASY = CORPUS.named("half-is-a-majority")
@@ -66,7 +73,7 @@ def test_an_endless_trial_is_a_finding() -> None:
 
 def test_grades_are_medians_and_tails() -> None:
     """A try that found nothing counts with all that it spent."""
-    found = Found("x: y", "text", "")
+    found = FailedSchedule("x: y", "text", "")
     tries = [
         Try("m", 0, found, 10, 1.0, "Schedule()", 2),
         Try("m", 1, found, 30, 3.0),

@@ -31,7 +31,7 @@ def test_an_arrival_knows_its_sending() -> None:
     recorder.received(6, 1, 2, message)
     recorder.received(7, 3, 2, ("from before",))
 
-    assert [(happening.what, happening.number) for happening in recorder.happenings] == [
+    assert [(happening.kind, happening.number) for happening in recorder.happenings] == [
         ("send", 1),
         ("send", 2),
         ("receive", 1),

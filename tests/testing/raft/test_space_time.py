@@ -45,7 +45,7 @@ def test_a_stretch_ends_with_the_role_or_the_process() -> None:
     (other,) = [stretch for stretch in layout.stretches if stretch.member == 2]
     assert [happening.view.role for happening in mine] == [Role.FOLLOWER, Role.LEADER]
     assert mine[0].end == mine[1].begin
-    stop = next(mark for mark in layout.marks if mark.what == "stop")
+    stop = next(mark for mark in layout.marks if mark.kind == "stop")
     assert mine[1].end == stop.at < other.end
 
 
@@ -69,14 +69,14 @@ def test_order_is_kept_and_silence_is_short() -> None:
     second, millisecond = heard.begin - begin, heard.end - heard.begin
 
     assert 0 < millisecond < second < 10 * millisecond
-    assert heard.end < lost.begin < next(m.at for m in layout.marks if m.what == "stop")
+    assert heard.end < lost.begin < next(m.at for m in layout.marks if m.kind == "stop")
 
 
 def test_marks_say_what_and_where() -> None:
     """Starts, stops, faults and the violation; simultaneous ones stand at the same place."""
     marks = lay_out(story(), 100).marks
 
-    assert [(mark.member, mark.what) for mark in marks] == [
+    assert [(mark.member, mark.kind) for mark in marks] == [
         (1, "start"),
         (1, "stop"),
         (0, "fault"),

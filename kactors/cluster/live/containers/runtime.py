@@ -101,7 +101,7 @@ class RunningProcess:
     ports: Sequence[Object]
     ip: str
     message: TerminationMessage | None = None
-    said: list[str] = attrs.field(factory=list)
+    cached_message: list[str] = attrs.field(factory=list)
 
     @property
     def present(self) -> ContainerStatus:
@@ -109,11 +109,11 @@ class RunningProcess:
         ended = self.group.ended
         if ended is None:
             return self.status
-        if not self.said:
-            self.said.append(self.message.read(ended.exit_code) if self.message else "")
+        if not self.cached_message:
+            self.cached_message.append(self.message.read(ended.exit_code) if self.message else "")
         return attrs.evolve(
             self.status,
-            message=self.said[0],
+            message=self.cached_message[0],
             state=ContainerState.EXITED,
             finished_ns=int(self.log.end_ns),
             exit_code=ended.exit_code,
@@ -126,11 +126,11 @@ class _PastLogs:
     """The logs of an ended pod.
 
     Attributes:
-        place: the directory of the pod.
+        directory: the directory of the pod.
         logs: the logs by the ids of the containers.
     """
 
-    place: Path
+    directory: Path
     logs: dict[str, LogFile] = attrs.field(factory=dict)
 
 
@@ -141,7 +141,7 @@ class ProcessRuntime(SimulatedRuntime):
         node_ip: the node's address; for dual-stack nodes both, separated by a comma.
         images: the commands that images stand for.
         root: the directory for the node's pods.
-        kept: the directory for volumes that outlive pods.
+        claims_root: the directory for volumes that outlive pods.
         table: the table of the machine's processes.
         services: the Services of the cluster, for environment variables.
         kubeconfig: returns a kubeconfig for a service account, given the namespace and the token
@@ -157,7 +157,7 @@ class ProcessRuntime(SimulatedRuntime):
         *,
         images: ImageTable,
         root: Path,
-        kept: Path,
+        claims_root: Path,
         table: ProcessTable,
         services: ServiceTable,
         kubeconfig: Callable[[str, Path], str],
@@ -166,7 +166,7 @@ class ProcessRuntime(SimulatedRuntime):
         self._host = host
         self._image_table = images
         self._root = root
-        self._claims_root = kept
+        self._claims_root = claims_root
         self._table = table
         self._processes: dict[str, RunningProcess] = {}
         self._past: dict[str, _PastLogs] = {}  # by the uid of their pod
@@ -223,10 +223,10 @@ class ProcessRuntime(SimulatedRuntime):
 
     def containers(self, pod_uid: str | None = None) -> tuple[ContainerStatus, ...]:
         """See `ContainerRuntime.containers`."""
-        mine = (process.present for process in self._processes.values())
+        statuses = (process.present for process in self._processes.values())
         return (
             *super().containers(pod_uid),
-            *(status for status in mine if pod_uid is None or status.pod_uid == pod_uid),
+            *(status for status in statuses if pod_uid is None or status.pod_uid == pod_uid),
         )
 
     def listener(self, pod_uid: str, port: int, protocol: str) -> ContainerStatus | None:
@@ -401,7 +401,7 @@ class ProcessRuntime(SimulatedRuntime):
     def remove_logs(self, pod_uid: str) -> None:
         """See `SimulatedRuntime.remove_logs`."""
         if (past := self._past.pop(pod_uid, None)) is not None:
-            self._remove_in_thread(partial(shutil.rmtree, past.place, ignore_errors=True))
+            self._remove_in_thread(partial(shutil.rmtree, past.directory, ignore_errors=True))
 
     def _remove_in_thread(self, function: Callable[[], None]) -> None:
         self._host.spawn(trio.to_thread.run_sync, function, name="remove a pod's files")
@@ -473,7 +473,7 @@ def processes(data: DataDirectory, images: Path) -> Callable[[str], MakeRuntime]
                 node_ip,
                 images=meaning,
                 root=data.containers_of(node),
-                kept=data.volumes,
+                claims_root=data.volumes,
                 table=table,
                 services=services,
                 kubeconfig=way_in,

@@ -8,7 +8,7 @@ from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object
 from kactors.cluster.live.cri.client import CriClient
 from kactors.cluster.live.cri.log import CriLog
-from kactors.cluster.live.cri.place import NodePlace
+from kactors.cluster.live.cri.node_filesystem import NodeFilesystem
 from kactors.cluster.live.cri.streaming import StreamingServer
 from kactors.node.errors import ConnectionRefused
 from kactors.node.pods.containers import every_container
@@ -30,7 +30,7 @@ class CriAccess:
 
     client: CriClient
     server: StreamingServer
-    place: NodePlace
+    filesystem: NodeFilesystem
     sandboxes: Callable[[str], Sequence[SandboxStatus]]
 
     def log_of(self, pod: Object, container: ContainerStatus) -> Log:
@@ -39,8 +39,8 @@ class CriAccess:
         Raises:
             FileNotFoundError: the log does not exist yet, or was deleted.
         """
-        directory = self.place.logs_of(namespace_of(pod), name_of(pod), uid_of(pod))
-        path = self.place.seen(f"{directory}/{container.name}/{container.attempt}.log")
+        directory = self.filesystem.logs_of(namespace_of(pod), name_of(pod), uid_of(pod))
+        path = self.filesystem.seen(f"{directory}/{container.name}/{container.attempt}.log")
         if not path.exists():
             raise FileNotFoundError(container.url)
         if container.finished_ns is None:

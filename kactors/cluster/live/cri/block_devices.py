@@ -15,7 +15,7 @@ import attrs
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import value
-from kactors.cluster.live.cri.place import CommandFailed, NodePlace
+from kactors.cluster.live.cri.node_filesystem import CommandFailed, NodeFilesystem
 
 _FILE_SYSTEM: Final = "ext4"
 
@@ -37,15 +37,15 @@ def path_on_node(volume: Object) -> str:
 class BlockDevices:
     """The block devices behind the volumes of one node."""
 
-    place: NodePlace
+    filesystem: NodeFilesystem
     _loops: dict[str, str] = attrs.field(factory=dict, init=False)  # devices by volume
 
     def mount_point(self, volume: Object) -> str:
         """Return the mount point of a volume's device; empty if it has no file system."""
         path = path_on_node(volume)
-        if not path or is_block(volume) or not self.place.seen(path).is_block_device():
+        if not path or is_block(volume) or not self.filesystem.seen(path).is_block_device():
             return ""
-        return f"{self.place.base}/devices/{name_of(volume)}"
+        return f"{self.filesystem.base}/devices/{name_of(volume)}"
 
     def device(self, volume: Object) -> str:
         """Return the device of a volume for pods; empty if there is none."""
@@ -62,30 +62,30 @@ class BlockDevices:
         name = name_of(volume)
         if name in self._loops:
             return
-        file = f"{self.place.claimed}/{name}.device"
-        with self.place.seen(file).open("ab") as image:
+        file = f"{self.filesystem.claimed}/{name}.device"
+        with self.filesystem.seen(file).open("ab") as image:
             image.truncate(value(field(volume, "spec", "capacity", "storage", default="0")))
-        known = (await self.place.run("losetup", "--associated", file)).decode()
+        known = (await self.filesystem.run("losetup", "--associated", file)).decode()
         if not known:
-            known = (await self.place.run("losetup", "--find", "--show", file)).decode()
+            known = (await self.filesystem.run("losetup", "--find", "--show", file)).decode()
         self._loops[name] = known.partition(":")[0].strip()
 
     async def _mount_device(self, volume: Object, device: str, point: str) -> None:
-        if point in self.place.mounted(point):
+        if point in self.filesystem.mounted(point):
             return
         kind = field(volume, "spec", "local", "fsType") or _FILE_SYSTEM
         try:
-            await self.place.run("blkid", device)
+            await self.filesystem.run("blkid", device)
         except CommandFailed:  # nothing is on it
-            await self.place.run(f"mkfs.{kind}", "-q", device)
-        self.place.seen(point).mkdir(parents=True, exist_ok=True)
-        await self.place.run("mount", device, point)
+            await self.filesystem.run(f"mkfs.{kind}", "-q", device)
+        self.filesystem.seen(point).mkdir(parents=True, exist_ok=True)
+        await self.filesystem.run("mount", device, point)
 
     async def release(self, volume: Object) -> None:
         """Undo `prepare` when no pod of the node uses the volume."""
         loop = self._loops.pop(name_of(volume), "")
         with suppress(CommandFailed):
             if loop:
-                await self.place.run("losetup", "--detach", loop)
-            elif (point := self.mount_point(volume)) in self.place.mounted(point or "/none"):
-                await self.place.run("umount", point)
+                await self.filesystem.run("losetup", "--detach", loop)
+            elif (point := self.mount_point(volume)) in self.filesystem.mounted(point or "/none"):
+                await self.filesystem.run("umount", point)

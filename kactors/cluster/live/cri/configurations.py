@@ -14,7 +14,7 @@ from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, u
 from kactors.api.objects import Object, field
 from kactors.cluster.live.cri.images import ImageTable
 from kactors.cluster.live.cri.messages import TerminationMessages
-from kactors.cluster.live.cri.place import NodePlace
+from kactors.cluster.live.cri.node_filesystem import NodeFilesystem
 from kactors.cluster.live.cri.resources import (
     container_resources,
     oom_score,
@@ -54,13 +54,13 @@ class Configurations:
     """Generates the configurations of one node's sandboxes and containers.
 
     Attributes:
-        place: the location of the containers' files.
+        filesystem: the location of the containers' files.
         volumes: the volumes of the node's pods.
         images: the images of the runtime.
         features: returns what the runtime supports.
     """
 
-    place: NodePlace
+    filesystem: NodeFilesystem
     settings: NodeSettings
     volumes: PodVolumes
     images: ImageTable
@@ -69,15 +69,15 @@ class Configurations:
 
     def of_sandbox(self, pod: Object, attempt: int) -> dict[str, Any]:
         """Return the configuration of a pod's sandbox."""
-        settings, controls = self.settings, self.place.groups.controls
+        settings, controls = self.settings, self.filesystem.groups.controls
         return sandbox_config(
             pod,
             attempt,
             settings.node,
             hostname=hostname_of(pod, settings.zone),
-            logs=self.place.logs_of(namespace_of(pod), name_of(pod), uid_of(pod)),
+            logs=self.filesystem.logs_of(namespace_of(pod), name_of(pod), uid_of(pod)),
             dns=dns_config(pod, settings.dns, self._read("/etc/resolv.conf"), settings.zone),
-            cgroup=self.place.groups.of(uid_of(pod)),
+            cgroup=self.filesystem.groups.of(uid_of(pod)),
             security=sandbox_security(pod),
             resources=sandbox_resources(pod, controls),
             overhead=overhead_resources(pod, controls),
@@ -86,7 +86,7 @@ class Configurations:
     def _read(self, path: str) -> str:
         """Return the contents of a file on the node; empty if it does not exist."""
         try:
-            return self.place.seen(path).read_text("utf-8", "replace")
+            return self.filesystem.seen(path).read_text("utf-8", "replace")
         except OSError:
             return ""
 
@@ -128,7 +128,7 @@ class Configurations:
             written = self.volumes.file(pod, "etc-hosts", text)
             mounts.append({"container_path": _HOSTS, "host_path": written})
         mounts.append(self.messages.mount(pod, container, attempt))
-        limits = container_resources(pod, container, self.place.groups.controls)
+        limits = container_resources(pod, container, self.filesystem.groups.controls)
         score = oom_score(pod, container, self.settings.memory)
         return container_config(
             pod,

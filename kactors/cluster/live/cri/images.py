@@ -18,7 +18,7 @@ import trio  # noqa: TID251 - live-only module
 
 from kactors.api.objects import Object
 from kactors.cluster.live.cri.client import CriClient
-from kactors.cluster.live.cri.place import CommandFailed, NodePlace
+from kactors.cluster.live.cri.node_filesystem import CommandFailed, NodeFilesystem
 from kactors.cluster.live.errors import LiveClusterError
 from kactors.etcd.grpc.messages import Message
 from kactors.images.names import full_reference
@@ -69,7 +69,7 @@ class ImageArchives:
     """
 
     client: CriClient
-    place: NodePlace
+    filesystem: NodeFilesystem
     importing: bool = True
     _known: dict[str, list[int]] | None = None  # time and size of what was imported, by name
     _locks: dict[str, trio.Lock] = attrs.field(factory=dict)
@@ -83,7 +83,7 @@ class ImageArchives:
             self._known = {}
             with suppress(OSError, ValueError):
                 self._known = json.loads(self._import_record_path.read_text("utf-8"))
-        for archive in sorted(self.place.seen(self.place.archives).glob("*.tar")):
+        for archive in sorted(self.filesystem.seen(self.filesystem.archives).glob("*.tar")):
             if self._known.get(archive.name) != _mtime_and_size(archive):
                 yield archive
 
@@ -108,19 +108,19 @@ class ImageArchives:
             state = _mtime_and_size(archive)
             if self._known.get(archive.name) == state:
                 return
-            await self.order("import", f"{self.place.archives}/{archive.name}")
+            await self.order("import", f"{self.filesystem.archives}/{archive.name}")
             self._known[archive.name] = state
             self._import_record_path.write_text(json.dumps(self._known), "utf-8")
 
     async def order(self, *words: str) -> None:
         """Run a command of the runtime's own client for images. Raises: `CommandFailed`."""
-        socket = self.client.socket.removeprefix(f"/proc/{self.place.pid}/root")
+        socket = self.client.socket.removeprefix(f"/proc/{self.filesystem.pid}/root")
         around = ("ctr", "--address", socket, "--namespace", "k8s.io", "images")
-        await self.place.run(*around, *words)
+        await self.filesystem.run(*around, *words)
 
     @property
     def _import_record_path(self) -> Path:
-        return self.place.seen(f"{self.place.base}/{_IMPORTED}")
+        return self.filesystem.seen(f"{self.filesystem.base}/{_IMPORTED}")
 
 
 def _mtime_and_size(archive: Path) -> list[int]:
@@ -210,7 +210,7 @@ class ImageTable:
 
         Its files stay available while it is mounted, even if the image is removed.
         """
-        if path in self.archives.place.mounted(path):
+        if path in self.archives.filesystem.mounted(path):
             return
         if not self.archives.importing:
             raise CommandFailed("the runtime has no images as volumes")

@@ -11,7 +11,7 @@ import attrs
 
 from kactors.api.objects import Object
 from kactors.cluster.live.cri.log import tail
-from kactors.cluster.live.cri.place import NodePlace
+from kactors.cluster.live.cri.node_filesystem import NodeFilesystem
 from kactors.cluster.live.cri.volumes import PodVolumes
 
 _PATH: Final = "/dev/termination-log"
@@ -26,11 +26,11 @@ class TerminationMessages:
     """The termination messages of one node's containers.
 
     Attributes:
-        place: the location of the containers' files.
+        filesystem: the location of the containers' files.
         volumes: the volumes of the node; the messages are beside them.
     """
 
-    place: NodePlace
+    filesystem: NodeFilesystem
     volumes: PodVolumes
 
     def mount(self, pod: Object, container: Object, attempt: int) -> dict[str, Any]:
@@ -43,12 +43,14 @@ class TerminationMessages:
 
     def read(self, pod_uid: str, name: str, attempt: int, exit_code: int) -> str:
         """Return the termination message of a container, or the end of its log if configured."""
-        directory = self.place.seen(self.volumes.directory(pod_uid)) / "messages"
+        directory = self.filesystem.seen(self.volumes.directory(pod_uid)) / "messages"
         with suppress(OSError, ValueError):
             data = (directory / f"{name}.{attempt}").read_bytes()[-_BYTES:]
             policy = json.loads((directory / f"{name}.{attempt}.json").read_text("utf-8"))
             if not data and exit_code and policy["policy"] == "FallbackToLogsOnError":
-                logs = self.place.seen(self.place.logs).glob(f"*_{pod_uid}/{name}/{attempt}.log")
+                logs = self.filesystem.seen(self.filesystem.logs).glob(
+                    f"*_{pod_uid}/{name}/{attempt}.log"
+                )
                 data = b"".join(tail(log, _LOG_LINES) for log in logs)[-_LOG_BYTES:]
             return data.decode("utf-8", "replace")
         return ""

@@ -14,7 +14,7 @@ import attrs
 import trio  # noqa: TID251 - live-only module
 
 from kactors.cluster.live.cri.client import CriClient
-from kactors.cluster.live.cri.place import NodePlace
+from kactors.cluster.live.cri.node_filesystem import NodeFilesystem
 from kactors.cluster.live.cri.table import ContainerTable
 from kactors.transport.grpc import GrpcError
 
@@ -64,7 +64,7 @@ class LogRotation:
     """
 
     client: CriClient
-    place: NodePlace
+    filesystem: NodeFilesystem
     table: ContainerTable
 
     async def run(self) -> NoReturn:
@@ -76,8 +76,8 @@ class LogRotation:
                 pod = self.table.sandboxes.get(container.sandbox_id)
                 if pod is None or not container.running:
                     continue
-                directory = self.place.logs_of(pod.namespace, pod.name, pod.pod_uid)
-                log = self.place.seen(f"{directory}/{container.name}/{container.attempt}.log")
+                directory = self.filesystem.logs_of(pod.namespace, pod.name, pod.pod_uid)
+                log = self.filesystem.seen(f"{directory}/{container.name}/{container.attempt}.log")
                 reopen = partial(self.client.call, "ReopenContainerLog", container_id=container.id)
                 with suppress(GrpcError, OSError):
                     await rotate(log, now, reopen)

@@ -29,7 +29,7 @@ from kactors.cluster.live.cri.client import NEVER_KILL, CriClient, PersistentReq
 from kactors.cluster.live.cri.configurations import Configurations, NodeSettings
 from kactors.cluster.live.cri.images import ImageArchives, ImageTable
 from kactors.cluster.live.cri.messages import TerminationMessages
-from kactors.cluster.live.cri.place import CommandFailed, NodePlace
+from kactors.cluster.live.cri.node_filesystem import CommandFailed, NodeFilesystem
 from kactors.cluster.live.cri.probes import ContainerHealth, Prober
 from kactors.cluster.live.cri.resources import container_resources
 from kactors.cluster.live.cri.rotation import LogRotation
@@ -65,7 +65,7 @@ class CriRuntime(SimulatedRuntime):
     Args:
         host: the host of the node, in the network of the runtime.
         node_ip: the node's address; for dual-stack nodes both, separated by a comma.
-        place: the directories and mounts of the containers.
+        filesystem: the directories and mounts of the containers.
         services: the Services of the cluster, for environment variables.
         variables: returns the environment variables for the Services of a namespace.
         set_ranges: writes the pod CIDRs to the configuration of the network plugin.
@@ -78,7 +78,7 @@ class CriRuntime(SimulatedRuntime):
         node_ip: str,
         *,
         client: CriClient,
-        place: NodePlace,
+        filesystem: NodeFilesystem,
         settings: NodeSettings,
         services: ServiceTable,
         variables: Callable[[ServiceTable, str], Mapping[str, str]],
@@ -88,23 +88,23 @@ class CriRuntime(SimulatedRuntime):
         super().__init__(host, *node_ip.split(","))
         self._host = host
         self._client = client
-        self._node_place = place
+        self._filesystem = filesystem
         self._services = services
         self._service_variables = variables
         self._set_ranges = set_ranges
         self._ranges = ""
-        self._volumes = PodVolumes(place)
-        self._image_table = ImageTable(client, ImageArchives(client, place), pinned)
+        self._volumes = PodVolumes(filesystem)
+        self._image_table = ImageTable(client, ImageArchives(client, filesystem), pinned)
         self._usage = UsageTable(client, self._volumes, self._note_usage)
-        messages = TerminationMessages(place, self._volumes)
+        messages = TerminationMessages(filesystem, self._volumes)
         self._table = ContainerTable(
             client, settings.node, tuple(node_ip.split(",")), messages.read, self.kill_container
         )
         self._health = ContainerHealth(Prober(host, client), self._table, self._volumes)
         self._configurations = Configurations(
-            place, settings, self._volumes, self._image_table, messages, lambda: self.features
+            filesystem, settings, self._volumes, self._image_table, messages, lambda: self.features
         )
-        apparmor = without_apparmor(own_runtime=bool(place.cgroup))
+        apparmor = without_apparmor(own_runtime=bool(filesystem.cgroup))
         self._follower = Follower(
             host, client, self._table, self._image_table, self._volumes, self._notify_pod_changed,
             self.remove_container,
@@ -112,13 +112,13 @@ class CriRuntime(SimulatedRuntime):
         )  # fmt: skip
         self.node_info = self._follower.info
         self._requests = PersistentRequests(host, client, self._follower.look_now)
-        self.access = CriAccess(client, StreamingServer(host), place, self.sandboxes)
+        self.access = CriAccess(client, StreamingServer(host), filesystem, self.sandboxes)
         host.spawn(self._begin, name="containers")
 
     async def _begin(self) -> None:
         """Start to monitor the runtime's containers and images."""
         self._host.spawn(self._usage.run, name="usage of containers")
-        rotation = LogRotation(self._client, self._node_place, self._table)
+        rotation = LogRotation(self._client, self._filesystem, self._table)
         self._host.spawn(rotation.run, name="logs of containers")
         await self._follower.run()
 
@@ -167,8 +167,8 @@ class CriRuntime(SimulatedRuntime):
     def containers(self, pod_uid: str | None = None) -> tuple[ContainerStatus, ...]:
         """See `ContainerRuntime.containers`."""
         all_containers = self._table.containers.values()
-        mine = (container for container in all_containers if pod_uid in {None, container.pod_uid})
-        return tuple(sorted(mine, key=lambda container: container.started_ns))
+        of_pod = (container for container in all_containers if pod_uid in {None, container.pod_uid})
+        return tuple(sorted(of_pod, key=lambda container: container.started_ns))
 
     def images(self) -> Mapping[str, int]:
         """See `ContainerRuntime.images`."""
@@ -191,7 +191,7 @@ class CriRuntime(SimulatedRuntime):
         """See `SimulatedRuntime.traffic`."""
         if pod_uid:
             return self._usage.traffic.get(pod_uid, ())
-        device = Path(f"/proc/{self._node_place.pid or 'self'}/net/dev")
+        device = Path(f"/proc/{self._filesystem.pid or 'self'}/net/dev")
         return traffic_in(device.read_text("ascii"))
 
     def volume_sizes(self, pod_uid: str, volumes: Mapping[str, VolumeDir]) -> Mapping[str, int]:
@@ -236,7 +236,7 @@ class CriRuntime(SimulatedRuntime):
         self._host.spawn(self._remove_images, used, name="remove images")
 
     async def _remove_images(self, used: Sequence[str]) -> None:
-        if self._node_place.cgroup:  # else the images are not the cluster's own
+        if self._filesystem.cgroup:  # else the images are not the cluster's own
             with suppress(GrpcError):
                 await self._image_table.remove_all_but(used)
 
@@ -251,9 +251,9 @@ class CriRuntime(SimulatedRuntime):
             self._requests.begin("StopPodSandbox", pod_sandbox_id=old.id)
         await self._volumes.prepare(pod)
         config = self._configurations.of_sandbox(pod, attempt)
-        self._node_place.seen(config["log_directory"]).mkdir(parents=True, exist_ok=True)
+        self._filesystem.seen(config["log_directory"]).mkdir(parents=True, exist_ok=True)
         try:
-            self._node_place.groups.write(pod, uid)
+            self._filesystem.groups.write(pod, uid)
             answer = await self._client.call(
                 "RunPodSandbox", config=config, runtime_handler=handler, seconds=_SANDBOX_SECONDS
             )
@@ -267,10 +267,10 @@ class CriRuntime(SimulatedRuntime):
     def remove_sandbox(self, sandbox_id: str) -> None:
         """See `ContainerRuntime.remove_sandbox`; with the last one, the directory is deleted."""
         sandbox = self._table.sandboxes.get(sandbox_id)
-        mine = [
+        container_ids = [
             container.id for container in self.containers() if container.sandbox_id == sandbox_id
         ]
-        self._table.forget(sandbox_id, *mine)
+        self._table.forget(sandbox_id, *container_ids)
         uid = "" if sandbox is None else sandbox.pod_uid
         last = bool(uid) and not self.sandboxes(uid)
         self._host.spawn(self._remove_sandbox, sandbox_id, uid if last else "", name="remove pod")
@@ -280,7 +280,7 @@ class CriRuntime(SimulatedRuntime):
         await self._requests.finish("RemovePodSandbox", pod_sandbox_id=sandbox_id)
         if pod_uid:
             await self._volumes.remove(pod_uid)
-            self._node_place.groups.remove(pod_uid)
+            self._filesystem.groups.remove(pod_uid)
 
     async def remove_all(self) -> None:
         """Remove all pods of this node, and wait until they are gone."""
@@ -290,12 +290,12 @@ class CriRuntime(SimulatedRuntime):
 
     def logged_pods(self) -> list[str]:
         """See `SimulatedRuntime.logged_pods`."""
-        logs = self._node_place.seen(self._node_place.logs)
+        logs = self._filesystem.seen(self._filesystem.logs)
         return [folder.name.rpartition("_")[2] for folder in logs.glob("*_*")]
 
     def remove_logs(self, pod_uid: str) -> None:
         """See `SimulatedRuntime.remove_logs`."""
-        for folder in self._node_place.seen(self._node_place.logs).glob(f"*_{pod_uid}"):
+        for folder in self._filesystem.seen(self._filesystem.logs).glob(f"*_{pod_uid}"):
             remove = partial(shutil.rmtree, folder, ignore_errors=True)
             self._host.spawn(trio.to_thread.run_sync, remove, name="remove logs")
 
@@ -377,7 +377,7 @@ class CriRuntime(SimulatedRuntime):
         A container's limit must not exceed that of its pod, and the limit of a pod must not be
         below the usage of its containers.
         """
-        groups, update = self._node_place.groups, "UpdateContainerResources"
+        groups, update = self._filesystem.groups, "UpdateContainerResources"
         with suppress(OSError):  # it is to be less than what is used
             groups.write(pod, known.pod_uid)
         limits = container_resources(pod, container, groups.controls)

@@ -17,7 +17,7 @@ from kactors.cluster.live.cri.client import CriClient
 from kactors.cluster.live.cri.configurations import IMAGE, NODE, UID
 from kactors.cluster.live.cri.control_groups import killed_for_memory
 from kactors.cluster.live.cri.images import ImageTable
-from kactors.cluster.live.cri.place import CommandFailed
+from kactors.cluster.live.cri.node_filesystem import CommandFailed
 from kactors.cluster.live.cri.volumes import PodVolumes
 from kactors.etcd.grpc.messages import Message
 from kactors.node.runtime.cri import (

@@ -16,7 +16,7 @@ from kactors.api.meta import name_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import value
 from kactors.cluster.live.cri.block_devices import BlockDevices, is_block, path_on_node
-from kactors.cluster.live.cri.place import CommandFailed, NodePlace
+from kactors.cluster.live.cri.node_filesystem import CommandFailed, NodeFilesystem
 from kactors.node.errors import ContainerNotStarted, SandboxFailed
 from kactors.node.pods.containers import every_container
 from kactors.node.pods.folders import (
@@ -50,7 +50,7 @@ class PodVolumes:
         contents: the files that the cluster provides, by pod UID and volume name.
     """
 
-    place: NodePlace
+    filesystem: NodeFilesystem
     contents: Contents = attrs.field(factory=dict)
     _pods: dict[str, Object] = attrs.field(factory=dict)
     _claimed: dict[str, dict[str, Object]] = attrs.field(factory=dict)  # of each pod, by name
@@ -59,17 +59,17 @@ class PodVolumes:
 
     def __attrs_post_init__(self) -> None:
         """Create the manager of block devices."""
-        self._devices = BlockDevices(self.place)
+        self._devices = BlockDevices(self.filesystem)
 
     def directory(self, uid: str) -> str:
         """Return the directory of a pod in the runtime's view."""
-        return f"{self.place.pods}/{uid}"
+        return f"{self.filesystem.pods}/{uid}"
 
     def adopt(self, uid: str) -> None:
         """Take over the volumes of a pod from an earlier run of the kubelet."""
         if uid not in self._pods:
             with suppress(OSError, ValueError):
-                text = self.place.seen(f"{self.directory(uid)}/{_POD}").read_text("utf-8")
+                text = self.filesystem.seen(f"{self.directory(uid)}/{_POD}").read_text("utf-8")
                 self._pods[uid] = json.loads(text)
 
     # -- before the sandbox --------------------------------------------------------------
@@ -81,7 +81,7 @@ class PodVolumes:
             SandboxFailed: a volume cannot be prepared.
         """
         uid = uid_of(pod)
-        own = self.place.seen(self.directory(uid))
+        own = self.filesystem.seen(self.directory(uid))
         own.mkdir(parents=True, exist_ok=True)
         record = {"metadata": {"uid": uid}, "spec": pod["spec"]}
         (own / _POD).write_text(json.dumps(record), "utf-8")
@@ -95,7 +95,7 @@ class PodVolumes:
 
     async def _create_volume(self, pod: Object, volume: Object) -> None:
         if "hostPath" in volume:
-            check_host_path(self.place.seen(volume["hostPath"]["path"]), volume["hostPath"])
+            check_host_path(self.filesystem.seen(volume["hostPath"]["path"]), volume["hostPath"])
             return
         source = self._source(uid_of(pod), volume)
         if source:
@@ -104,7 +104,7 @@ class PodVolumes:
             if is_block(source):
                 return
         path = self.path(uid_of(pod), volume)
-        seen_path = self.place.seen(path)
+        seen_path = self.filesystem.seen(path)
         new = not seen_path.exists()
         seen_path.mkdir(parents=True, exist_ok=True)
         if "image" in volume or is_written_by_cluster(volume):
@@ -116,11 +116,11 @@ class PodVolumes:
             await self._mount_tmpfs(path, empty.get("sizeLimit"))
         group = volume_group(pod)
         if group is not None:
-            give_to_group(self.place.seen(path), group)
+            give_to_group(self.filesystem.seen(path), group)
 
     async def _mount_tmpfs(self, path: str, limit: str | None) -> None:
         options = f"mode={_OPEN:o}" + (f",size={value(limit)}" if limit else "")
-        await self.place.run("mount", "-t", "tmpfs", "-o", options, "tmpfs", path)
+        await self.filesystem.run("mount", "-t", "tmpfs", "-o", options, "tmpfs", path)
 
     def path(self, uid: str, volume: Object) -> str:
         """Return the directory of a volume in the runtime's view."""
@@ -130,14 +130,14 @@ class PodVolumes:
             source = self._source(uid, volume)
             name = field(source, "metadata", "name", default="") or volume["name"]
             path = self._devices.mount_point(source) or path_on_node(source)
-            return path or f"{self.place.claimed}/{name}"
+            return path or f"{self.filesystem.claimed}/{name}"
         return f"{self.directory(uid)}/{_VOLUMES}/{volume['name']}"
 
     def read(self, pod: Object, name: str, path: str) -> bytes:
         """Return the contents of a file in a volume. Raises: `OSError`."""
         for volume in pod["spec"].get("volumes") or ():
             if volume["name"] == name:
-                return read_inside(self.place.seen(self.path(uid_of(pod), volume)), path)
+                return read_inside(self.filesystem.seen(self.path(uid_of(pod), volume)), path)
         raise FileNotFoundError(f"there is no volume {name}")
 
     def _source(self, uid: str, volume: Object) -> Object:
@@ -160,7 +160,7 @@ class PodVolumes:
                     continue
                 modes = file_modes(volume, common_user(pod), volume_group(pod))
                 if modes is not None and self._written.get(key) != files:
-                    write_atomically(self.place.seen(self.path(uid, volume)), files, modes)
+                    write_atomically(self.filesystem.seen(self.path(uid, volume)), files, modes)
                 self._written[key] = files
 
     def mounts(
@@ -192,7 +192,9 @@ class PodVolumes:
             if part:
                 # Resolved here, because a link in the volume could lead the runtime to any file of
                 # the node.
-                inside = resolve_part(self.place.seen(path), part, mount["name"], container["name"])
+                inside = resolve_part(
+                    self.filesystem.seen(path), part, mount["name"], container["name"]
+                )
                 path = f"{path}/{inside}".rstrip("/")
             claim = volume.get(_CLAIM) or {}
             fixed = "image" in volume or is_written_by_cluster(volume)
@@ -237,7 +239,7 @@ class PodVolumes:
         """
         return {
             uid: {
-                volume["name"]: size_of(self.place.seen(self.path(uid, volume)))
+                volume["name"]: size_of(self.filesystem.seen(self.path(uid, volume)))
                 for volume in pod["spec"].get("volumes") or ()
                 if "emptyDir" in volume
             }
@@ -250,14 +252,14 @@ class PodVolumes:
 
     def ports_of(self, uid: str, container: str = "") -> tuple[Object, ...]:
         """Return the ports that a container declares, or those of all containers."""
-        mine = every_container(self.pod_of(uid))
-        containers = (spec for spec in mine if container in {"", spec["name"]})
+        all_containers = every_container(self.pod_of(uid))
+        containers = (spec for spec in all_containers if container in {"", spec["name"]})
         return tuple([port for spec in containers for port in spec.get("ports") or ()])
 
     def file(self, pod: Object, name: str, text: str = "", mode: int = 0o644) -> str:
         """Write a file to the directory of a pod; return its path in the runtime's view."""
         path = f"{self.directory(uid_of(pod))}/{name}"
-        seen_path = self.place.seen(path)
+        seen_path = self.filesystem.seen(path)
         seen_path.parent.mkdir(parents=True, exist_ok=True)
         seen_path.write_text(text, "utf-8")
         seen_path.chmod(mode)
@@ -273,15 +275,17 @@ class PodVolumes:
                 await self._devices.release(source)
         for key in [key for key in self._written if key[0] == uid]:
             del self._written[key]
-        for path in self.place.mounted(self.directory(uid)):
+        for path in self.filesystem.mounted(self.directory(uid)):
             with suppress(CommandFailed):
-                await self.place.run("umount", "--lazy", path)
-        shutil.rmtree(self.place.seen(self.directory(uid)), ignore_errors=True)
+                await self.filesystem.run("umount", "--lazy", path)
+        shutil.rmtree(self.filesystem.seen(self.directory(uid)), ignore_errors=True)
 
     def known(self) -> Sequence[str]:
         """Return the uids of all pods with a directory."""
         with suppress(OSError):
-            return sorted(folder.name for folder in self.place.seen(self.place.pods).iterdir())
+            return sorted(
+                folder.name for folder in self.filesystem.seen(self.filesystem.pods).iterdir()
+            )
         return ()
 
 

@@ -77,13 +77,13 @@ class Manifest:
     """An object in a manifest, with its position.
 
     Attributes:
-        place: the file, and the line in which the document begins.
+        location: the file, and the line in which the document begins.
         obj: without ``null``; in a namespace, if its kind has them.
         resource: the resource of its kind.
         nulls: the paths of ``null`` values, whose fields are removed even if others have set them.
     """
 
-    place: str
+    location: str
     obj: Object
     resource: Resource
     nulls: tuple[tuple[str, ...], ...] = ()
@@ -105,14 +105,14 @@ def label_of(resource: Resource, name: str) -> str:
 
 
 def read_manifests(
-    where: str, namespace: str, on_unknown: Callable[[BadManifest], None] | None = None
+    source: str, namespace: str, on_unknown: Callable[[BadManifest], None] | None = None
 ) -> Iterator[Manifest]:
     """Yield the objects of a file, of the files in a directory, or of standard input (``-``).
 
     The items of a ``List`` are yielded separately. An empty document contains no objects.
 
     Args:
-        where: the path, or ``-``.
+        source: the path, or ``-``.
         namespace: the namespace of objects that do not specify one. If it is empty, that is
             ``default``, and objects may specify any.
         on_unknown: called with the error for each object of an unknown kind, which is then skipped;
@@ -122,7 +122,7 @@ def read_manifests(
         BadManifest: a document is not an object of a known kind, or is in another namespace.
         OSError: a file cannot be read.
     """
-    for name, line, document in _documents(where):
+    for name, line, document in _documents(source):
         location = f"{name}:{line}"
         for obj in _flatten_lists(location, document):
             try:

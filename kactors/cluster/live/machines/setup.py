@@ -14,7 +14,7 @@ from kactors.cluster.http_front import HTTP_FRONT, http_front
 from kactors.cluster.live.containers.services import SERVICE_FORWARDER
 from kactors.cluster.live.cri.client import CriClient
 from kactors.cluster.live.cri.configurations import NodeSettings
-from kactors.cluster.live.cri.place import NodePlace
+from kactors.cluster.live.cri.node_filesystem import NodeFilesystem
 from kactors.cluster.live.cri.runtime import CriRuntime
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.live.machines.containerd import PAUSE, SOCKET, TIDYING, Tidying
@@ -56,24 +56,24 @@ def containers(data: DataDirectory, machine: int) -> Callable[[str], MakeRuntime
             base, claimed, archives = (
                 str(folder.resolve()) for folder in (data.node(node), data.volumes, data.images)
             )
-            node_place = NodePlace(machine, base, claimed, archives, cgroup="")
+            filesystem = NodeFilesystem(machine, base, claimed, archives, cgroup="")
             label = f"{node}{data.groups}".replace("/", ".")
         else:
-            node_place = NodePlace(
+            filesystem = NodeFilesystem(
                 machine, "/run/node", "/run/volumes", "/run/images", f"{data.groups}/{node}"
             )
 
         def set_ranges(cidr: str) -> None:
             if not guest:  # which has plugins with ranges of their own
-                write_ranges(node_place.seen("/run/node/cni"), cidr)
+                write_ranges(filesystem.seen("/run/node/cni"), cidr)
 
         def make_runtime(host: Host, node_ip: str, services: ServiceTable) -> SimulatedRuntime:
             assert isinstance(host, LiveHost), "real containers are for clusters in real time"
             return CriRuntime(
                 host,
                 node_ip,
-                client=CriClient(host, guest or str(node_place.seen(SOCKET))),
-                place=node_place,
+                client=CriClient(host, guest or str(filesystem.seen(SOCKET))),
+                filesystem=filesystem,
                 settings=NodeSettings(label, (dns_ip(settings.topology),), memory),
                 services=services,
                 variables=variables_for,

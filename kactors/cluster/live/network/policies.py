@@ -260,10 +260,10 @@ def policy_rules(
     for pod in pods:
         ips = _ips_of(pod, family) if field(pod, "spec", "nodeName") == node else []
         for direction in (EGRESS, INGRESS):
-            mine = _applying(pod, direction, policies) if ips else []
-            if mine:
+            applying = _applying(pod, direction, policies) if ips else []
+            if applying:
                 name = f"{direction.lower()}-{ips[0].replace('.', '-').replace(':', '-')}"
-                allowed = dict.fromkeys(writer.rules(pod, direction, mine))
+                allowed = dict.fromkeys(writer.rules(pod, direction, applying))
                 chains[name] = [*(f"{match}return" for match in allowed), "drop"]
                 jumps += [f"{writer.ip} {_OWN[direction]} {ip} jump {name}" for ip in ips]
     if not chains:

@@ -19,13 +19,13 @@ _OPERATIONS_PER_KEY: Final = 60
 class LinearizableStore(Workload):
     """Reads, writes and compare-and-set operations on a few keys, which are replaced over time."""
 
-    _made = 0
+    _operations = 0
 
     def next(self) -> tuple[str, Any]:
         """Return an operation on one of the present keys."""
-        age = self._made // (_KEYS_AT_ONCE * _OPERATIONS_PER_KEY)
+        age = self._operations // (_KEYS_AT_ONCE * _OPERATIONS_PER_KEY)
         key = age * _KEYS_AT_ONCE + self.chance.below(_KEYS_AT_ONCE)
-        self._made += 1
+        self._operations += 1
         match self.chance.below(4):
             case 0:
                 return "write", [key, self.chance.below(5)]

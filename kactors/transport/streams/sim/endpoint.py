@@ -203,7 +203,7 @@ class Endpoint:
 
     def take(self, segment: Segment) -> bool:
         """Receive the next segment of the other side; return whether there is room for it."""
-        kind = segment.what
+        kind = segment.kind
         if kind is SegmentKind.CONNECT:
             return self._on_connect(segment)
         match kind:

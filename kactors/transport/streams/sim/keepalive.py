@@ -65,14 +65,16 @@ class Keepalive:
 
     def _send_probe(self) -> None:
         endpoint = self._endpoint
-        ours, theirs = endpoint.stack, endpoint.peer.stack
-        runs = theirs.answers and not theirs.paused
-        if not (_packet_gets_through(ours, theirs) and runs and _packet_gets_through(theirs, ours)):
+        local, remote = endpoint.stack, endpoint.peer.stack
+        runs = remote.answers and not remote.paused
+        if not (
+            _packet_gets_through(local, remote) and runs and _packet_gets_through(remote, local)
+        ):
             self._unanswered += 1
             self._set_timer(self._interval_ns)
         elif endpoint.peer.sending:
             self._unanswered = 0
-            endpoint.heard_ns = ours.network.scheduler.now_ns
+            endpoint.heard_ns = local.network.scheduler.now_ns
             self._set_timer(self._idle_ns)
         else:
             endpoint.on_reset()
@@ -81,6 +83,6 @@ class Keepalive:
 def _packet_gets_through(source: TcpStack, target: TcpStack) -> bool:
     """Return whether a packet without data gets from one host to another now."""
     network = source.network
-    link = network.rules.link(source.place, target.place)
+    link = network.rules.link(source.host_name, target.host_name)
     delays = link.judge(network.scheduler.now_ns, _KIND, 0, ordered=False)
     return delays is not HELD and bool(delays)

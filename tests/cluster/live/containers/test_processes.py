@@ -93,7 +93,7 @@ def on_node(tmp_path: Path, story: Callable[[Node], Awaitable[None]]) -> None:
             assert isinstance(host, LiveHost)
             runtime = ProcessRuntime(
                 host, "172.16.0.1", images=ImageTable(file), root=tmp_path / "containers",
-                kept=tmp_path / "volumes", table=ProcessTable(), services=ServiceTable(),
+                claims_root=tmp_path / "volumes", table=ProcessTable(), services=ServiceTable(),
                 kubeconfig=lambda namespace, token: f"{namespace} {token}",
             )  # fmt: skip
             runtime.set_pod_cidr("10.0.250.0/24")

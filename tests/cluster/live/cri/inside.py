@@ -18,7 +18,7 @@ from kactors.actors.live_world import LiveWorld
 from kactors.api.objects import Object
 from kactors.cluster.live.cri.client import CriClient
 from kactors.cluster.live.cri.configurations import NodeSettings
-from kactors.cluster.live.cri.place import NodePlace
+from kactors.cluster.live.cri.node_filesystem import NodeFilesystem
 from kactors.cluster.live.cri.runtime import CriRuntime
 from kactors.cluster.live.data_directory import DataDirectory
 from kactors.cluster.live.machines.containerd import PAUSE, SOCKET
@@ -224,7 +224,7 @@ async def limits_of_pods(node: Node, facts: Facts) -> None:
     whole = {"limits": {"memory": "64Mi"}}
     wanted = pod("greedy", *greedy, volumes=in_memory, resources=whole)
     _, started = await node.run(wanted)
-    group = Path(f"/sys/fs/cgroup/memory{node.runtime._node_place.groups.of('uid-greedy')}")
+    group = Path(f"/sys/fs/cgroup/memory{node.runtime._filesystem.groups.of('uid-greedy')}")
     if group.exists():  # version 1 of control groups
         for container in started:
             await node.ended(container)
@@ -437,7 +437,9 @@ async def policies(node: Node, facts: Facts) -> None:
 async def run_all(data: DataDirectory, machine: int) -> Facts:
     """Run everything at one time; return what was found."""
     facts: Facts = {}
-    place = NodePlace(machine, "/run/node", "/run/volumes", "/run/images", f"{data.groups}/n1")
+    filesystem = NodeFilesystem(
+        machine, "/run/node", "/run/volumes", "/run/images", f"{data.groups}/n1"
+    )
 
     async with LiveWorld() as world:
         host: Any = world.add_host("n1", lambda _: MemoryHub().transport("n1")).machine
@@ -447,12 +449,12 @@ async def run_all(data: DataDirectory, machine: int) -> Facts:
             return CriRuntime(
                 host,
                 "172.16.0.1",
-                client=CriClient(host, str(place.seen(SOCKET))),
-                place=place,
+                client=CriClient(host, str(filesystem.seen(SOCKET))),
+                filesystem=filesystem,
                 settings=NodeSettings("n1", ("10.96.0.10",), 1 << 33),
                 services=ServiceTable(),
                 variables=variables_for,
-                set_ranges=lambda cidr: write_ranges(place.seen("/run/node/cni"), cidr),
+                set_ranges=lambda cidr: write_ranges(filesystem.seen("/run/node/cni"), cidr),
                 pinned=(PAUSE,),
             )
 

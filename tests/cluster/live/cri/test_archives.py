@@ -35,7 +35,7 @@ def test_one_that_is_being_written_says_nothing(tmp_path: Path, data: bytes) -> 
     assert names_in(tmp_path / "new.tar") is None
 
 
-class Place:
+class Filesystem:
     """A node that imports archives when it is let."""
 
     pid, base, archives = 0, "", "/images"
@@ -64,9 +64,9 @@ async def _wait(root: Path) -> None:
     (root / "images").mkdir()
     for name in ("big", "small"):
         write_image(root / f"images/{name}.tar", [f"{name}:1"], {"page": name.encode()})
-    place: Any = Place(root)
+    filesystem: Any = Filesystem(root)
     client: Any = Client()
-    archives = ImageArchives(client, place)
+    archives = ImageArchives(client, filesystem)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(archives.load, next(archives.new()))  # in the background
         nursery.start_soon(archives.have, "big:1")
@@ -75,11 +75,11 @@ async def _wait(root: Path) -> None:
         with trio.fail_after(10):
             while len(nursery.child_tasks) > 3:
                 await trio.sleep(0.01)
-        assert place.imported == []
-        place.let.set()
-    assert sorted(place.imported) == ["big", "small"]  # each once
+        assert filesystem.imported == []
+        filesystem.let.set()
+    assert sorted(filesystem.imported) == ["big", "small"]  # each once
     assert not list(archives.new())
-    assert not list(ImageArchives(client, place).new())  # a kubelet that begins anew knows it
+    assert not list(ImageArchives(client, filesystem).new())  # a kubelet that begins anew knows it
     write_image(root / "images/big.tar", ["big:1"], {"page": b"changed"})
     assert [archive.stem for archive in archives.new()] == ["big"]
 

@@ -9,7 +9,7 @@ import pytest
 import trio  # noqa: TID251 - the volumes are those of real containers
 
 from kactors.api.objects import Object
-from kactors.cluster.live.cri.place import NodePlace
+from kactors.cluster.live.cri.node_filesystem import NodeFilesystem
 from kactors.cluster.live.cri.volumes import PodVolumes
 from kactors.node.errors import ContainerNotStarted
 from kactors.node.pods.folders import read_inside
@@ -24,8 +24,8 @@ def pod(container: Object, *volumes: Object) -> Object:
 
 def volumes_in(root: Path) -> PodVolumes:
     """Return the volumes of a node that has its files in a directory."""
-    place = NodePlace(0, str(root), str(root / "claimed"), str(root / "images"), "")
-    return PodVolumes(place)
+    filesystem = NodeFilesystem(0, str(root), str(root / "claimed"), str(root / "images"), "")
+    return PodVolumes(filesystem)
 
 
 def test_a_container_has_its_volumes_with_their_protection(tmp_path: Path) -> None:

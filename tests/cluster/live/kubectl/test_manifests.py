@@ -21,7 +21,9 @@ def read(directory: Path, text: str, namespace: str = "") -> list[Manifest]:
 def test_many_documents(tmp_path: Path) -> None:
     """Each with the line in which it begins; empty ones hold nothing."""
     found = read(tmp_path, f"---\n{MAP % 'a'}\n---\n---\n# b\n{MAP % 'b'}\n")
-    assert [(name_of(manifest.obj), manifest.place.rpartition(":")[2]) for manifest in found] == [
+    assert [
+        (name_of(manifest.obj), manifest.location.rpartition(":")[2]) for manifest in found
+    ] == [
         ("a", "2"),
         ("b", "6"),
     ]
@@ -49,7 +51,7 @@ def test_directories_and_standard_input(tmp_path: Path, monkeypatch: pytest.Monk
 
     monkeypatch.setattr("sys.stdin", io.StringIO(MAP % "c"))
     (only,) = read_manifests("-", "")
-    assert only.place == "standard input:1"
+    assert only.location == "standard input:1"
 
 
 def test_namespaces(tmp_path: Path) -> None:

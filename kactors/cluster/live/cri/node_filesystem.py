@@ -1,4 +1,4 @@
-"""The environment of a node's containers: files, mounts and network."""
+"""The files and mounts of a node, as its container runtime sees them."""
 
 import subprocess
 from contextlib import suppress
@@ -20,7 +20,7 @@ class CommandFailed(LiveClusterError):
 
 
 @attrs.frozen
-class NodePlace:
+class NodeFilesystem:
     """The directories, mounts and commands for a node's containers.
 
     Attributes:
