@@ -108,7 +108,7 @@ def handlers_of(actor_class: type) -> Mapping[type, Handler]:
 def _collect_handlers(actor_class: type) -> dict[type, Handler]:
     by_type: dict[type, Handler] = {}
     for name, function in inspect.getmembers(actor_class, inspect.isfunction):
-        kind = _kind(actor_class, name)
+        kind = _mark_of_method(actor_class, name)
         if kind is None:
             continue
         handler_name = f"{actor_class.__qualname__}.{name}"
@@ -130,7 +130,7 @@ def _collect_handlers(actor_class: type) -> dict[type, Handler]:
     return by_type
 
 
-def _kind(actor_class: type, name: str) -> HandlerKind | None:
+def _mark_of_method(actor_class: type, name: str) -> HandlerKind | None:
     """Return the mark of a method, or of the one that it overrides."""
     for base in actor_class.__mro__:
         kind = getattr(vars(base).get(name), _MARK, None)

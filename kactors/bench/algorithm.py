@@ -161,7 +161,7 @@ class AlgorithmRun:
                     model.put(claim)
             case UpdateAny():
                 steps = (
-                    partial(model.update, _known(obj), operation.subresources)
+                    partial(model.update, _with_model_key(obj), operation.subresources)
                     for obj in making.any_objects(operation)
                 )
                 self._pace(Paced(steps, operation.per_second, self._now_ns()), goes_on=False)
@@ -185,7 +185,9 @@ class AlgorithmRun:
     # -- pods ------------------------------------------------------------------------------
 
     def _create_pods(self, operation: CreatePods) -> None:
-        pods = [_accepted(pod) for pod in making.pods(operation)]  # their creation is not measured
+        pods = [
+            _as_created(pod) for pod in making.pods(operation)
+        ]  # their creation is not measured
         volumes = [making.volume_and_claim(operation, pod) for pod in pods]
         if operation.measured:
             self._start_collecting()
@@ -203,7 +205,7 @@ class AlgorithmRun:
                 for uid in list(self._model.select(operation.namespace, None)):
                     self._remove_pod(uid)
                 turn += 1
-                pods = [_accepted(pod) for pod in making.pods(operation, turn)]
+                pods = [_as_created(pod) for pod in making.pods(operation, turn)]
         finally:
             if operation.measured:
                 self._stop_collecting()
@@ -221,7 +223,7 @@ class AlgorithmRun:
 
     def _create_object(self, obj: Object) -> None:
         if obj["kind"] == "Pod":
-            self._create_pod(_accepted(obj))
+            self._create_pod(_as_created(obj))
         else:
             self._model.put(obj)
 
@@ -343,12 +345,12 @@ class AlgorithmRun:
                 self._model.bind_volumes(effect.pod.namespace, effect.claims)
 
 
-def _known(obj: Object) -> Object:
+def _with_model_key(obj: Object) -> Object:
     """Return an object with the key that the model uses."""
-    return _accepted(obj) if obj["kind"] == "Pod" else obj
+    return _as_created(obj) if obj["kind"] == "Pod" else obj
 
 
-def _accepted(pod: Object) -> Object:
+def _as_created(pod: Object) -> Object:
     """Return a pod as the API server returns it after its creation."""
     metadata = pod["metadata"]
     uid = f"{metadata['namespace']}/{metadata['name']}"

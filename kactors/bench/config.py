@@ -184,7 +184,7 @@ class WorkloadEntry:
         if params_part is not None and not isinstance(params_part.value, dict):
             raise params_part.broken(f"params are {params_part.value!r}: write a mapping")
         params = Params({} if params_part is None else params_part.value)
-        gates = {**_gates(case), **_gates(workload)}
+        gates = {**_feature_gates(case), **_feature_gates(workload)}
         operations = _read_operations(case, params)
         unused = [name for name in params.unused if name not in _OF_HOOKS]
         if unused:
@@ -199,7 +199,7 @@ class WorkloadEntry:
             threshold=self.threshold,
             selector=ThresholdSelector.of(workload, case),
             gates=gates,
-            scheduler=_scheduler(case),
+            scheduler=_scheduler_config(case),
         )
 
 
@@ -210,7 +210,7 @@ def read_entries(file: Path) -> list[WorkloadEntry]:
         BrokenConfig: the file is not a list of test cases with workloads, or names are not unique.
     """
     entries: list[WorkloadEntry] = []
-    for case in _cases(file):
+    for case in _test_cases(file):
         name = case.text("name")
         workloads = case.parts("workloads")
         if not workloads:
@@ -246,15 +246,15 @@ def read_config(
     if override is None:
         return [entry.read() for entry in read_entries(file)]
     workloads = []
-    for case in _cases(file):
+    for case in _test_cases(file):
         name = case.text("name")
         params = override(name)
         if params is not None:
-            workloads.append(_overridden(case, name, params))
+            workloads.append(_workload_with_params(case, name, params))
     return workloads
 
 
-def _cases(file: Path) -> Iterator[Part]:
+def _test_cases(file: Path) -> Iterator[Part]:
     """Yield the test cases, whose names must be unique."""
     document = read_document(file)
     cases = list(document.items()) if document.value is not None else []
@@ -271,7 +271,7 @@ def _cases(file: Path) -> Iterator[Part]:
         yield case
 
 
-def _scheduler(case: Part) -> SchedulerConfig | None:
+def _scheduler_config(case: Part) -> SchedulerConfig | None:
     """Return the scheduler's configuration that a test case refers to, or None."""
     part = case.part("schedulerConfigPath")
     if part is None:
@@ -298,7 +298,7 @@ def read_scheduler_config(file: Path) -> SchedulerConfig:
         raise document.broken(str(problem)) from problem
 
 
-def _overridden(case: Part, name: str, params: Mapping[str, int]) -> Workload:
+def _workload_with_params(case: Part, name: str, params: Mapping[str, int]) -> Workload:
     """Return a test case's single workload with the given parameters."""
     known = dict(params)
     title = f"{known['initNodes']}Nodes_{known['measurePods']}Pods"
@@ -337,7 +337,7 @@ def _read_operations(case: Part, params: Params) -> tuple[Operation, ...]:
     return operations
 
 
-def _gates(owner: Part) -> dict[str, bool]:
+def _feature_gates(owner: Part) -> dict[str, bool]:
     """Return the feature gates of a test case or a workload."""
     gates = owner.part("featureGates")
     if gates is None:

@@ -99,7 +99,7 @@ class EndToEndRun:
             Stuck: no pod was scheduled for a long time.
             BenchError: the workload requires a controller that is not available.
         """
-        _check(self._record.workload)
+        _check_controllers(self._record.workload)
         with bench_world(self._seed) as world:
             cluster = BenchCluster(world, self._masters, self._seed, self._new_core)
             try:
@@ -264,7 +264,7 @@ class EndToEndRun:
         await sleep_forever()
 
 
-def _check(workload: Workload) -> None:
+def _check_controllers(workload: Workload) -> None:
     """Check that a workload does not require missing controllers.
 
     Raises:
@@ -288,7 +288,7 @@ def _first_problem(group: ExceptionGroup[Exception]) -> Exception:
     return _first_problem(first) if isinstance(first, ExceptionGroup) else first
 
 
-def _resource(client: Client, obj: Object) -> ResourceClient:
+def _client_for(client: Client, obj: Object) -> ResourceClient:
     """Return the client for an object's kind."""
     resource = REGISTRY.of_kind(obj.get("apiVersion") or "v1", obj["kind"])
     return client.resource(GroupVersionResource.of(resource))
@@ -297,7 +297,7 @@ def _resource(client: Client, obj: Object) -> ResourceClient:
 async def _create(client: Client, obj: Object) -> None:
     """Create an object; a namespace may exist already."""
     try:
-        await _resource(client, obj).create(obj)
+        await _client_for(client, obj).create(obj)
     except AlreadyExists:
         if obj["kind"] != "Namespace":
             raise
@@ -310,7 +310,7 @@ async def _create(client: Client, obj: Object) -> None:
 async def _delete_if_present(client: Client, obj: Object) -> None:
     try:
         options = {"gracePeriodSeconds": 0}
-        await _resource(client, obj).delete(name_of(obj), namespace_of(obj), options=options)
+        await _client_for(client, obj).delete(name_of(obj), namespace_of(obj), options=options)
     except NotFound:
         return  # evicted meanwhile
 

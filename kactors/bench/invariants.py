@@ -59,7 +59,7 @@ def over_committed(
     Args:
         devices: extended resources provided by DeviceClasses, which are counted as devices instead.
     """
-    used = _used(pods)
+    used = _requests_by_node(pods)
     for node in nodes:
         name = name_of(node)
         has = _allocatable_amounts(node)
@@ -129,7 +129,7 @@ def needless_evictions(
     """Yield the nodes with evictions although all of their pods would have fitted."""
     if not evicted:
         return
-    used = _used((*pods, *evicted))
+    used = _requests_by_node((*pods, *evicted))
     gone = dict.fromkeys(_node_of(pod) for pod in evicted)
     for node in nodes:
         name = name_of(node)
@@ -156,7 +156,7 @@ def _node_of(pod: Object) -> str:
     return node_name
 
 
-def _used(pods: Iterable[Object]) -> dict[str, Amounts]:
+def _requests_by_node(pods: Iterable[Object]) -> dict[str, Amounts]:
     """Return the total requests of the pods on each node."""
     used: dict[str, Amounts] = defaultdict(Counter)
     for pod in pods:

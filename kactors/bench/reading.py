@@ -143,7 +143,7 @@ def find_template(owner: Part, field: str) -> Template | None:
     return _load_template(part)
 
 
-def _filled(op: Part, field: str, params: Params) -> Template:
+def _template_with_params(op: Part, field: str, params: Params) -> Template:
     """Return the template that a field refers to, with its additional parameters."""
     values = params.values(op)
     part = op.part(field)
@@ -218,7 +218,11 @@ def _create_pods(op: Part, index: int, params: Params, default: Template | None)
     steady = params.truth(op, "steadyState")
     timed = op.part("duration") is not None or op.part("durationParam") is not None
     seconds = params.seconds(op, "duration") if timed else 0.0
-    template = _filled(op, "podTemplatePath", params) if op.part("podTemplatePath") else default
+    template = (
+        _template_with_params(op, "podTemplatePath", params)
+        if op.part("podTemplatePath")
+        else default
+    )
     factor = params.integer(op, "countMultiplier", 1)
     batch = params.integer(op, "signatureBatchSize", 0)
     del batch  # equal pods are recognised here
@@ -268,7 +272,7 @@ def _selector(op: Part) -> LabelSelector | None:
 def _read_create_any(op: Part, index: int, params: Params, _: Template | None) -> CreateAny:
     return CreateAny(
         index=index,
-        template=_filled(op, "templatePath", params),
+        template=_template_with_params(op, "templatePath", params),
         namespace=op.text("namespace", ""),
         count=params.integer(op, "count", 1),
     )
@@ -277,7 +281,7 @@ def _read_create_any(op: Part, index: int, params: Params, _: Template | None) -
 def _read_update_any(op: Part, index: int, params: Params, _: Template | None) -> UpdateAny:
     return UpdateAny(
         index=index,
-        template=_filled(op, "templatePath", params),
+        template=_template_with_params(op, "templatePath", params),
         namespace=op.text("namespace", ""),
         count=params.integer(op, "count", 1),
         per_second=op.integer("updatePerSecond", 0),

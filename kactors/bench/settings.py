@@ -65,12 +65,12 @@ class Settings:
         if not self.plugins:
             return None
         known: Mapping[str, PluginFactory] = {
-            plugin.name: _factory(plugin) for plugin in self.plugins
+            plugin.name: _plugin_factory(plugin) for plugin in self.plugins
         }
         return {**default_registry(), **known}
 
 
-def _factory(plugin: Any) -> PluginFactory:
+def _plugin_factory(plugin: Any) -> PluginFactory:
     """Return a factory for a plugin class that takes either no arguments or two.
 
     The two are the plugin's arguments and the `Handle`.

@@ -83,12 +83,14 @@ def read_any_history(
     if format_name == "operations":
         return AnyHistory(format_name, operations=list(parse_history(whole)))
     if format_name == "porcupine":
-        return history_of("Porcupine's operations", list(_porcupine(_texts(whole))), model, initial)
+        return history_of(
+            "Porcupine's operations", list(_read_porcupine(_numbered_lines(whole))), model, initial
+        )
     readers = {"json": json_events, "edn": edn_events, "log": log_events}
     name = {"json": "events in JSON", "edn": "events in EDN", "log": "a log of Jepsen's"}[
         format_name
     ]
-    events = list(readers[format_name](_texts(whole)))
+    events = list(readers[format_name](_numbered_lines(whole)))
     if not events:
         raise MalformedHistory(len(head), f"no events are in {name}", "give a history.edn instead")
     return history_of(name, list(invocations(events)), model, initial)
@@ -103,7 +105,7 @@ def _lines_of_list(data: bytes) -> list[bytes]:
     return [orjson.dumps(item) for item in items] if isinstance(items, list) else [data]
 
 
-def _texts(lines: Iterable[bytes]) -> Iterator[tuple[int, str]]:
+def _numbered_lines(lines: Iterable[bytes]) -> Iterator[tuple[int, str]]:
     """Yield each line with its number; a JSON list over several lines is joined."""
     for number, line in enumerate(lines, 1):
         try:
@@ -137,7 +139,7 @@ def _format_of(first: bytes) -> str:
     if not first or text.startswith("{"):
         return "operations"  # whose reader says best what is wrong
     words = re.findall(r"\w+", text)
-    nearest = _nearest(words)
+    nearest = _most_similar_format(words)
     known = f"{', '.join(_FIELDS)}, Jepsen's history.edn or its log"
     raise MalformedHistory(
         1, f"{text[:40]!r} begins no history that is known",
@@ -146,7 +148,7 @@ def _format_of(first: bytes) -> str:
     )  # fmt: skip
 
 
-def _nearest(names: Iterable[str]) -> str:
+def _most_similar_format(names: Iterable[str]) -> str:
     """Return the JSON format whose fields are most similar to ``names``; empty if none is."""
     present = list(names)
     shared = {
@@ -177,7 +179,7 @@ def _format_of_object(value: dict[str, Any]) -> str:
     )  # fmt: skip
 
 
-def _porcupine(lines: Iterator[tuple[int, str]]) -> Iterator[Invocation]:
+def _read_porcupine(lines: Iterator[tuple[int, str]]) -> Iterator[Invocation]:
     """Yield the operations in Porcupine's ``Operation`` format, as encoded by Go."""
     for number, line in lines:
         text = line.strip().removesuffix(",")
@@ -225,7 +227,7 @@ def history_of(
     used = {invocation.invoke.f for invocation in invocations}
     if used & {"txn"} and model == "register":
         return AnyHistory(
-            name, operations=_with_initial_puts([*map(_transaction, invocations)], initial)
+            name, operations=_with_initial_puts([*map(_as_one_transaction, invocations)], initial)
         )
     if used & {"txn"}:
         return AnyHistory(name, transactions=invocations)
@@ -268,7 +270,7 @@ def _with_initial_puts(operations: list[Operation], initial: int | str | None) -
     return [*writes, *reads]
 
 
-def _transaction(invocation: Invocation) -> Operation:
+def _as_one_transaction(invocation: Invocation) -> Operation:
     """Convert reads and writes of several registers to a single operation."""
     done = invocation.outcome == "ok" and invocation.end is not None
     steps = invocation.end.value if done and invocation.end is not None else invocation.invoke.value
@@ -276,8 +278,12 @@ def _transaction(invocation: Invocation) -> Operation:
     answers: list[Any] = []
     for name, key, value in steps or ():
         reads = str(name).removeprefix(":") in {"r", "read"}
-        actions.append(Get(_scalar(key)) if reads else Put(_scalar(key), _scalar(value)))
-        answers.append(_scalar(value) if reads else None)
+        actions.append(
+            Get(_as_model_value(key))
+            if reads
+            else Put(_as_model_value(key), _as_model_value(value))
+        )
+        answers.append(_as_model_value(value) if reads else None)
     result = TxnResult(succeeded=True, results=tuple(answers)) if done else None
     return _build_operation(
         invocation, Txn(success=tuple(actions)), result, invocation.outcome == "fail"
@@ -330,16 +336,18 @@ def _register_operation(invocation: Invocation, keyed: bool) -> Operation:
     name = _STORE[invoke.f]
     action: Action
     if name == "get":
-        action = Get(_scalar(key) or "register")
-        result: Any = _scalar(answer)
+        action = Get(_as_model_value(key) or "register")
+        result: Any = _as_model_value(answer)
     elif name == "put":
-        action, result = Put(_scalar(key) or "register", _scalar(value)), None
+        action, result = Put(_as_model_value(key) or "register", _as_model_value(value)), None
     else:
         if not isinstance(value, list | tuple) or len(value) != 2:
             raise MalformedHistory(
                 invoke.line, f"the value of a cas is {value!r}", "write [old new]"
             )
-        action = Cas(_scalar(key) or "register", _scalar(value[0]), _scalar(value[1]))
+        action = Cas(
+            _as_model_value(key) or "register", _as_model_value(value[0]), _as_model_value(value[1])
+        )
         result = invocation.outcome == "ok"
     refused = invocation.outcome == "fail"
     if (
@@ -373,7 +381,7 @@ def _build_operation(invocation: Invocation, action: Any, result: Any, refused: 
     )
 
 
-def _scalar(value: Any) -> Any:
+def _as_model_value(value: Any) -> Any:
     """Convert a value to the types of the store's model: text, a number, or None."""
     value = plain(value)
     if value is None or (isinstance(value, str | int) and not isinstance(value, bool)):

@@ -96,7 +96,7 @@ class _History:
                 return None
         placed: list[tuple[int, int, int, int, int]] = []
         for number, cluster in enumerate(clusters):
-            point = _point(cluster, forward)
+            point = _linearization_point(cluster, forward)
             if point is None:
                 return None
             is_backward = int(cluster.first_return >= cluster.last_call)
@@ -132,7 +132,7 @@ class _History:
         return [c for c in clusters.values() if c.gets or (c.put >= 0 and c.first_return < NEVER)]
 
 
-def _point(cluster: _Cluster, forward: Sequence[_Cluster]) -> int | None:
+def _linearization_point(cluster: _Cluster, forward: Sequence[_Cluster]) -> int | None:
     """Choose when the put of a cluster takes effect; None if forward zones leave no time for it."""
     if cluster.first_return < cluster.last_call:
         return cluster.first_return

@@ -225,7 +225,7 @@ def draw_cycles(isolation: Isolation, title: str) -> str:
     for anomaly in isolation.anomalies:
         parts.append(f"<h2>{escape(anomaly.name)}</h2><p>This breaks {escape(anomaly.breaks)}.</p>")
         if anomaly.cycle:
-            parts.append(_picture(anomaly))
+            parts.append(_draw_cycle(anomaly))
         parts.append(f"<pre>{escape(anomaly.text)}</pre>")
     return (
         f'<!doctype html><html lang="en"><meta charset="utf-8"><title>{escape(title)}</title>'
@@ -233,7 +233,7 @@ def draw_cycles(isolation: Isolation, title: str) -> str:
     )
 
 
-def _picture(anomaly: Anomaly) -> str:
+def _draw_cycle(anomaly: Anomaly) -> str:
     """Return a diagram of a cycle: its transactions on a circle, connected by arrows."""
     count = len(anomaly.cycle)
     middle, far = _SIZE / 2, _SIZE / 2 - 2 * _RADIUS

@@ -73,14 +73,14 @@ class Layout:
 
 def lay_out(failure: Failure, most: int) -> Layout:
     """Compute the layout for a failure; of many operations, only the ``most`` latest are shown."""
-    shown = _last(failure, most)
+    shown = _latest_operations(failure, most)
     time = timeline(shown)
     labels = [_label(operation) for operation in shown]
     end = max(position for position in time.returned if position < NEVER)
-    columns = _columns(time, labels, end)
+    columns = _event_positions(time, labels, end)
     places = {id(op): position for position, op in enumerate(failure.linearization, start=1)}
-    dots = _dots(time, columns, [places.get(id(operation), 0) for operation in shown])
-    tops, lanes, height = _rows(shown, time, end)
+    dots = _effect_positions(time, columns, [places.get(id(operation), 0) for operation in shown])
+    tops, lanes, height = _rows_and_lanes(shown, time, end)
     bars = []
     for index, operation in enumerate(shown):
         is_open = time.returned[index] > end
@@ -108,7 +108,7 @@ def lay_out(failure: Failure, most: int) -> Layout:
     )
 
 
-def _last(failure: Failure, most: int) -> list[Operation]:
+def _latest_operations(failure: Failure, most: int) -> list[Operation]:
     """Return the ``most`` latest operations by their end, always including the blocked one."""
 
     def end_time(operation: Operation) -> int:
@@ -131,7 +131,7 @@ def _truncate_label(label: str, width: float) -> str:
     return label if len(label) <= room else label[: room - 1] + "…"
 
 
-def _columns(time: Timeline, labels: Sequence[str], end: int) -> list[float]:
+def _event_positions(time: Timeline, labels: Sequence[str], end: int) -> list[float]:
     """Return the horizontal position of each event up to ``end``, with space for the labels."""
     columns = [0.0] * (end + 1)
     for position in range(1, end + 1):
@@ -143,7 +143,9 @@ def _columns(time: Timeline, labels: Sequence[str], end: int) -> list[float]:
     return columns
 
 
-def _dots(time: Timeline, columns: Sequence[float], places: Sequence[int]) -> list[float]:
+def _effect_positions(
+    time: Timeline, columns: Sequence[float], places: Sequence[int]
+) -> list[float]:
     """Return the position at which each operation takes effect, increasing in the given order."""
     dots = [0.0] * len(places)
     runs: dict[int, list[int]] = {}
@@ -159,7 +161,7 @@ def _dots(time: Timeline, columns: Sequence[float], places: Sequence[int]) -> li
     return dots
 
 
-def _rows(
+def _rows_and_lanes(
     shown: Sequence[Operation], time: Timeline, end: int
 ) -> tuple[list[float], tuple[Lane, ...], float]:
     """Return the row of each operation, the lanes of all clients, and the total height."""

@@ -50,7 +50,7 @@ def shortest_prefix(
     try:
         while earliest <= bad:
             middle = min(earliest + stride, (earliest + bad) // 2)
-            prefix = _decide(model, operations, time, ends[middle], budget)
+            prefix = _check_prefix(model, operations, time, ends[middle], budget)
             if prefix is None:
                 earliest, stride = middle + 1, 2 * stride + 1
             else:
@@ -60,7 +60,7 @@ def shortest_prefix(
     return shortest
 
 
-def _decide(
+def _check_prefix(
     model: Model[Any], operations: Sequence[Operation], time: Timeline, end: int, budget: Budget
 ) -> Prefix | None:
     """Check the prefix up to position ``end``; return None if it is linearizable."""

@@ -60,7 +60,7 @@ class Deviation(Exception):
         self.event = event
 
 
-def _key(message: Fields) -> Key:
+def _message_identity(message: Fields) -> Key:
     """Return the fields by which the specification identifies a message."""
     kind, reject = message["type"], bool(message.get("reject"))
     route = (kind, message["from"], message["to"], message["term"])
@@ -268,24 +268,24 @@ class Specification:
         own = (len(member.log), member.last_term())
         claimed = (message["index"], message["logTerm"])
         need(own == claimed, f"it says that its log ends with {claimed}, and it ends with {own}")
-        member.unsent[_key(message)] = ()
+        member.unsent[_message_identity(message)] = ()
 
     def _SendRequestVoteResponse(self, member: SpecMember, event: Fields) -> None:
         if event["msg"]["from"] == event["msg"]["to"]:
             need(member.role == CANDIDATE, "only a candidate votes for itself")
-            member.unsent[_key(event["msg"])] = ()
+            member.unsent[_message_identity(event["msg"])] = ()
             return
         self._check_answer(member, event)
 
     def _SendAppendEntriesResponse(self, member: SpecMember, event: Fields) -> None:
         if event["msg"]["from"] == event["msg"]["to"]:
             need(member.role == LEADER, "only a leader acknowledges its own entries")
-            member.unsent[_key({**event["msg"], "index": len(member.log)})] = ()
+            member.unsent[_message_identity({**event["msg"], "index": len(member.log)})] = ()
             return
         self._check_answer(member, event)
 
     def _check_answer(self, member: SpecMember, event: Fields) -> None:
-        key = _key(event["msg"])
+        key = _message_identity(event["msg"])
         need(key in member.unsent or key in self._messages, "it owes nobody this answer")
 
     def _SendAppendEntriesRequest(self, member: SpecMember, event: Fields) -> None:
@@ -308,7 +308,7 @@ class Specification:
             self._check_number("term before them", message["logTerm"], member.term_at(before))
             least = min(member.commit, before + len(entries))
             self._check_number("commit index", message["commit"], least)
-        member.unsent[_key(message)] = entries
+        member.unsent[_message_identity(message)] = entries
 
     @staticmethod
     def _check_number(name: str, actual: int, expected: int) -> None:
@@ -319,7 +319,7 @@ class Specification:
     def _receive_message(self, member: SpecMember, event: Fields) -> None:
         message = event["msg"]
         self._compare(member, event)
-        key = _key(message)
+        key = _message_identity(message)
         need(key in self._messages, "nobody has sent this message, or it left before it was due")
         entries, written = self._messages[key]
         source = self._members[message["from"]]
@@ -385,7 +385,7 @@ class Specification:
             if before + len(entries) > member.commit:
                 member.undecided = message, entries
             return
-        _take(member, message, entries)
+        _append_replacing(member, message, entries)
 
     @staticmethod
     def _decide(member: SpecMember, event: Fields) -> None:
@@ -401,11 +401,11 @@ class Specification:
             return
         if message["type"] == "MsgSnap":
             if event["log"] >= len(entries) <= event["state"]["commit"]:
-                _take(member, message, entries)
+                _append_replacing(member, message, entries)
             return
         answer = event.get("msg", {})
         if answer.get("type") == "MsgAppResp" and answer["index"] != member.commit:
-            _take(member, message, entries)
+            _append_replacing(member, message, entries)
 
     # -- comparing -----------------------------------------------------------------------
 
@@ -435,7 +435,7 @@ class Specification:
                 raise Refused("its {} is {}, and should be {}".format(name, *shown))
 
 
-def _take(member: SpecMember, message: Fields, entries: tuple[SpecEntry, ...]) -> None:
+def _append_replacing(member: SpecMember, message: Fields, entries: tuple[SpecEntry, ...]) -> None:
     """Append entries, replacing existing ones that differ."""
     before = message["index"] if message["type"] == "MsgApp" else 0
     for index, entry in enumerate(entries, before + 1):
@@ -459,7 +459,7 @@ def _queue_response(
         "reject": reject,
         "index": index,
     }
-    member.unsent[_key(answer)] = ()
+    member.unsent[_message_identity(answer)] = ()
 
 
 def _members_text(members: Iterable[str]) -> str:

@@ -100,7 +100,7 @@ class _Search:
         self.operations = operations
         self.budget = budget
         self.readonly = [not op.unknown and model.readonly(op) for op in operations]
-        self.effect = _effects(model, operations)
+        self.effect = _effect_numbers(model, operations)
         events = timeline(operations).events
         known = [event for event in events if not operations[max(event, ~event)].unknown]
         #: node -> index of the operation called, or the complement for a return.
@@ -222,7 +222,7 @@ class _Search:
             self.furthest, self.depth, self.best = node, depth, chain
 
 
-def _effects(model: Model[Any], operations: Sequence[Operation]) -> list[int]:
+def _effect_numbers(model: Model[Any], operations: Sequence[Operation]) -> list[int]:
     """Return a number for each operation, equal for interchangeable ones."""
     first: dict[Hashable, int] = {}
     numbers = []

@@ -201,7 +201,7 @@ def _internal_anomalies(
                         yield Anomaly("G1b (intermediate read)", text, "read-committed")
 
 
-def _reads(transactions: Sequence[Transaction]) -> Iterator[tuple[Transaction, Any, Any]]:
+def _external_reads(transactions: Sequence[Transaction]) -> Iterator[tuple[Transaction, Any, Any]]:
     """Yield the reads of keys that their transaction has not written before."""
     for transaction in transactions:
         written = set()
@@ -231,7 +231,7 @@ def _add_list_dependencies(
             order += [(known[-1], writer) for _, writer in unseen[key]]
         for first, other in order:
             graph.add(first, other, "ww", f"appended to {key} before T{other.number}")
-    for transaction, key, value in _reads(transactions):
+    for transaction, key, value in _external_reads(transactions):
         items, read = longest[key], value or ()
         if items[: len(read)] != read:
             text = f"{key} was read as {_value_text(read)} and as {_value_text(items)}"
@@ -263,7 +263,7 @@ def _add_register_dependencies(
     transactions: Sequence[Transaction], writers: dict[tuple[Any, Any], Transaction], graph: Graph
 ) -> None:
     readers: defaultdict[tuple[Any, Any], list[Transaction]] = defaultdict(list)
-    for transaction, key, value in _reads(transactions):
+    for transaction, key, value in _external_reads(transactions):
         readers[key, value].append(transaction)
         if (key, value) in writers:
             why = f"wrote {value} to {key}, which T{transaction.number} read"

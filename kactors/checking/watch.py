@@ -227,7 +227,7 @@ class _Truth:
         names = {(event.revision, event.key) for _, event in delivered}
         first = min(event.revision for _, event in delivered)
         last = max(event.revision for _, event in delivered)
-        start = _start(watch)
+        start = _first_revision(watch)
         number = delivered[0][0]
         if start is not None:
             if first < start:
@@ -245,7 +245,7 @@ class _Truth:
                 )
 
     def _check_bookmarkable(self, watch: Watch) -> Iterator[Broken]:
-        bookmark, judged = 0, _start(watch)
+        bookmark, judged = 0, _first_revision(watch)
         names: set[tuple[int, bytes]] = set()
         for number, response in enumerate(watch.responses):
             for event in response.events:
@@ -264,7 +264,7 @@ class _Truth:
                 judged = max(judged, bookmark + 1)
 
 
-def _start(watch: Watch) -> int | None:
+def _first_revision(watch: Watch) -> int | None:
     """Return the first revision that the watch should report; None if unknown."""
     if watch.start_revision:
         return watch.start_revision

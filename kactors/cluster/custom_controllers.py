@@ -25,7 +25,7 @@ def _source_of(factory: Callable[..., object]) -> str:
     return getattr(factory, "__qualname__", "") or type(factory).__name__
 
 
-def _account(instance: object, attribute: object, value: str) -> None:
+def _check_account(instance: object, attribute: object, value: str) -> None:
     """Require the form ``NAMESPACE/NAME`` for a service account."""
     del instance, attribute
     namespace, slash, name = value.partition("/")
@@ -51,7 +51,7 @@ class CustomController:
     factory: Callable[[ControllerContext], Controller]
     name: str = attrs.field(kw_only=True)
     replicas: int = attrs.field(default=1, kw_only=True)
-    service_account: str = attrs.field(default="", kw_only=True, validator=_account)
+    service_account: str = attrs.field(default="", kw_only=True, validator=_check_account)
 
     @name.default
     def _default_name(self) -> str:

@@ -162,12 +162,12 @@ def configured(
                 f"the knob {component}.{name} is unknown: give one of "
                 f"{', '.join(f'{component}.{setting}' for setting in free)}"
             )
-        _check(f"{component}.{name}", value)
+        _check_type(f"{component}.{name}", value)
     plain = {name: value for name, value in knobs.items() if "." not in name}
     try:
         configured = config(**fixed, **plain)
         inner = {
-            outer: attrs.evolve(getattr(configured, outer), **_below(knobs, outer))
+            outer: attrs.evolve(getattr(configured, outer), **_nested_knobs(knobs, outer))
             for outer in dict.fromkeys(name.partition(".")[0] for name in knobs if "." in name)
         }
         return config(**fixed, **plain, **inner) if inner else configured
@@ -176,7 +176,7 @@ def configured(
         raise InvalidTopology(f"{settings} is refused: {problem}") from problem
 
 
-def _below(knobs: Mapping[str, Any], outer: str) -> dict[str, Any]:
+def _nested_knobs(knobs: Mapping[str, Any], outer: str) -> dict[str, Any]:
     """Return the knobs of a nested configuration by field."""
     prefix = f"{outer}."
     return {
@@ -184,7 +184,7 @@ def _below(knobs: Mapping[str, Any], outer: str) -> dict[str, Any]:
     }
 
 
-def _check(name: str, value: Any) -> None:
+def _check_type(name: str, value: Any) -> None:
     """Raise an error if the value of a knob has the wrong type.
 
     Raises:

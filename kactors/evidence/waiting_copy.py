@@ -166,13 +166,13 @@ def _serve_calls(pipe: Connection, function: Callable[[Any], Any]) -> None:
         while True:
             argument = pipe.recv()
             end_with_parent(pipe.fileno())
-            answer = _answer(partial(function, argument))
+            answer = _result_or_exception(partial(function, argument))
             flags = fcntl.fcntl(pipe, fcntl.F_GETFL)
             fcntl.fcntl(pipe, fcntl.F_SETFL, flags & ~os.O_ASYNC)
             pipe.send(answer)
 
 
-def _answer(function: Callable[[], T]) -> tuple[T | Death | None, Exception | None]:
+def _result_or_exception(function: Callable[[], T]) -> tuple[T | Death | None, Exception | None]:
     """Return a function's result or its exception, as `receive` expects them."""
     try:
         return in_copy(function), None

@@ -215,7 +215,7 @@ class Injector:
                     f"{fault!r} has no effect: give its class one, "
                     "or derive it from a fault that has one"
                 )
-        owners = _owners(plan)
+        owners = _random_stream_names(plan)
         return [
             _Course(fault, owner, (*sort_key(fault), owner))
             for fault, owner in zip(plan.faults, owners, strict=True)
@@ -372,7 +372,7 @@ class Injector:
             )
 
 
-def _owners(plan: FaultPlan) -> list[str]:
+def _random_stream_names(plan: FaultPlan) -> list[str]:
     """Name each fault so that its random stream does not depend on the plan's other faults."""
     seen: Counter[str] = Counter()
     owners = []

@@ -134,7 +134,7 @@ class FaultPlan:
             for name in fault.hosts():
                 if not name.startswith(SYMBOL) and name not in known:
                     raise _unknown_host_error(index, fault, name, known)
-            for pattern in _patterns(fault):
+            for pattern in _address_patterns(fault):
                 if not any(matches(pattern.partition("/")[0], host) for host in known):
                     raise _unknown_host_error(index, fault, pattern, known)
 
@@ -145,7 +145,7 @@ class FaultPlan:
         return "\n".join(["FaultPlan((", *(f"    {fault!r}," for fault in self.faults), "))"])
 
 
-def _patterns(fault: Fault) -> Iterator[str]:
+def _address_patterns(fault: Fault) -> Iterator[str]:
     """Yield the patterns for addresses in a fault and in its triggers."""
     parts: list[object] = [getattr(fault, field.name) for field in attrs.fields(type(fault))]
     parts += [when.trigger for when in (fault.start, fault.end) if isinstance(when, When)]

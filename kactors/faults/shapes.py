@@ -46,8 +46,8 @@ def swizzle_clog(
         Clog(
             "*",
             host,
-            start=At(_ms(at + step * index)),
-            end=Until(_ms(at + seconds / 2 + step * (freed.index(host) + 1))),
+            start=At(_round_to_ms(at + step * index)),
+            end=Until(_round_to_ms(at + seconds / 2 + step * (freed.index(host) + 1))),
         )
         for index, host in enumerate(shuffled(chance, chosen))
     )
@@ -61,7 +61,7 @@ def rolling_bounce(
     Each host is down for ``down`` seconds, and the next one is stopped ``up`` seconds later.
     """
     return tuple(
-        Bounce(host, start=At(_ms(begin)), end=Until(_ms(begin + down)))
+        Bounce(host, start=At(_round_to_ms(begin)), end=Until(_round_to_ms(begin + down)))
         for index, host in enumerate(shuffled(chance, hosts))
         for begin in [at + index * (down + up)]
     )
@@ -72,12 +72,12 @@ def flapping_link(
 ) -> tuple[Fault, ...]:
     """Cut and restore a link repeatedly, faster than a component can react."""
     return tuple(
-        Cut(source, target, start=At(_ms(begin)), end=Until(_ms(begin + down)))
+        Cut(source, target, start=At(_round_to_ms(begin)), end=Until(_round_to_ms(begin + down)))
         for time in range(times)
         for begin in [at + time * (down + up)]
     )
 
 
-def _ms(seconds: float) -> float:
+def _round_to_ms(seconds: float) -> float:
     """Round to milliseconds, to keep plans readable."""
     return round(seconds, 3)

@@ -54,7 +54,7 @@ def from_plain(value: object) -> FaultPlan:
     parsed = []
     for index, item in enumerate(faults):
         path = f"faults[{index}]"
-        fault = _build(item, path)
+        fault = _from_plain_value(item, path)
         if not isinstance(fault, Fault):
             raise SchemaError(f"found {fault!r}: give a fault, a mapping with its kind", path=path)
         parsed.append(fault)
@@ -84,10 +84,12 @@ def _json_value(value: Any) -> Any:
     return value.value if isinstance(value, Enum) else value
 
 
-def _build(value: Any, path: str) -> Any:
+def _from_plain_value(value: Any, path: str) -> Any:
     """Convert a plain value to an object of a known kind or a tuple; return others unchanged."""
     if isinstance(value, list):
-        return tuple(_build(item, f"{path}[{index}]") for index, item in enumerate(value))
+        return tuple(
+            _from_plain_value(item, f"{path}[{index}]") for index, item in enumerate(value)
+        )
     if not isinstance(value, Mapping):
         return value
     if "kind" in value:
@@ -115,7 +117,7 @@ def _build_kind(value: Mapping[Any, Any], path: str) -> Any:
             continue
         here = f"{path}.{name}"
         arguments[name] = (
-            argument if fields[name].metadata.get("mapping") else _build(argument, here)
+            argument if fields[name].metadata.get("mapping") else _from_plain_value(argument, here)
         )
     missing = [
         name

@@ -22,7 +22,7 @@ FieldValue = str | int | float | bool | None
 """The value that a message's field is compared with; a text equals the bytes of its UTF-8."""
 
 
-def _pairs(value: Any) -> Any:
+def _sorted_pairs(value: Any) -> Any:
     """Accept a mapping or pairs; keep sorted pairs, so that equal conditions are equal."""
     pairs = value.items() if isinstance(value, Mapping) else value
     try:
@@ -58,7 +58,7 @@ class Messages:
     source: str = attrs.field(default="*", validator=check_text)
     target: str = attrs.field(default="*", validator=check_text)
     where: tuple[tuple[str, FieldValue], ...] = attrs.field(
-        default=(), converter=_pairs, validator=_check_where, metadata={"mapping": True}
+        default=(), converter=_sorted_pairs, validator=_check_where, metadata={"mapping": True}
     )
 
     def __repr__(self) -> str:

@@ -91,7 +91,7 @@ class PageServer:
             text = await self._command("report", dict(parse_qsl(query)))
             headers = (_SAFE[0][0], _SAFE[0][1].replace(b"'self'", b"'self' 'unsafe-inline'", 1))
             return Response(200, text.encode(), "text/html; charset=utf-8", (headers, *_SAFE[1:]))
-        return _file(path or "index.html")
+        return _page_file(path or "index.html")
 
     async def _run_command(self, name: str, body: bytes) -> Response:
         try:
@@ -144,7 +144,7 @@ def _text_response(status: int, text: str) -> Response:
     return Response(status, text.encode(), "text/plain; charset=utf-8", _SAFE)
 
 
-def _file(name: str) -> Response:
+def _page_file(name: str) -> Response:
     """Return a file of the page; the chart's style and script are those of the report."""
     if name == "chart.css":
         return Response(200, STYLE.encode(), "text/css; charset=utf-8", _SAFE)

@@ -116,12 +116,12 @@ def steps_of(writes: Iterable[AnsweredRequest]) -> tuple[list[Step], list[str]]:
             step = None
         if step is None:
             others.append(f"{done.at_s:.1f} s: {done.request.method} {path}")
-        elif not (isinstance(step, Drain) and _drains(steps, step)):
+        elif not (isinstance(step, Drain) and _continues_drain(steps, step)):
             steps.append(step)
     return list(_without_cordons(steps)), others
 
 
-def _drains(steps: list[Step], drain: Drain) -> bool:
+def _continues_drain(steps: list[Step], drain: Drain) -> bool:
     """Return whether the last step drains the same node; a drain consists of many requests."""
     last = next((step for step in reversed(steps) if isinstance(step, Drain)), None)
     return last is not None and last.node == drain.node

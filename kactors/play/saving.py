@@ -62,7 +62,7 @@ def saved(played: PlayedCluster, name: str, loaded: LoadedScenario | None = None
     happened += [f"not repeated, at {text}" for text in others]
     if loaded is not None:
         return replay_source(loaded, saved, played.seed, "\n".join(sorted(happened)))
-    fields = list(_fields(saved, played))
+    fields = list(_field_sources(saved, played))
     source = "\n".join(fields)
     used = sorted(
         {word for word in names_in(f"Scenario(\n{source}\n)") if hasattr(vocabulary, word)}
@@ -88,18 +88,18 @@ def saved(played: PlayedCluster, name: str, loaded: LoadedScenario | None = None
     )
 
 
-def _fields(saved: Scenario, played: PlayedCluster) -> Iterator[str]:
+def _field_sources(saved: Scenario, played: PlayedCluster) -> Iterator[str]:
     """Yield the source of each field without its default value."""
     defaults = Scenario(name="")
     for field in attrs.fields(Scenario):
         value = getattr(saved, field.name)
         if field.name == "goals" and not value:
-            yield _GOALS.format(examples="\n".join(_examples(played)))
+            yield _GOALS.format(examples="\n".join(_example_goals(played)))
         elif value != getattr(defaults, field.name):
             yield f"    {field.name}={_as_source(value)},"
 
 
-def _examples(played: PlayedCluster) -> Iterator[str]:
+def _example_goals(played: PlayedCluster) -> Iterator[str]:
     """Yield suitable goals as commented-out code."""
     names = [name for namespace, name in played.environment.truth.objects("deployments")
              if namespace == "default"]  # fmt: skip

@@ -370,13 +370,13 @@ def _remember_shared() -> None:
             continue
         if top in sys.stdlib_module_names or is_private(name):
             continue
-        known[module] = _functions(vars(module))
+        known[module] = _functions_and_classes(vars(module))
         for value in tuple(known[module].values()):
             if isinstance(value, type) and value.__module__ == name:
-                known[value] = _functions(vars(value))
+                known[value] = _functions_and_classes(vars(value))
 
 
-def _functions(namespace: Any) -> dict[str, Any]:
+def _functions_and_classes(namespace: Any) -> dict[str, Any]:
     """Return the functions and classes in a namespace, which programs may patch."""
     return {
         name: value

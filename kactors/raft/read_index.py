@@ -181,7 +181,7 @@ def flush(raft: "Raft") -> None:
     batch, reads.waiting = reads.waiting, []
     index = raft.log.commit_index
     if is_alone(raft) or holds_lease(raft):
-        _serve(raft, batch, index)
+        _answer_reads(raft, batch, index)
         return
     replication.broadcast_heartbeat(raft)
     reads.rounds.append((reads.round, index, batch))
@@ -217,7 +217,7 @@ def confirm(raft: "Raft") -> None:
         reads.lease_tick = reads.round_ticks.popleft()[1]
     while reads.rounds and reads.rounds[0][0] <= confirmed:
         _, index, batch = reads.rounds.popleft()
-        _serve(raft, batch, index)
+        _answer_reads(raft, batch, index)
 
 
 def confirmed_round(raft: "Raft") -> int:
@@ -246,7 +246,7 @@ def holds_lease(raft: "Raft") -> bool:
     )
 
 
-def _serve(raft: "Raft", batch: list[PendingRead], index: int) -> None:
+def _answer_reads(raft: "Raft", batch: list[PendingRead], index: int) -> None:
     """Answer a batch of reads with a confirmed index."""
     raft.reads.count -= len(batch)
     for read in batch:

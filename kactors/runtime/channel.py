@@ -128,7 +128,7 @@ class SendChannel(_End[T]):
             ClosedResourceError: this end was closed.
         """
         if self._closed:
-            raise _closed("sending")
+            raise _closed_error("sending")
         channel = self._channel
         if not channel.receive_ends:
             raise _broken_error()
@@ -178,7 +178,7 @@ class SendChannel(_End[T]):
             ClosedResourceError: this end was closed.
         """
         if self._closed:
-            raise _closed("sending")
+            raise _closed_error("sending")
         return SendChannel(self._channel)
 
     def close(self) -> None:
@@ -190,7 +190,7 @@ class SendChannel(_End[T]):
         own_senders = [sender for sender, (_, end) in channel.senders.items() if end is self]
         for sender in own_senders:
             del channel.senders[sender]
-            sender.wake(_closed("sending"))
+            sender.wake(_closed_error("sending"))
         channel.send_ends -= 1
         if not channel.send_ends:
             while channel.receivers:
@@ -216,7 +216,7 @@ class ReceiveChannel(_End[T]):
             ClosedResourceError: this end was closed.
         """
         if self._closed:
-            raise _closed("receiving")
+            raise _closed_error("receiving")
         channel = self._channel
         while channel.senders:
             sender, (value, _) = channel.senders.popitem(last=False)
@@ -265,7 +265,7 @@ class ReceiveChannel(_End[T]):
             ClosedResourceError: this end was closed.
         """
         if self._closed:
-            raise _closed("receiving")
+            raise _closed_error("receiving")
         return ReceiveChannel(self._channel)
 
     def close(self) -> None:
@@ -277,7 +277,7 @@ class ReceiveChannel(_End[T]):
         own_receivers = [receiver for receiver, end in channel.receivers.items() if end is self]
         for receiver in own_receivers:
             del channel.receivers[receiver]
-            receiver.wake(_closed("receiving"))
+            receiver.wake(_closed_error("receiving"))
         channel.receive_ends -= 1
         if not channel.receive_ends:
             while channel.senders:
@@ -321,7 +321,7 @@ class open_channel(tuple[SendChannel[T], ReceiveChannel[T]]):  # noqa: N801 - ca
     def __init__(self, capacity: float) -> None: ...
 
 
-def _closed(end: str) -> ClosedResourceError:
+def _closed_error(end: str) -> ClosedResourceError:
     """Return the error for the use of a closed end of a channel."""
     return ClosedResourceError(f"this {end} end was closed: use another clone")
 

@@ -18,7 +18,7 @@ def _per_million(instance: object, field: "attrs.Attribute[int]", value: int) ->
         )
 
 
-def _announce(instance: "DiskFaults", field: "attrs.Attribute[bool]", value: bool) -> bool:
+def _wake_after_stall(instance: "DiskFaults", field: "attrs.Attribute[bool]", value: bool) -> bool:
     """Wake the operations that hang when the stall ends."""
     del field
     if not value:
@@ -60,7 +60,7 @@ class DiskFaults:
     bit_rot_per_million: int = attrs.field(default=0, validator=_per_million)
     capacity_bytes: int | None = None
     slowdown: int = attrs.field(default=1, validator=attrs.validators.ge(1))
-    stalled: bool = attrs.field(default=False, on_setattr=_announce)
+    stalled: bool = attrs.field(default=False, on_setattr=_wake_after_stall)
     torn_writes: bool = True
     _resumed: Event = attrs.field(factory=Event, init=False, repr=False)
 

@@ -9,13 +9,6 @@ from kactors.storage.errors import join
 from kactors.storage.recovery import FoundLog
 from kactors.storage.segment import CUT, END, MARK, Framer, Record, SegmentHeader
 
-# The supply of segments for a log: made ahead of time, filled with zeros, put in place.
-#
-# A sync of bytes that overwrite synced zeros is about twice as fast as one of bytes that make the
-# file longer, for no metadata has to follow them. etcd's ``filePipeline`` prepares files for the
-# same reason, but with ``fallocate``, which leaves part of the work for later.
-
-
 TEMPORARY_SUFFIX: Final = ".tmp"
 
 
@@ -24,6 +17,10 @@ _ZEROS: Final = bytes(1 << 20)
 
 class SegmentSupply:
     """Prepares files for the next segments of a log, filled with zeros.
+
+    A sync of bytes that overwrite synced zeros is about twice as fast as one of bytes that make the
+    file longer, for no metadata has to follow them. etcd's ``filePipeline`` prepares files for the
+    same reason, but with ``fallocate``, which leaves part of the work for later.
 
     Args:
         directory: the log's.

@@ -1,4 +1,22 @@
-"""Recovery of a log: reads it from its disk, without changing anything."""
+"""Recovery of a log: reads it from its disk, without changing anything.
+
+For a closed segment, the next one records where its last record ends; any other end is corruption.
+The last segment ends where no frame can be read. Then either the log simply ends, or the power
+failed during a write (a *torn tail*, to be cut), or synced data is lost (*corruption*, to be
+reported). These rules distinguish the cases, given that a sector is written whole or not at all and
+that unwritten sectors are zeros:
+
+1. A header lies in one sector. If it is neither valid nor all zeros, it has rotted.
+2. If it is all zeros, so is the rest of its sector, for nothing follows an unwritten frame.
+3. If it is valid and its frame is not, and no later sector of the frame is all zeros, every sector
+   was written, and one has rotted (etcd's ``isTornEntry`` asks the same).
+4. If any later header survives that records a durable offset beyond the damaged frame, that frame
+   had been synced.
+
+So the only damage that looks like a torn tail is damage with no valid data behind it as a proof:
+whole sectors of zeros in what the very last sync has covered, or a last file that has lost its
+whole end.
+"""
 
 import attrs
 
@@ -22,28 +40,6 @@ from kactors.storage.segment import (
     read_header,
     segment_name,
 )
-
-# Reads the frames of a segment, and decides whether its end is a torn write or corruption.
-#
-# Theory of operation
-# ===================
-#
-# For a closed segment, the next one records where its last record ends; any other end is
-# corruption. The last segment ends where no frame can be read. Then either the log simply ends, or
-# the power failed during a write (a *torn tail*, to be cut), or synced data is lost (*corruption*,
-# to be reported). These rules distinguish the cases, given that a sector is written whole or not
-# at all and that unwritten sectors are zeros:
-#
-# 1. A header lies in one sector. If it is neither valid nor all zeros, it has rotted.
-# 2. If it is all zeros, so is the rest of its sector, for nothing follows an unwritten frame.
-# 3. If it is valid and its frame is not, and no later sector of the frame is all zeros,
-#    every sector was written, and one has rotted (etcd's ``isTornEntry`` asks the same).
-# 4. If any later header survives that records a durable offset beyond the damaged frame, that frame
-#    had been synced.
-#
-# So the only damage that looks like a torn tail is damage with no valid data behind it as a proof:
-# whole sectors of zeros in what the very last sync has covered, or a last file that has lost its
-# whole end.
 
 
 @attrs.define

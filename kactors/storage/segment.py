@@ -32,27 +32,6 @@ from crc32c import crc32c
 from kactors.storage.errors import WalCorruptError
 from kactors.storage.medium import SECTOR_BYTES
 
-# Records, and how they are framed in a segment.
-#
-# A frame is a 16-byte header, the payload, and zeros up to a multiple of 16 bytes::
-#
-#     check    u32  CRC-32C of the three fields below, seeded with the segment and the offset
-#     body     u32  CRC-32C of the payload, seeded with the check of the frame before
-#     durable  u32  16-byte units of this segment known to be synced when this was written
-#     kind     u32  the payload's length << 8 | the record's type
-#
-# All integers are little-endian. Each part of it answers a question that recovery asks:
-#
-# * A header begins at a multiple of 16, so that it never straddles a sector: a crash leaves
-#   it whole or all zeros. One that is neither has rotted.
-# * ``check`` depends on the place, not on what comes before. A header can be recognised
-#   after a gap, and a frame that lies in the wrong place is not taken for one that belongs.
-# * ``body`` chains each frame to the one before, as in etcd's log, so that a stale frame
-#   which happens to lie in the right place is noticed too.
-# * ``durable`` proves, wherever it is found, that what lies before it had been synced and
-#   acknowledged: if that is damaged, it was no torn write.
-
-
 UNIT_BYTES: Final = 16
 HEADER_BYTES: Final = 16
 PAYLOAD_BYTES_MAX: Final = (1 << 24) - 1
@@ -111,6 +90,24 @@ class FrameHeader(NamedTuple):
 
 class Framer:
     """Frames records one after another.
+
+    A frame is a 16-byte header, the payload, and zeros up to a multiple of 16 bytes::
+
+        check    u32  CRC-32C of the three fields below, seeded with the segment and the offset
+        body     u32  CRC-32C of the payload, seeded with the check of the frame before
+        durable  u32  16-byte units of this segment known to be synced when this was written
+        kind     u32  the payload's length << 8 | the record's type
+
+    All integers are little-endian. Recovery needs each of these properties:
+
+    * A header begins at a multiple of 16, so that it never straddles a sector: a crash leaves it
+      whole or all zeros. One that is neither has rotted.
+    * ``check`` depends on the position, not on what comes before. A header can be recognised after
+      a gap, and a frame that lies in the wrong position is rejected.
+    * ``body`` chains each frame to the one before, as in etcd's log, so that a stale frame which
+      happens to lie in the right place is noticed too.
+    * ``durable`` proves, wherever it is found, that what lies before it had been synced and
+      acknowledged: if that is damaged, it was no torn write.
 
     Attributes:
         seed: the segment's.

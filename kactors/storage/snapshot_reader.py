@@ -1,4 +1,26 @@
-"""Reading a snapshot file, block by block, each checked as it is read."""
+r"""Reading a snapshot file, block by block, each checked as it is read.
+
+A file consists of a header, blocks of data and a trailer::
+
+    magic     8 bytes   b"kactsnp\0"
+    version   u32       1
+    block     u32       data bytes in every block but the last
+    index     u64       the snapshot's
+    length    u32       of the metadata
+    metadata            the caller's
+    seed      u32       CRC-32C of everything above
+
+    check     u32       CRC-32C of the block's data, seeded with the seed and the block's number
+    data                of the block; and so on
+
+    size      u64       of all data
+    digest    u32       CRC-32C of all the blocks' checks
+    check     u32       CRC-32C of size and digest, seeded with the seed
+    magic     8 bytes   b"kactend\0"
+
+A block's check depends on its place, so that one which lies in the wrong place is noticed; the
+digest notices one that is missing, and the trailer a file that was never finished.
+"""
 
 import struct
 from collections.abc import AsyncGenerator
@@ -9,30 +31,6 @@ from crc32c import crc32c
 
 from kactors.runtime.disk import Disk, File
 from kactors.storage.errors import SnapshotCorruptError
-
-# The bytes of a snapshot file.
-#
-# A header, blocks of data, a trailer::
-#
-#     magic     8 bytes   b"kactsnp\0"
-#     version   u32       1
-#     block     u32       data bytes in every block but the last
-#     index     u64       the snapshot's
-#     length    u32       of the metadata
-#     metadata            the caller's
-#     seed      u32       CRC-32C of everything above
-#
-#     check     u32       CRC-32C of the block's data, seeded with the seed and the block's number
-#     data                of the block; and so on
-#
-#     size      u64       of all data
-#     digest    u32       CRC-32C of all the blocks' checks
-#     check     u32       CRC-32C of size and digest, seeded with the seed
-#     magic     8 bytes   b"kactend\0"
-#
-# A block's check depends on its place, so that one which lies in the wrong place is noticed; the
-# digest notices one that is missing, and the trailer a file that was never finished.
-
 
 MAGIC: Final = b"kactsnp\0"
 END_MAGIC: Final = b"kactend\0"

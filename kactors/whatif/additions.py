@@ -64,7 +64,7 @@ def read_objects(
                 continue
             obj = _with_namespace(modernised(obj), namespace)
             if location:
-                _check(location, obj)
+                _check_acceptable(location, obj)
             by_key[kind, namespace_of(obj), name_of(obj)] = obj
     return list(by_key.values())
 
@@ -98,7 +98,7 @@ def _with_namespace(obj: Object, namespace: str) -> Object:
     return replaced(obj, namespace or "default", "metadata", "namespace")
 
 
-def _check(location: str, obj: Object) -> None:
+def _check_acceptable(location: str, obj: Object) -> None:
     """Raise an error if an apiserver would reject an object.
 
     Raises:
@@ -144,7 +144,7 @@ def extended(dump: Dump, objects: Sequence[Object], notes: Iterable[str] = ()) -
         for node in added.get("Node", ())
         if not field(node, "status", "allocatable") and not field(node, "status", "capacity")
     ]
-    if new_nodes and (daemons := list(_daemons(dump, new_nodes))):
+    if new_nodes and (daemons := list(_daemon_pods(dump, new_nodes))):
         staying += daemons
         all_notes.append(f"{len(daemons)} pods of DaemonSets run on the new nodes")
     admission = Admission(after, leaving)
@@ -203,7 +203,7 @@ def _has_same_name(objects: Iterable[Object], obj: Object) -> bool:
     return any((namespace_of(other), name_of(other)) == wanted for other in objects)
 
 
-def _daemons(dump: Dump, nodes: Sequence[Object]) -> Iterator[Object]:
+def _daemon_pods(dump: Dump, nodes: Sequence[Object]) -> Iterator[Object]:
     """Yield the pods of the dump's DaemonSets on new nodes."""
     for daemon_set in dump.of("DaemonSet"):
         if not daemon_set["spec"].get("template"):

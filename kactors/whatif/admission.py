@@ -62,9 +62,9 @@ class Admission:
         )  # fmt: skip
         try:
             for plugin in plugins:
-                _finish(plugin.admit(request))
+                _run_without_waiting(plugin.admit(request))
             for plugin in plugins:
-                _finish(plugin.validate(request))
+                _run_without_waiting(plugin.validate(request))
         except ApiError as problem:
             return admitted, str(problem)
         if obj["kind"] == "Pod":
@@ -82,7 +82,7 @@ class Admission:
             yield f"not in the dump: the runtime class {name!r}, whose overhead is not counted"
 
 
-def _finish(work: Coroutine[Any, Any, None]) -> None:
+def _run_without_waiting(work: Coroutine[Any, Any, None]) -> None:
     """Run a coroutine that never suspends, because all objects are available."""
     try:
         work.send(None)

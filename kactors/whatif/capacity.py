@@ -49,7 +49,11 @@ def _control_plane(
         if value is not None and not 0 < value < 10**6:
             raise WhatIfError(f"{name} is {value!r}: give a number above 0")
     nodes = [node for node in dump.nodes if _ROLES & labels_of(node).keys()]
-    measured = (len(nodes), _smallest(nodes, "cpu"), _smallest(nodes, "memory") / _GIB)
+    measured = (
+        len(nodes),
+        _smallest_capacity(nodes, "cpu"),
+        _smallest_capacity(nodes, "memory") / _GIB,
+    )
     usual = Machine()
     plane = _ControlPlane(
         masters or measured[0] or 3,
@@ -64,7 +68,7 @@ def _control_plane(
     return plane, ["the dump shows no masters: give theirs with --masters, --cores, --memory-gib"]
 
 
-def _smallest(nodes: list[Object], resource: str) -> float:
+def _smallest_capacity(nodes: list[Object], resource: str) -> float:
     """Return the smallest capacity of some nodes in a resource; 0 if it is unknown."""
     quantities = [
         field(node, "status", "capacity", resource)
@@ -94,7 +98,7 @@ def load_report(
         demand = measured_demand(dump, plane.masters, metrics)
         measured_cores = sum(value for _, value in metrics.of(CPU)) * plane.masters or None
     notes += [*demand.notes, f"pods are taken to have {costs.POD_SIZE / 1000:g} KB as JSON"]
-    cases = tuple(_case(name, factors, demand, plane) for name, factors in _CASES.items())
+    cases = tuple(_scaled_case(name, factors, demand, plane) for name, factors in _CASES.items())
     return LoadReport(
         masters=plane.masters,
         cores=plane.cores,
@@ -123,7 +127,9 @@ def _consumers(demand: Demand) -> tuple[Consumer, ...]:
     return tuple(sorted(consumers, key=lambda consumer: (-consumer.cores, consumer.name)))
 
 
-def _case(name: str, factors: Mapping[str, int], demand: Demand, plane: _ControlPlane) -> LoadCase:
+def _scaled_case(
+    name: str, factors: Mapping[str, int], demand: Demand, plane: _ControlPlane
+) -> LoadCase:
     """Return the load of the cluster with its sizes multiplied by some factors."""
     more_nodes, more_pods, more_agents = (
         factors.get(key, 1) for key in ("nodes", "pods", "agents")

@@ -166,9 +166,9 @@ def measured_demand(dump: Dump, masters: int, metrics: Metrics) -> Demand:
     objects["pods"], objects["nodes"] = objects["pods"] or len(pods), objects["nodes"] or nodes
     parts = [
         WorkPart("idle servers", 1, costs.IDLE),
-        *_requests(metrics, masters),
-        *_lists(metrics, objects),
-        *_events(metrics),
+        *_request_demand(metrics, masters),
+        *_list_demand(metrics, objects),
+        *_event_demand(metrics),
     ]
     watches = [pair for pair in metrics.of(names.OPEN_REQUESTS) if pair[0].verb == "WATCH"]
     of_pods = sum(
@@ -203,7 +203,7 @@ def _grows_with(resource: str) -> tuple[str, ...]:
     return ("nodes",) if resource in _PER_NODE else ("pods",) if resource in _PER_POD else ()
 
 
-def _requests(metrics: Metrics, masters: int) -> Iterator[WorkPart]:
+def _request_demand(metrics: Metrics, masters: int) -> Iterator[WorkPart]:
     """Yield a part for each series of requests, without the objects of lists and watches."""
     for series, rate in metrics.of(names.REQUESTS):
         resource, grows_with = series.resource, _grows_with(series.resource)
@@ -226,7 +226,7 @@ def _requests(metrics: Metrics, masters: int) -> Iterator[WorkPart]:
             yield WorkPart(f"get {resource}", rate, costs.GET_QUORUM, costs.ETCD_READ, grows_with)
 
 
-def _lists(metrics: Metrics, objects: defaultdict[str, float]) -> Iterator[WorkPart]:
+def _list_demand(metrics: Metrics, objects: defaultdict[str, float]) -> Iterator[WorkPart]:
     """Yield a part for the lists of each resource.
 
     If the metrics do not count the objects of lists, one across namespaces is taken to return all
@@ -264,7 +264,7 @@ def _lists(metrics: Metrics, objects: defaultdict[str, float]) -> Iterator[WorkP
         yield WorkPart(f"list {resource}", rate, api_s, etcd_s, ("agents", *_grows_with(resource)))
 
 
-def _events(metrics: Metrics) -> Iterator[WorkPart]:
+def _event_demand(metrics: Metrics) -> Iterator[WorkPart]:
     """Yield a part for the events that the watchers of each resource receive."""
     sent_bytes = metrics.by_resource(names.EVENT_BYTES)
     for resource, rate in metrics.by_resource(names.EVENTS).items():

@@ -72,7 +72,7 @@ def objects_in(data: bytes, name: str) -> Iterator[tuple[int, Any]]:
 
 def plain_text(data: bytes, name: str) -> bytes:
     """Return a file unpacked, as UTF-8 with Unix line ends. Raises: `BadDump`."""
-    data = _unpacked(data, name).removeprefix(_MARK)
+    data = _decompress(data, name).removeprefix(_MARK)
     if data.startswith(_WIDE):  # PowerShell's '>' writes UTF-16
         data = data.decode("utf-16", "replace").encode("utf-8", "replace")
     return data.replace(b"\r\n", b"\n") if b"\r\n" in data else data
@@ -89,7 +89,7 @@ def _next_separator(data: bytes, start: int) -> re.Match[bytes] | None:
     return separator
 
 
-def _unpacked(data: bytes, name: str) -> bytes:
+def _decompress(data: bytes, name: str) -> bytes:
     """Return the content of a compressed file."""
     for begin, description in _OTHER_PACKED.items():
         if data.startswith(begin):
@@ -184,13 +184,13 @@ def _json_items(
             if "UTF-8" in problem.msg:
                 message = "this text is not UTF-8: save it as UTF-8"
             raise BadDump(f"{location}: {message}") from problem
-        yield line, _sharing(obj, shared)
+        yield line, _with_shared_spec(obj, shared)
         line += data.count(b"\n", start, stop) + 2
         start = stop + len(_JSON_NEXT) - 2 if following >= 0 else end
     return closing + 2
 
 
-def _sharing(obj: Any, shared: dict[bytes, Object]) -> Any:
+def _with_shared_spec(obj: Any, shared: dict[bytes, Object]) -> Any:
     """Return an object that shares the spec of an earlier pod, if only the node differs."""
     if (
         not isinstance(obj, dict)

@@ -214,7 +214,9 @@ def remedies(
     groups: defaultdict[tuple[str, ...], list[NodeVerdict]] = defaultdict(list)
     for verdict in verdicts:
         if len(verdict.objections) == fewest:
-            groups[tuple(_kind(*objection) for objection in verdict.objections)].append(verdict)
+            groups[tuple(_rejection_key(*objection) for objection in verdict.objections)].append(
+                verdict
+            )
     remedies = []
     for group in groups.values():
         there = [nodes[verdict.node] for verdict in group if verdict.node in nodes]
@@ -227,7 +229,7 @@ def remedies(
     return remedies
 
 
-def _kind(plugin: str, reason: str) -> str:
+def _rejection_key(plugin: str, reason: str) -> str:
     """Return a key that is equal for rejections with the same reason."""
     return plugin if plugin == "NodeResourcesFit" else f"{plugin}: {reason}"
 
@@ -240,7 +242,7 @@ def _remedies_for(plugin: str, reason: str, pod: PodInfo, nodes: Sequence[NodeIn
     if plugin == "NodeUnschedulable":
         return [f"uncordon {node_names}"]
     if plugin == "TaintToleration":
-        taint = _taint(pod, nodes[0]) if nodes else reason
+        taint = _untolerated_taint(pod, nodes[0]) if nodes else reason
         return [
             f"tolerate the taint {taint} of {node_names}",
             f"remove the taint {taint} from {node_names}",
@@ -256,7 +258,7 @@ def _remedies_for(plugin: str, reason: str, pod: PodInfo, nodes: Sequence[NodeIn
     return [f"change what refuses {node_names}: {reason}"]
 
 
-def _taint(pod: PodInfo, node: NodeInfo) -> str:
+def _untolerated_taint(pod: PodInfo, node: NodeInfo) -> str:
     """Return the first untolerated taint of a node, in kubectl's format."""
     taint = find_untolerated(node.known.taints, pod.pod["spec"].get("tolerations") or ()) or {}
     value = f"={taint['value']}" if taint.get("value") else ""

@@ -95,7 +95,7 @@ def modernised(obj: Object) -> Object:
     return {**obj, "apiVersion": f"{today}/v1" if today else "v1"}
 
 
-def _budget(budget: Object) -> Object:
+def _convert_budget(budget: Object) -> Object:
     """Convert a budget of an old version, whose empty selector covers no pods."""
     spec = budget.get("spec") or {}
     if spec.get("selector"):
@@ -103,7 +103,7 @@ def _budget(budget: Object) -> Object:
     return {**budget, "spec": {key: spec[key] for key in spec if key != "selector"}}
 
 
-def _workload(workload: Object) -> Object:
+def _convert_workload(workload: Object) -> Object:
     """Convert a workload of an old version, whose default selector is the template's labels."""
     labels = field(workload, "spec", "template", "metadata", "labels")
     if field(workload, "spec", "selector") or not labels:
@@ -116,7 +116,8 @@ _CHOICES: Final = ("name", "exactly", "firstAvailable")
 
 def _convert_claim(claim: Object) -> Object:
     requests = [
-        _request(request) for request in field(claim, "spec", "devices", "requests", default=())
+        _convert_request(request)
+        for request in field(claim, "spec", "devices", "requests", default=())
     ]
     return replaced(claim, requests, "spec", "devices", "requests") if requests else claim
 
@@ -126,7 +127,7 @@ def _convert_claim_template(template: Object) -> Object:
     return replaced(template, _convert_claim(inner), "spec") if inner.get("spec") else template
 
 
-def _request(request: Object) -> Object:
+def _convert_request(request: Object) -> Object:
     """Convert a device request, moving its details to ``exactly``."""
     details = {key: value for key, value in request.items() if key not in _CHOICES}
     if not details:
@@ -134,7 +135,7 @@ def _request(request: Object) -> Object:
     return {"name": request.get("name"), "exactly": details}
 
 
-def _slice(resource_slice: Object) -> Object:
+def _convert_slice(resource_slice: Object) -> Object:
     """Convert a ResourceSlice, moving the details of devices out of ``basic``."""
     devices = [
         {
@@ -150,15 +151,15 @@ def _slice(resource_slice: Object) -> Object:
 
 #: Converters by kind and version; an empty version stands for all old ones.
 _CONVERSIONS: Final[Mapping[tuple[str, str], Callable[[Object], Object]]] = {
-    ("PodDisruptionBudget", "v1beta1"): _budget,
-    ("DaemonSet", ""): _workload,
-    ("Deployment", ""): _workload,
-    ("ReplicaSet", ""): _workload,
-    ("StatefulSet", ""): _workload,
+    ("PodDisruptionBudget", "v1beta1"): _convert_budget,
+    ("DaemonSet", ""): _convert_workload,
+    ("Deployment", ""): _convert_workload,
+    ("ReplicaSet", ""): _convert_workload,
+    ("StatefulSet", ""): _convert_workload,
     ("ResourceClaim", "v1beta1"): _convert_claim,
     ("ResourceClaim", "v1alpha3"): _convert_claim,
     ("ResourceClaimTemplate", "v1beta1"): _convert_claim_template,
     ("ResourceClaimTemplate", "v1alpha3"): _convert_claim_template,
-    ("ResourceSlice", "v1beta1"): _slice,
-    ("ResourceSlice", "v1alpha3"): _slice,
+    ("ResourceSlice", "v1beta1"): _convert_slice,
+    ("ResourceSlice", "v1alpha3"): _convert_slice,
 }

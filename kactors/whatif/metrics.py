@@ -145,7 +145,7 @@ def _read_metrics_file(file: Path) -> _Scrape:
         metric = _ALIASES.get(name, name)
         if metric not in _COUNTERS and metric not in _GAUGES:
             continue
-        labels, value, timestamp = _parse(line, f"{file}:{number}")
+        labels, value, timestamp = _parse_sample(line, f"{file}:{number}")
         server, series = labels.get("instance", ""), _series(metric, labels)
         if metric == REQUESTS:
             servers.add(server)
@@ -166,7 +166,7 @@ def _read_metrics_file(file: Path) -> _Scrape:
     return _Scrape(values, available_s / cores if available_s and cores else None)
 
 
-def _parse(line: str, location: str) -> tuple[dict[str, str], float, float | None]:
+def _parse_sample(line: str, location: str) -> tuple[dict[str, str], float, float | None]:
     """Return the labels, the value and the time of a sample. Raises: `WhatIfError`."""
     try:
         [family] = text_string_to_metric_families(line.strip() + "\n")

@@ -57,7 +57,7 @@ def removable_nodes(cluster: DumpedCluster) -> Table:
         pods[pod["spec"].get("nodeName") or trial.placed_before.get(key_of(pod), "")].append(pod)
     never = Budgets(dump, movable, movable)
     infos = {info.name: info for info in trial.core.cache.snapshot().nodes}
-    load = {name: _load(info) for name, info in infos.items()}
+    load = {name: _utilization(info) for name, info in infos.items()}
     rows = {}
     for node in sorted(dump.nodes, key=lambda node: (load.get(name_of(node), 0.0), name_of(node))):
         name = name_of(node)
@@ -78,7 +78,7 @@ def removable_nodes(cluster: DumpedCluster) -> Table:
     )
 
 
-def _load(node: NodeInfo) -> float:
+def _utilization(node: NodeInfo) -> float:
     """Return the utilization of a node: the higher one of CPU and memory."""
     room = node.known.allocatable
     return max(

@@ -57,7 +57,7 @@ def lose(
     lost = nodes_of(dump, selector)
     with _running(dump, seed, on_progress) as (cluster, stand_ins):
         hosts = [stand_ins.names[name] for name in lost]
-        before = _ready(cluster)
+        before = _ready_pods_by_workload(cluster)
         pods = sum(
             field(pod, "spec", "nodeName") in hosts for pod in cluster.observer.objects("pods")
         )
@@ -66,7 +66,7 @@ def lose(
             cluster.world.crash(host)
         watch = _Watch(cluster, before, on_progress)
         watch.run("the nodes are lost", start + seconds)
-        pending = _pending(cluster, stand_ins)
+        pending = _pods_without_node(cluster, stand_ins)
         for host in hosts:
             cluster.world.hosts[host].machine.restart()
         recovered = watch.run("the nodes are back", cluster.world.time + _RECOVERED_WITHIN_S, True)
@@ -112,7 +112,7 @@ def drain(
             cluster.world.run_for(1.0)
             left = _on_node(cluster, host)
             waiting = [pod for pod in left if not is_being_deleted(pod)]
-            blocked.update(dict.fromkeys(_blocking(cluster, waiting), 1))
+            blocked.update(dict.fromkeys(_blocking_budgets(cluster, waiting), 1))
             if on_progress is not None:
                 on_progress(f"{len(left)} pods left on {node}", cluster.world.time - start)
         seconds = None if left else cluster.world.time - start
@@ -202,7 +202,7 @@ class _Watch:
             if step < _CLOCK_STEP_S:
                 break  # what is left is rounding, for which no time passes
             self._cluster.world.run_for(step)
-            ready = _ready(self._cluster)
+            ready = _ready_pods_by_workload(self._cluster)
             missing = 0
             for workload, count in self._before.items():
                 there = ready.get(workload, 0)
@@ -225,7 +225,7 @@ class _Watch:
         return tuple(sorted(outages, key=lambda outage: (-outage.seconds, outage.workload)))
 
 
-def _ready(cluster: SimulatedCluster) -> dict[str, int]:
+def _ready_pods_by_workload(cluster: SimulatedCluster) -> dict[str, int]:
     """Return the number of ready pods of each workload, except for DaemonSets."""
     lost = {
         name_of(node) for node in cluster.observer.objects("nodes") if not is_true(node, "Ready")
@@ -289,7 +289,7 @@ def _owner_of(pod: Object) -> object:
     return namespace_of(pod), (owner_of_controller(pod) or {}).get("uid")
 
 
-def _pending(cluster: SimulatedCluster, stand_ins: StandIns) -> dict[str, str]:
+def _pods_without_node(cluster: SimulatedCluster, stand_ins: StandIns) -> dict[str, str]:
     """Return the pods that have lost their node, with the scheduler's reason."""
     before = {key_of(pod) for pod in stand_ins.pods if not _is_placed(pod)}
     return {
@@ -309,7 +309,7 @@ def _pending_reason(pod: Object) -> str:
     return messages[0] if messages else "the scheduler has not come to it"
 
 
-def _blocking(cluster: SimulatedCluster, pods: Sequence[Object]) -> list[str]:
+def _blocking_budgets(cluster: SimulatedCluster, pods: Sequence[Object]) -> list[str]:
     """Return the budgets that forbid the eviction of one of these pods now."""
     keys = []
     for budget in cluster.observer.objects("poddisruptionbudgets"):

@@ -65,7 +65,7 @@ def _outage_lines(answer: OutageReport) -> Iterator[str]:
     rows = [attrs.asdict(workload) for workload in answer.workloads]
     if rows:
         yield "Workloads with too few ready pods:"
-        yield from _first(
+        yield from _first_rows(
             {"workload": row["workload"], "pods": row["pods"], "fewest_ready": row["fewest"],
              "duration": _duration(row["seconds"])}
             for row in rows
@@ -91,7 +91,9 @@ def _drain_lines(answer: DrainReport) -> Iterator[str]:
             yield f"The budget {budget} never allows an eviction ({rule}): change it or add pods."
         else:
             yield f"The budget {budget} allows no eviction for {_duration(blocked_s)}."
-    yield from _first({"pod": pod, "goes_to": node or "-"} for pod, node in answer.moves.items())
+    yield from _first_rows(
+        {"pod": pod, "goes_to": node or "-"} for pod, node in answer.moves.items()
+    )
     yield from _pending_lines(answer.pending)
 
 
@@ -101,7 +103,7 @@ def _fit_lines(answer: FitReport) -> Iterator[str]:
     else:
         pods = "1 more pod" if answer.count == 1 else f"{answer.count:,} more pods"
         yield f"{pods} like {answer.pod} would fit."
-    yield from _first({"node": node, "pods": count} for node, count in answer.nodes.items())
+    yield from _first_rows({"node": node, "pods": count} for node, count in answer.nodes.items())
     if answer.reason:
         yield f"The next one would not: {answer.reason}"
 
@@ -110,7 +112,7 @@ def _eviction_lines(answer: EvictionReport) -> Iterator[str]:
     moved = [pod for pod in answer.pods if pod.node and pod.node != pod.was_on]
     yield f"{len(moved):,} of {len(answer.pods):,} evicted pods would go to another node."
     order = sorted(answer.pods, key=lambda pod: (bool(pod.node), pod.node == pod.was_on))
-    yield from _first(
+    yield from _first_rows(
         {"pod": pod.pod, "from": pod.was_on, "to": pod.node or "-", "reason": pod.reason}
         for pod in order
     )
@@ -175,10 +177,10 @@ def _percent_text(share: float | None) -> str:
 def _pending_lines(pending: Mapping[str, str]) -> Iterator[str]:
     if pending:
         yield f"Pods without a node: {len(pending):,}"
-        yield from _first({"pod": pod, "reason": reason} for pod, reason in pending.items())
+        yield from _first_rows({"pod": pod, "reason": reason} for pod, reason in pending.items())
 
 
-def _first(rows: Iterable[dict[str, Any]]) -> Iterator[str]:
+def _first_rows(rows: Iterable[dict[str, Any]]) -> Iterator[str]:
     """Yield the first rows of a table, which may have thousands."""
     all_rows = list(rows)
     if all_rows:

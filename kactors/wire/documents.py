@@ -149,7 +149,7 @@ def _json_value(text: str, start: int, line: int) -> tuple[Any, int] | None:
     """
     try:
         value, end = _DECODER.raw_decode(text, _end_of_match(_BRACE, text, start))
-        return _whole(value, line), end
+        return _as_kubectl_reads(value, line), end
     except RecursionError:
         raise MalformedDocument(f"values are nested more than {DEPTH_MAX} deep", line) from None
     except json.JSONDecodeError as problem:
@@ -196,7 +196,7 @@ _DECODER: Final = json.JSONDecoder(
 )
 
 
-def _whole(value: Any, line: int) -> Any:
+def _as_kubectl_reads(value: Any, line: int) -> Any:
     """Convert numbers and strings as kubectl does, and check the nesting depth."""
     stack = [(value, 1)]
     while stack:

@@ -318,7 +318,12 @@ class Parser:
             return self._parse_enum(cls)
         if issubclass(cls, tuple) and hasattr(cls, "_fields"):
             return RecordShape(cls)
-        if cls is object or self.is_message(cls) or issubclass(cls, BaseException) or _marks(cls):
+        if (
+            cls is object
+            or self.is_message(cls)
+            or issubclass(cls, BaseException)
+            or _is_marker(cls)
+        ):
             return Message((cls,))
         if attrs.has(cls):
             raise self._unsupported_error(cls, "decorate that class with @message")
@@ -407,7 +412,7 @@ class Parser:
         return UnsupportedField(self.path, found=name, instead=instead)
 
 
-def _marks(cls: type) -> bool:
+def _is_marker(cls: type) -> bool:
     """Return whether ``cls`` is a marker: a base class without fields.
 
     Classes of the standard library (``Hashable``, ``Sized``, ...) do not represent messages.

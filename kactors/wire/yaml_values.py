@@ -61,7 +61,7 @@ def yaml_documents(
     except yaml.MarkedYAMLError as problem:
         mark = problem.problem_mark or problem.context_mark
         line = first_line + (0 if mark is None else mark.line)
-        raise MalformedDocument(_explained(problem, text), line) from problem
+        raise MalformedDocument(_error_with_cause(problem, text), line) from problem
     except yaml.YAMLError as problem:
         position = getattr(problem, "position", 0)
         line = first_line + text.count("\n", 0, position if isinstance(position, int) else 0)
@@ -74,7 +74,7 @@ def yaml_documents(
         raise MalformedDocument(f"this is no YAML: {problem}", line) from problem
 
 
-def _explained(problem: yaml.MarkedYAMLError, text: str) -> str:
+def _error_with_cause(problem: yaml.MarkedYAMLError, text: str) -> str:
     """Return the message of a YAML error, with its usual cause."""
     message = problem.problem or problem.context or "it cannot be read"
     mark = problem.problem_mark

@@ -49,7 +49,7 @@ DISKS = (
         source="Qdrant #1329",
         invariant="one log, after a restart",
         apply=_edit(
-            "driver.log_records:_extend",
+            "driver.log_records:_append_replacing",
             "del entries[first - entries[0].index :]",
             "batch = batch[entries[-1].index + 1 - first :]",
         ),

@@ -32,7 +32,7 @@ LEARNERS = (
             "flush",
             "if is_alone(raft) or holds_lease(raft):",
             "if is_alone(raft):\n"
-            "        _serve(raft, [each for each in batch if each.requester is None], index)\n"
+            "        _answer_reads(raft, [each for each in batch if each.requester is None], index)\n"
             "        return\n"
             "    if holds_lease(raft):",
         ),

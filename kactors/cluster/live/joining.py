@@ -36,13 +36,6 @@ from kactors.cluster.live.settings import LiveSettings
 from kactors.errors import KactorsError
 from kactors.transport.ca import CA_CERTIFICATE, Authority, write_file
 
-# The token with which a machine joins, and the tokens that its nodes get.
-#
-# A token for joining has two parts: a secret, and the digest of the cluster's authority. So the
-# other machine knows to whom it gives the secret, as with kubeadm's ``--discovery-token-ca-cert-
-# hash``.
-
-
 _FILE: Final = "join.token"
 _ISSUED: Final = "tokens.json"
 _MODE: Final = 0o600
@@ -58,7 +51,11 @@ def digest_of(authority: bytes) -> str:
 
 
 def join_token(pki: Path) -> str:
-    """Return the join token of a cluster, and create it if necessary."""
+    """Return the join token of a cluster, and create it if necessary.
+
+    The token consists of a secret and the digest of the cluster's authority. So the joining machine
+    knows to whom it gives the secret, as with kubeadm's ``--discovery-token-ca-cert-hash``.
+    """
     path = pki / _FILE
     if not path.exists():
         write_file(path, secrets.token_hex(16).encode(), mode=_MODE)
@@ -79,7 +76,7 @@ def is_secret(pki: Path, secret: object) -> bool:
     return isinstance(secret, str) and hmac.compare_digest(wanted.encode(), secret.encode())
 
 
-def _users(node: str) -> tuple[User, ...]:
+def _component_users(node: str) -> tuple[User, ...]:
     """Return the users of a node's components."""
     return (
         node_user(node),
@@ -91,7 +88,7 @@ def _users(node: str) -> tuple[User, ...]:
 
 def issue_tokens(authority: TokenAuthority, node: str) -> dict[str, str]:
     """Return the tokens for the components of a node by user name."""
-    return {user.name: authority.for_user(user) for user in _users(node)}
+    return {user.name: authority.for_user(user) for user in _component_users(node)}
 
 
 class IssuedTokens:
@@ -239,7 +236,7 @@ async def join(
             joined, _ = await _ask(host, port, known, wanted)
             names: Sequence[str] = joined["nodes"]
             keys = {name: ec.generate_private_key(ec.SECP256R1()) for name in names}
-            requests = {name: _request(name, key) for name, key in keys.items()}
+            requests = {name: _certificate_request(name, key) for name, key in keys.items()}
             signed, _ = await _ask(host, port, known, {"secret": secret, "requests": requests})
     except (OSError, trio.TooSlowError, trio.BrokenResourceError, ValueError) as problem:
         raise JoinRefused(
@@ -282,7 +279,7 @@ async def _ask(
     return answer, own
 
 
-def _request(name: str, key: ec.EllipticCurvePrivateKey) -> str:
+def _certificate_request(name: str, key: ec.EllipticCurvePrivateKey) -> str:
     """Return a certificate request for a node."""
     certificate = (
         x509.CertificateSigningRequestBuilder()

@@ -83,7 +83,7 @@ def _key_bucket_items(versions: Iterable[KeyValue]) -> Iterator[Item]:
         revision = kv.mod_revision
         name = _revision_key(revision, sub_revision)
         if kv.version:
-            yield name, _value(kv)
+            yield name, _encode_key_value(kv)
         else:
             yield name + _TOMBSTONE, b"\x0a" + varint(len(kv.key)) + kv.key
 
@@ -92,7 +92,7 @@ def _revision_key(main: int, sub: int) -> bytes:
     return _REVISION.pack(main, b"_", sub)
 
 
-def _value(kv: KeyValue) -> bytes:
+def _encode_key_value(kv: KeyValue) -> bytes:
     """Encode a version of a key as protobuf, like `kactors.etcd.grpc.messages.kv_of`."""
     key, create_revision, mod_revision, version, value, lease = kv
     parts = [b"\x0a", varint(len(key)), key]

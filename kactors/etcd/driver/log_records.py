@@ -120,7 +120,7 @@ def replay(recovery: Recovery) -> Replayed:
     for number, (kind, payload) in enumerate(recovery.records, recovery.first_number):
         if kind == ENTRIES:
             batch = _decode_record(payload, EntryBatch).entries
-            _extend(entries, batch)
+            _append_replacing(entries, batch)
             forget_after(numbers, batch[0].index)
             numbers.append((batch[0].index, number))
             continue
@@ -183,7 +183,7 @@ def _entries_record(entries: Sequence[Entry]) -> tuple[int, Record]:
     return entries[0].index, Record(ENTRIES, encode(_make_batch(tuple(entries))))
 
 
-def _extend(entries: list[Entry], batch: Sequence[Entry]) -> None:
+def _append_replacing(entries: list[Entry], batch: Sequence[Entry]) -> None:
     """Append entries, replacing those from the batch's first index on."""
     first = batch[0].index
     if entries and first <= entries[0].index:

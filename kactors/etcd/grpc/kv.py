@@ -308,12 +308,12 @@ def _with_keys(
 ) -> bytes | Iterator[bytes]:
     """Encode a response and its keys, in several pieces if there are many."""
     first: bytes = head.SerializeToString()
-    groups = list(_groups(kvs))
+    groups = list(_groups_to_encode(kvs))
     pieces = (part(map(kv_of, group)).SerializeToString() for group in groups)
     return chain((first,), pieces) if len(groups) > 1 else first + b"".join(pieces)
 
 
-def _groups(kvs: Sequence[KeyValue]) -> Iterator[Sequence[KeyValue]]:
+def _groups_to_encode(kvs: Sequence[KeyValue]) -> Iterator[Sequence[KeyValue]]:
     """Split keys into groups that are small enough to encode without delaying other tasks."""
     begin = size = 0
     for index, kv in enumerate(kvs):

@@ -41,13 +41,6 @@ from kactors.etcd.messages.kv import Header, KeyValue
 from kactors.transport.grpc import GrpcError, StatusCode
 from kactors.wire.varint import varint
 
-# Protobuf messages from a table of their fields, instead of generated code.
-#
-# A table has one entry for each message: ``"type name=number"`` for each field, separated by
-# commas. Before the type may stand ``repeated``, or the name of a choice and a colon: of the
-# fields of one choice a message has one at most. The type ``map`` maps texts to texts.
-
-
 Message: TypeAlias = Any
 """A message whose class was made at run time; its fields are those of the table."""
 
@@ -59,7 +52,12 @@ _SCALARS: Final = {
 
 
 def message_classes(package: str, table: Mapping[str, str]) -> dict[str, type[Message]]:
-    """Return the message classes for a table, by name."""
+    """Return the message classes for a table, by name.
+
+    The table replaces generated code. It has an entry for each message: ``"type name=number"`` for
+    each field, separated by commas. The type may follow ``repeated``, or the name of a ``oneof``
+    and a colon. The type ``map`` maps strings to strings.
+    """
     file = FileDescriptorProto(name=f"{package}.proto", package=package, syntax="proto3")
     for name, fields in table.items():
         message = file.message_type.add(name=name)

@@ -27,40 +27,6 @@ from kactors.etcd.wakeup import Wakeup
 from kactors.runtime import current_time_ns, sleep
 from kactors.runtime.clock import NANOSECONDS
 
-# Lease expiry: the leader's schedule of the leases that run out.
-#
-# Theory of operation
-# ===================
-#
-# Only the leader lets leases expire. Times are nanoseconds of its monotonic clock and come in as
-# arguments. What must never happen is that a lease ends *early by true time*: before ``ttl``
-# seconds have passed since a client sent the last keep-alive that was answered. Five rules add up
-# to that:
-#
-# 1. *Drift.* A clock that runs fast measures ``ttl`` seconds too soon. With a bound on the drift
-#    of a good clock, `Expiry` waits ``ttl * (1 + drift)`` by the local one. Late is allowed.
-# 2. *Confirmed answers.* A leader that has been replaced without knowing it must not answer
-#    keep-alives. So the driver first confirms the leadership (a ReadIndex round that began after
-#    the
-#    keep-alive was received) and then calls `renew`. The next leader is elected after that round,
-#    and
-#    begins to count later still.
-# 3. *Promotion.* A new leader does not know when each lease was last kept alive. It begins to
-#    count anew: all of ``ttl``, or the checkpointed remainder, plus ``extend_ns``, from a moment
-#    at
-#    which it has applied everything up to the first entry of its own term.
-# 4. *Checkpoints.* A checkpointed remainder is wrong as soon as the lease is kept alive. So
-# `renew`
-#    refuses while there is one, and returns a checkpoint with remainder 0. The driver commits and
-#    applies that, and calls `renew` again. Only then is the client answered.
-# 5. *Terms.* What expired is proposed as `LeaseExpire` with the term in which it was found; the
-# store
-#    drops it if the entry is of another term, so that an old leader's late proposals are harmless.
-#
-# Sources: ``lessor.go`` of etcd; etcd issues 15247 and 12528 (an old leader that was blocked in a
-# sync revoked what the new one had renewed).
-
-
 _SECOND = 1_000_000_000
 _MILLION = 1_000_000
 
@@ -100,6 +66,29 @@ class ClearFirst:
 
 class Expiry:
     """The expiry schedule of leases at one member; inactive until `promote`.
+
+    Only the leader lets leases expire. Times are arguments, in nanoseconds of its monotonic clock.
+    A lease must never end *early by true time*: before ``ttl`` seconds have passed since a client
+    sent the last keep-alive that was answered. Five rules ensure this:
+
+    1. *Drift.* A fast clock measures ``ttl`` seconds too soon. With a bound on the drift of a good
+       clock, the wait is ``ttl * (1 + drift)`` by the local one. Ending late is allowed.
+    2. *Confirmed answers.* A leader that has been replaced without knowing it must not answer
+       keep-alives. So the driver first confirms the leadership, with a ReadIndex round that began
+       after the keep-alive was received, and then calls `renew`. The next leader is elected after
+       that round, and begins to count later still.
+    3. *Promotion.* A new leader does not know when each lease was last kept alive. It counts anew:
+       all of ``ttl``, or the checkpointed remainder, plus ``extend_ns``, from a moment at which it
+       has applied everything up to the first entry of its own term.
+    4. *Checkpoints.* A checkpointed remainder is wrong as soon as the lease is kept alive. So
+       `renew` refuses while there is one, and returns a checkpoint with remainder 0. The driver
+       commits and applies that, and calls `renew` again. Only then is the client answered.
+    5. *Terms.* An expiry is proposed as `LeaseExpire` with the term in which it was noticed. The
+       store drops it if the entry has another term, so an old leader's late proposals are harmless.
+
+    Source: ``lessor.go`` of etcd. There an old leader that was blocked in a sync revoked leases
+    that the new one had renewed: https://github.com/etcd-io/etcd/issues/15247,
+    https://github.com/etcd-io/etcd/issues/12528.
 
     Attributes:
         primary: whether this member decides when leases expire.

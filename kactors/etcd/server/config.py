@@ -131,7 +131,7 @@ class MemberConfig:
 
     def cluster_id(self) -> int:
         """Return the ID of the cluster, derived from its initial members."""
-        return _number("cluster", self.token, *(str(member.id) for member in self.members()))
+        return _hash_48_bits("cluster", self.token, *(str(member.id) for member in self.members()))
 
 
 def member_id(token: str, url: str, *salt: str) -> int:
@@ -140,10 +140,10 @@ def member_id(token: str, url: str, *salt: str) -> int:
     Args:
         salt: makes the ID of a later member unique, because IDs are never used again.
     """
-    return _number("member", token, url, *salt)
+    return _hash_48_bits("member", token, url, *salt)
 
 
-def _number(*parts: str) -> int:
+def _hash_48_bits(*parts: str) -> int:
     """Return a positive 48-bit hash, which JSON can represent exactly."""
     digest = blake2b("\x1f".join(parts).encode(), digest_size=_ID_BYTES).digest()
     return max(1, int.from_bytes(digest, "big"))

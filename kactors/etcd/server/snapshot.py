@@ -118,10 +118,10 @@ def _encode_frames(
 ) -> Iterator[bytes]:
     checksum = 0
     for part in _snapshot_parts(begin, auth, leases, oldest, log):
-        frame = _frame(part)
+        frame = _with_length_prefix(part)
         checksum = crc32c(frame, checksum)
         yield frame
-    yield _frame(SnapshotEnd(checksum))
+    yield _with_length_prefix(SnapshotEnd(checksum))
 
 
 def _snapshot_parts(
@@ -154,7 +154,7 @@ def _split_by_size(versions: Iterable[KeyValue]) -> Iterator[tuple[KeyValue, ...
         yield tuple(portion)
 
 
-def _frame(part: object) -> bytes:
+def _with_length_prefix(part: object) -> bytes:
     """Encode a part of a snapshot, with its length in front."""
     data = encode(part)
     return len(data).to_bytes(_LENGTH_BYTES, "big") + data
@@ -222,7 +222,7 @@ class SnapshotReader:
             raise SnapshotMalformed(
                 f"the snapshot has format {begin.format}, this program reads {_FORMAT}: update it"
             )
-        _check(begin, self._oldest, self._log)
+        _check_versions(begin, self._oldest, self._log)
         store = Store()
         store.applied_index, store.applied_term = begin.applied_index, begin.applied_term
         store.alarms = Alarms(begin.alarms)
@@ -266,7 +266,7 @@ class SnapshotReader:
         self._checksum = crc32c(frame, self._checksum)
 
 
-def _check(begin: SnapshotBegin, oldest: list[KeyValue], log: list[KeyValue]) -> None:
+def _check_versions(begin: SnapshotBegin, oldest: list[KeyValue], log: list[KeyValue]) -> None:
     """Check that the versions of a snapshot are consistent.
 
     Raises:

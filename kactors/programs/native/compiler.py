@@ -37,7 +37,7 @@ def tracer() -> Path:
         )
     sources = sorted(_SOURCES.glob("*.[ch]"))
     version = sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()[:16]
-    executable = _cache() / f"tracer-{version}"
+    executable = _cache_directory() / f"tracer-{version}"
     if not executable.exists():
         import fcntl
 
@@ -49,7 +49,7 @@ def tracer() -> Path:
     return executable
 
 
-def _cache() -> Path:
+def _cache_directory() -> Path:
     """Return the user's cache directory for compiled files."""
     for parent in (
         Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache"),

@@ -17,12 +17,12 @@ def loader_paths(file: Path) -> list[str]:
     """Return the loader of an executable and the folders of its RUNPATH; none for other files."""
     try:
         with file.open("rb") as stream:
-            return _paths(stream)
+            return _named_paths(stream)
     except (OSError, OverflowError, ValueError, struct.error):
         return []
 
 
-def _paths(stream: BinaryIO) -> list[str]:
+def _named_paths(stream: BinaryIO) -> list[str]:
     """Return the paths that an ELF file names: its interpreter and library folders."""
 
     def read_at(offset: int, size: int) -> bytes:

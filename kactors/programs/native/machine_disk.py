@@ -137,7 +137,7 @@ def _create_initial_files(hostname: str, address: str, disk: Path) -> None:
     """Create a new host's files; without pathlib, which would double the time."""
     top = os.open(disk, os.O_PATH)
     try:
-        folders, links = _skeleton()
+        folders, links = _initial_folders()
         for name, mode, user, group in folders:
             os.mkdir(name, dir_fd=top)
             os.chmod(name, mode, dir_fd=top)
@@ -164,12 +164,12 @@ def _etc_files(hostname: str, address: str) -> dict[str, str]:
         "machine-id": f"{sha256(hostname.encode()).hexdigest()[:32]}\n",
         "nsswitch.conf": "passwd: files\ngroup: files\nshadow: files\nhosts: files dns\n",
         "resolv.conf": f"nameserver {NAMESERVER}\noptions ndots:1\n",
-        **_accounts(),
+        **_account_files(),
     }
 
 
 @cache
-def _skeleton() -> tuple[list[tuple[str, int, int, int]], dict[str, str]]:
+def _initial_folders() -> tuple[list[tuple[str, int, int, int]], dict[str, str]]:
     """Return the folders of a new host with their modes, users and groups; and its links."""
     modes = {path.name: 0o755 for path in _system_folders()} | OWN_FOLDERS
     folders = [(name, mode, 0, 0) for name, mode in modes.items()]
@@ -208,7 +208,7 @@ def _subfolders(parent: Path) -> Iterator[tuple[Path, os.stat_result]]:
 
 
 @cache
-def _accounts() -> dict[str, str]:
+def _account_files() -> dict[str, str]:
     """Return the files of users and groups: those of the machine's packages, without passwords."""
     users = _system_accounts(
         "passwd",

@@ -57,7 +57,7 @@ def _getnameinfo(thread: "ProgramThread", address: Any, _flags: int = 0) -> tupl
 _real_number: Final = os.getpid
 
 
-def _statistics() -> Iterator[Replacement]:
+def _psutil_replacements() -> Iterator[Replacement]:
     """Yield replacements that let psutil read the process of the simulation."""
     if find_spec("psutil") is None:
         return
@@ -93,7 +93,7 @@ def _load_file(
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for names, addresses, process numbers and trusted authorities."""
-    yield from _statistics()
+    yield from _psutil_replacements()
     yield from replacements_in(
         os,
         {

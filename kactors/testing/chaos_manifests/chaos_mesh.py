@@ -95,7 +95,7 @@ def network_chaos(
     pairs = [(source, other) for source in sources.hosts for other in others if source != other]
     if not pairs:
         raise NoCounterpart("selector and target mean the same host: there is no link to strike")
-    for make in _links(spec, str(action), span):
+    for make in _link_faults(spec, str(action), span):
         for source, other in pairs:
             sender, two = (other, source) if direction == "from" else (source, other)
             yield make(sender, two, direction != "both")
@@ -105,7 +105,7 @@ def network_chaos(
 Maker: TypeAlias = Callable[[str, str, bool], LinkFault]
 
 
-def _links(spec: Spec, action: str, span: Span) -> Iterator[Maker]:
+def _link_faults(spec: Spec, action: str, span: Span) -> Iterator[Maker]:
     """Yield a factory for each link fault; all specified netem actions apply."""
 
     def fault_factory(kind: Callable[..., LinkFault], *values: object, **more: object) -> Maker:

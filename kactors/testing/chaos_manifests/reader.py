@@ -65,7 +65,7 @@ def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> Cha
     if not documents:
         raise InvalidManifest("there is no manifest")
     reader = _Reader(Hosts(hosts), until_s)
-    for document in _items(documents):
+    for document in _manifests_of(documents):
         reader.read(document)
     if not reader.faults:
         why = "; ".join(reader.ignored) or "no manifest runs an experiment"
@@ -87,12 +87,12 @@ def read_fault_file(text: str, hosts: Sequence[str], until_s: float) -> ChaosPla
     return ChaosPlan(plan, ())
 
 
-def _items(documents: Sequence[Any]) -> list[Any]:
+def _manifests_of(documents: Sequence[Any]) -> list[Any]:
     """Return the manifests, including those in lists, with Litmus' defaults first."""
     flattened = []
     for document in documents:
         inner = document.get("items") if isinstance(document, Mapping) else None
-        flattened += _items(inner) if isinstance(inner, list) else [document]
+        flattened += _manifests_of(inner) if isinstance(inner, list) else [document]
     return sorted(flattened, key=lambda document: not _is_of_kind(document, "ChaosExperiment"))
 
 
@@ -208,9 +208,11 @@ class _Reader:
         late_s = float("inf")
         if spec.get("startingDeadlineSeconds") is not None:
             late_s = whole(spec["startingDeadlineSeconds"], "startingDeadlineSeconds", 1)
-        kind, inner = ("Workflow", workflow) if workflow else _embedded(spec, spec.get("type"))
+        kind, inner = (
+            ("Workflow", workflow) if workflow else _embedded_experiment(spec, spec.get("type"))
+        )
         free_s = start_s
-        due = [*_times(str(spec.get("schedule")), start_s, end_s)]
+        due = [*_cron_times(str(spec.get("schedule")), start_s, end_s)]
         if not due:
             self._record_ignored(f"schedule {spec.get('schedule')!r}: not due before {end_s:g} s")
         for number, due_s in enumerate(due):
@@ -277,7 +279,7 @@ class _Reader:
             case "Task" | "StatusCheck":
                 self._record_ignored(f"template {name} of type {kind}: it takes no time")
                 return start_s
-        kind, spec = _embedded(template, kind)
+        kind, spec = _embedded_experiment(template, kind)
         if spec.get("duration"):
             raise InvalidManifest(
                 f"template {name!r} gives a duration to its {kind}: give the template a deadline"
@@ -333,7 +335,7 @@ class _Reader:
         return values
 
 
-def _times(schedule: str, start_s: float, end_s: float) -> Iterator[float]:
+def _cron_times(schedule: str, start_s: float, end_s: float) -> Iterator[float]:
     """Yield the times of a cron schedule, with a resolution of seconds if it has six fields."""
     fields = schedule.split()
     zone = ""
@@ -354,7 +356,7 @@ def _times(schedule: str, start_s: float, end_s: float) -> Iterator[float]:
                 yield due_s
 
 
-def _embedded(spec: Spec, wanted: Any) -> tuple[str, Spec]:
+def _embedded_experiment(spec: Spec, wanted: Any) -> tuple[str, Spec]:
     """Return the kind and spec of the experiment in a schedule or template."""
     embedded = {kind: spec[name] or {} for name, kind in _EMBEDDED.items() if name in spec}
     kind = str(wanted or next(iter(embedded), ""))

@@ -70,7 +70,7 @@ class DaskWorkers:
             def submit_more(count: int) -> None:
                 for first, arguments, size in islice(waiting, count):
                     future = client.submit(
-                        _work, function, arguments, size, tuple(preload), _files(arguments),
+                        _work, function, arguments, size, tuple(preload), _file_contents(arguments),
                         pure=False,
                     )  # fmt: skip
                     places[future.key] = first, size
@@ -129,12 +129,12 @@ def _with_first_numbers(
         first += size
 
 
-def _files(arguments: tuple[Any, ...]) -> dict[str, bytes]:
+def _file_contents(arguments: tuple[Any, ...]) -> dict[str, bytes]:
     """Return the contents of files among the arguments, by path."""
     files: dict[str, bytes] = {}
     for argument in arguments:
         if isinstance(argument, tuple):
-            files |= _files(argument)
+            files |= _file_contents(argument)
         elif isinstance(argument, str) and argument.endswith(".py") and Path(argument).is_file():
             _add_file(Path(argument), argument, files)
     return files

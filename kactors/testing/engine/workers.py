@@ -97,13 +97,13 @@ def run_series(
             for pipe in wait(list(running)):
                 assert isinstance(pipe, Connection), f"{pipe} is not ours"
                 worker = running[pipe]
-                yield from _answers(pipe, worker)
+                yield from _collect_results(pipe, worker)
                 if not worker.numbers:
                     del running[pipe]
-                    _end(pipe, worker)
+                    _kill_worker(pipe, worker)
     finally:
         for pipe, worker in running.items():
-            _end(pipe, worker)
+            _kill_worker(pipe, worker)
 
 
 def _run_on_remote_workers(
@@ -133,7 +133,7 @@ def _work(
     send(pipe, partial(function, *arguments))
 
 
-def _answers(pipe: Connection, worker: _Worker) -> Iterator[JobResult[Any]]:
+def _collect_results(pipe: Connection, worker: _Worker) -> Iterator[JobResult[Any]]:
     """Yield one result; if the worker has died, yield a `Death` for each remaining job."""
     from kactors.evidence.forked_process import Death, death_of, receive
 
@@ -153,7 +153,7 @@ def _answers(pipe: Connection, worker: _Worker) -> Iterator[JobResult[Any]]:
         yield JobResult(numbers[0], result)
 
 
-def _end(pipe: Connection, worker: _Worker) -> None:
+def _kill_worker(pipe: Connection, worker: _Worker) -> None:
     """Kill a worker and its copies, if they are still running."""
     process = worker.process
     pipe.close()

@@ -98,13 +98,13 @@ class Answers:
         claimed: dict[int, RecordedRequest] = {}
         for asked in self.answered:
             revision = asked.answer.header.revision
-            facts = _facts(asked.answer)
+            facts = _compared_parts(asked.answer)
             change = model.at(revision)
             if revision > model.revision:
                 yield Violation(
                     Promise.ANSWER, f"{asked}, but there is no such revision.", "future"
                 )
-            elif _changes(asked.request, facts):
+            elif _must_have_changed(asked.request, facts):
                 if change is None or change.command != asked.request:
                     yield Violation(
                         Promise.ACKNOWLEDGED, f"{asked}, but the log has no such write.", "lost"
@@ -144,7 +144,7 @@ class Answers:
         return [operation for asked in self.all if (operation := _operation(asked)) is not None]
 
 
-def _facts(answer: object) -> Facts:
+def _compared_parts(answer: object) -> Facts:
     """Return the parts of a response that are compared with the model."""
     match answer:
         case PutResponse():
@@ -154,12 +154,12 @@ def _facts(answer: object) -> Facts:
         case RangeResponse():
             return ("range", answer.kvs, answer.more, answer.count)
         case TxnResponse():
-            return ("txn", answer.succeeded, tuple(map(_facts, answer.responses)))
+            return ("txn", answer.succeeded, tuple(map(_compared_parts, answer.responses)))
         case _:
             return ()
 
 
-def _changes(request: object, facts: Facts) -> bool:
+def _must_have_changed(request: object, facts: Facts) -> bool:
     """Return whether a request must have changed something, given these facts."""
     match request:
         case Put():
@@ -168,7 +168,7 @@ def _changes(request: object, facts: Facts) -> bool:
             return bool(facts[1])
         case Txn():
             branch = request.success if facts[1] else request.failure
-            return any(map(_changes, branch, facts[2]))
+            return any(map(_must_have_changed, branch, facts[2]))
         case _:
             return False
 

@@ -224,7 +224,7 @@ def _run_script(
     except _Failed as problem:
         return str(problem)
     except Broken as broken:
-        if unsaved := _unsaved(world):
+        if unsaved := _error_if_nothing_is_saved(world):
             return unsaved
         # Crashes reveal bugs of protocols, too: a hunt explains those better.
         is_finding = steps in _WITH_CRASHES and not broken.violation.invariant.startswith(STOPPED)
@@ -232,7 +232,7 @@ def _run_script(
     return None
 
 
-def _unsaved(world: World) -> str:
+def _error_if_nothing_is_saved(world: World) -> str:
     """Return an error if a member saves nothing; empty otherwise."""
     for process in world.running:
         if process.view is not None and process.view.term > process.storage.term == 0:

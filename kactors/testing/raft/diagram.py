@@ -82,7 +82,7 @@ def lay_out(recorder: Recorder, most: int) -> DiagramLayout:
     """Return the layout for the last ``most`` events of a run."""
     happenings = list(recorder.happenings)
     shown = happenings[-most:]
-    places, width = _places(shown)
+    places, width = _event_positions(shown)
     members = sorted({happening.member for happening in happenings if happening.member})
     lanes = {member: _TOP + LANE * (row + 0.5) for row, member in enumerate(members)}
     return DiagramLayout(
@@ -100,7 +100,7 @@ def lay_out(recorder: Recorder, most: int) -> DiagramLayout:
     )
 
 
-def _places(shown: Sequence[RecordedStep]) -> tuple[list[float], float]:
+def _event_positions(shown: Sequence[RecordedStep]) -> tuple[list[float], float]:
     """Return the horizontal position of each event."""
     places: list[float] = []
     at = float(_LEFT)
@@ -270,7 +270,7 @@ def _draw_mark(mark: Mark, layout: DiagramLayout) -> str:
         return (
             f'<g>{title}<line class=violation x1="{mark.at:.1f}" x2="{mark.at:.1f}" y1="40" '
             f'y2="{bottom:.0f}"/><circle class=violation cx="{mark.at:.1f}" cy="{middle:.0f}" '
-            f'r="{LANE / 4:.0f}"/>{_verdict(mark, layout)}</g>'
+            f'r="{LANE / 4:.0f}"/>{_violation_label(mark, layout)}</g>'
         )
     if mark.kind == "fault":
         name = escape(mark.text.partition("Kind.")[2].partition(",")[0].rstrip(")").lower())
@@ -284,7 +284,7 @@ def _draw_mark(mark: Mark, layout: DiagramLayout) -> str:
     return f'<g>{title}<text class=life x="{mark.at - 5:.1f}" y="{y + 5:.1f}">{sign}</text></g>'
 
 
-def _verdict(mark: Mark, layout: DiagramLayout) -> str:
+def _violation_label(mark: Mark, layout: DiagramLayout) -> str:
     """Return the label of the violation."""
     left = mark.at > layout.width / 2
     x, anchor = (mark.at - 6, "end") if left else (mark.at + 6, "start")

@@ -86,14 +86,14 @@ def explain(
         f"{headline(implementation.name, violation)} "
         f"It happened after {outcome.virtual_ns / 1e9:.3f} s.\n\n"
         f"The schedule, as Python for a test:\n{schedule}\n"
-        f"To run it: {_call(implementation)}, with names from kactors.testing.raft\n\n"
+        f"To run it: {_code_to_reproduce(implementation)}, with names from kactors.testing.raft\n\n"
         f"The last events:\n{transcript(recorder, implementation)}\n\n"
         f"{drawn}"
     )
     return PropertyBroken(text, schedule, violation, page)
 
 
-def _call(implementation: Implementation) -> str:
+def _code_to_reproduce(implementation: Implementation) -> str:
     """Return the Python code that runs a schedule with an implementation."""
     if implementation is OURS:
         return "survives(schedule)"

@@ -319,7 +319,12 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         violation, kind = None, ""
         if clients.broken:
             return StoreOutcome(
-                schedule, clients.broken, "client", *_counts(history), history, logs
+                schedule,
+                clients.broken,
+                "client",
+                *_count_answered_and_unknown(history),
+                history,
+                logs,
             )
         if not clients.finished:
             seconds = self.store.recovery
@@ -337,14 +342,16 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         result = check(judged)
         if result.verdict is Verdict.NOT_LINEARIZABLE:
             kind, violation = self.store.promise, f"not {self.store.promise}: {result.failure}"
-        return StoreOutcome(schedule, violation, kind, *_counts(history), history, logs)
+        return StoreOutcome(
+            schedule, violation, kind, *_count_answered_and_unknown(history), history, logs
+        )
 
     def signature(self, outcome: StoreOutcome) -> Hashable:
         """Return the violated property, without values and times."""
         return outcome.kind or None
 
 
-def _counts(history: tuple[Operation, ...]) -> tuple[int, int]:
+def _count_answered_and_unknown(history: tuple[Operation, ...]) -> tuple[int, int]:
     """Return the numbers of answered operations, and of those with an unknown outcome."""
     answered = sum(operation.return_ns is not None for operation in history)
     return answered, sum(operation.unknown for operation in history)

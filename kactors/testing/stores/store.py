@@ -33,7 +33,7 @@ class BrokenPromise(Exception):
     """Raised by clients if the store has broken a promise that they check themselves."""
 
 
-def _commands(members: Any) -> Any:
+def _commands_as_tuples(members: Any) -> Any:
     """Convert the commands of each member to a tuple."""
     if not isinstance(members, Mapping):
         return members
@@ -44,7 +44,7 @@ def _commands(members: Any) -> Any:
     }  # fmt: skip
 
 
-def _kinds(faults: Any) -> Any:
+def _kinds_as_tuple(faults: Any) -> Any:
     """Convert one kind of fault, or several, to a tuple."""
     return (faults,) if isinstance(faults, str) else tuple(faults)
 
@@ -69,10 +69,10 @@ class Store:
         environment: further variables of its programs.
     """
 
-    members: Mapping[str, tuple[str, ...]] = attrs.field(converter=_commands)
+    members: Mapping[str, tuple[str, ...]] = attrs.field(converter=_commands_as_tuples)
     client: Callable[[str], Any]
     promise: str = "linearizable"
-    faults: tuple[str, ...] = attrs.field(default=FAULTS, converter=_kinds)
+    faults: tuple[str, ...] = attrs.field(default=FAULTS, converter=_kinds_as_tuple)
     start: float = 5.0
     recovery: float = 30.0
     environment: Mapping[str, str] = attrs.field(factory=dict)

@@ -125,7 +125,9 @@ class TlsStream:
                 await self._flush()
             except ssl.SSLError as error:
                 await self._flush_alert()
-                self._failure = TlsHandshakeFailed(f"no TLS with {self.peer}: {_reason(error)}")
+                self._failure = TlsHandshakeFailed(
+                    f"no TLS with {self.peer}: {_openssl_error_text(error)}"
+                )
                 raise self._failure from error
             if self._tls.context.verify_flags & BY_HOST_CLOCK and (why := self._wrong_time()):
                 self._failure = TlsHandshakeFailed(f"no TLS with {self.peer}: {why}")
@@ -174,7 +176,9 @@ class TlsStream:
         except ssl.SSLEOFError:
             return b""
         except ssl.SSLError as error:
-            raise TlsHandshakeFailed(f"no TLS with {self.peer}: {_reason(error)}") from error
+            raise TlsHandshakeFailed(
+                f"no TLS with {self.peer}: {_openssl_error_text(error)}"
+            ) from error
 
     async def send_eof(self) -> None:
         """End this side's half: first send TLS's close_notify, then end the connection's half."""
@@ -277,7 +281,7 @@ class TlsListener:
         await self._raw.aclose()
 
 
-def _reason(error: ssl.SSLError) -> str:
+def _openssl_error_text(error: ssl.SSLError) -> str:
     """Return the text of an OpenSSL error."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"its certificate is not accepted: {error.verify_message}"

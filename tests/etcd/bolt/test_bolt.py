@@ -74,6 +74,6 @@ def test_every_version_of_every_key_is_there_under_its_revision() -> None:
 )
 def test_versions_are_written_as_protobuf_writes_them(kv: KeyValue) -> None:
     """Byte for byte, or at least so that it reads the same."""
-    from kactors.etcd.bolt.snapshots import _value
+    from kactors.etcd.bolt.snapshots import _encode_key_value
 
-    assert MESSAGES["KeyValue"].FromString(_value(kv)) == kv_of(kv)
+    assert MESSAGES["KeyValue"].FromString(_encode_key_value(kv)) == kv_of(kv)

@@ -75,7 +75,7 @@ def _outcome(
             shutil.copy(file, folder)
         shutil.copy(compiler.tracer(), folder)  # or another user would compile it again
         compiler.tracer.cache_clear()
-        compiler._cache = lambda: folder
+        compiler._cache_directory = lambda: folder
         if account.subordinate_users and not _give_subordinate_users(folder):
             return "skip", "root cannot mount here"
         if account.as_in_docker and not _mount_as_docker(folder):

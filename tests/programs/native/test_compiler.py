@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kactors.programs.native import NativeUnavailable
-from kactors.programs.native.compiler import _cache, tracer
+from kactors.programs.native.compiler import _cache_directory, tracer
 
 
 def test_a_missing_compiler_is_named(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -26,7 +26,7 @@ def test_a_user_without_a_cache_gets_one_among_temporary_files(
     monkeypatch.setenv("XDG_CACHE_HOME", os.devnull)
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
 
-    assert _cache() == tmp_path / f"kactors-{os.getuid()}"
+    assert _cache_directory() == tmp_path / f"kactors-{os.getuid()}"
 
 
 def test_other_processors_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:

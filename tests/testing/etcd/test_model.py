@@ -20,7 +20,7 @@ from kactors.etcd.messages.kv import (
 )
 from kactors.etcd.messages.lease import LeaseExpire, LeaseGrant, LeaseRevoke
 from kactors.etcd.server.store import Command, Store
-from kactors.testing.etcd.answers import _facts
+from kactors.testing.etcd.answers import _compared_parts
 from kactors.testing.etcd.model import Model, within
 from kactors.testing.etcd.truth import Truth
 from tests.testing.etcd.replicas import Replica
@@ -95,7 +95,7 @@ def test_model_and_store_agree(commands: list[Command]) -> None:
         answer = answers.apply(number, 1, command)
         assert truth.broken is None, truth.broken
         if isinstance(command, Put | DeleteRange | Txn) and truth.model.revision > before:
-            assert truth.model.history[-1].facts == _facts(answer)
+            assert truth.model.history[-1].facts == _compared_parts(answer)
     truth.check_whole("m1", replica.store)
 
     assert truth.broken is None, truth.broken
@@ -114,7 +114,7 @@ def test_the_past_is_as_the_store_tells_it(
         request.key, request.range_end, request.limit, revision=min(revision, model.revision)
     )
 
-    assert model.look(asked, model.revision) == _facts(store.range(asked))
+    assert model.look(asked, model.revision) == _compared_parts(store.range(asked))
 
 
 def test_every_revision_has_its_maker() -> None:

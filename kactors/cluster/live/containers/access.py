@@ -65,7 +65,7 @@ class ProcessAccess:
             return await self.simulated.execute(pod, container, command, terminal)
         words = tuple(process.mounts.translate(word) for word in command)
         beside = attrs.evolve(process.command, words=words, takes_input=True)
-        return await _run(beside, terminal)
+        return await _run_in_terminal(beside, terminal)
 
     async def attach(self, pod: Object, container: ContainerStatus, terminal: Terminal) -> int:
         """Connect a terminal to the input and output of a process."""
@@ -75,7 +75,7 @@ class ProcessAccess:
         group, seen = process.group, self.host.clock.wall_ns()
         async with trio.open_nursery() as nursery:
             if group.input is not None:
-                nursery.start_soon(_type, terminal, group.input)
+                nursery.start_soon(_forward_input, terminal, group.input)
             while True:
                 ended, now = group.ended, self.host.clock.wall_ns()
                 for line in process.log.between(seen, now):
@@ -116,7 +116,7 @@ class ProcessAccess:
             await stream.aclose()
 
 
-async def _run(command: Command, terminal: Terminal) -> int:
+async def _run_in_terminal(command: Command, terminal: Terminal) -> int:
     """Run a command with a terminal; return its exit status. Raises: `CommandNotFound`."""
     try:
         process = await command.start()
@@ -135,7 +135,7 @@ async def _run(command: Command, terminal: Terminal) -> int:
     assert process.stderr is not None, "it was asked for"
     try:
         async with trio.open_nursery() as typing:
-            typing.start_soon(_type, terminal, process.stdin)
+            typing.start_soon(_forward_input, terminal, process.stdin)
             async with trio.open_nursery() as output:
                 output.start_soon(partial(copy, process.stdout, error=False))
                 output.start_soon(partial(copy, process.stderr, error=True))
@@ -148,7 +148,7 @@ async def _run(command: Command, terminal: Terminal) -> int:
     return _KILLED - status if status < 0 else status
 
 
-async def _type(terminal: Terminal, sink: trio.abc.SendStream) -> None:
+async def _forward_input(terminal: Terminal, sink: trio.abc.SendStream) -> None:
     """Forward input to a process until either side ends."""
     with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
         while data := await terminal.read():

@@ -105,10 +105,10 @@ class Mounts:
             if files == before or path not in self.places:
                 continue
             for name in before.keys() - files.keys():
-                _below(self.places[path], name).unlink(missing_ok=True)
+                _path_in_volume(self.places[path], name).unlink(missing_ok=True)
             for name, data in files.items():
                 if before.get(name) != data:
-                    target = _below(self.places[path], name)
+                    target = _path_in_volume(self.places[path], name)
                     target.parent.mkdir(parents=True, exist_ok=True)
                     fresh = target.with_name(f".{target.name}.new")
                     fresh.write_bytes(data)
@@ -130,7 +130,7 @@ class Mounts:
         return {**handler, "exec": {"command": [self.translate(word) for word in command]}}
 
 
-def _below(directory: Path, name: str) -> Path:
+def _path_in_volume(directory: Path, name: str) -> Path:
     """Return the path of a file in a volume, or of a single mounted file."""
     return directory / name if name else directory
 

@@ -22,12 +22,6 @@ from kactors.api.times import format_time, parse_time
 from kactors.node.runtime.log import Line
 from kactors.runtime.clock import NANOSECONDS
 
-# The log of a container's process: a file with a time before each line.
-#
-# Source: kubernetes pkg/kubelet/kuberuntime/logs/logs.go, for the format of the lines; the file's
-# size is the kubelet's default ``containerLogMaxSize``.
-
-
 BYTES_MAX: Final = 10 << 20
 _LINE_MAX: Final = 16_384
 _LOOK_NS: Final = 200_000_000
@@ -38,6 +32,9 @@ class LogFile:
     """The log file of one container instance, which can be read while it grows.
 
     When the file is too large, it is rotated; only the new file is read.
+
+    Each line begins with its time. Source: kubernetes pkg/kubelet/kuberuntime/logs/logs.go, for the
+    format; the file's size is the kubelet's default ``containerLogMaxSize``.
 
     Args:
         wall_ns: reads the clock.

@@ -4,6 +4,12 @@ The ports of a Service at 10.96.0.7 are reachable at 127.96.0.7; its node ports 
 and at ::1 if the Service has an IPv6 address. For each connection, the table that kube-proxy keeps
 on the listeners' node selects the endpoint.
 
+No network has to be set up, because Linux answers at every address of 127.0.0.0/8: a pod at
+10.0.1.5 is reached at 127.0.1.5. IPv6 has only one loopback address, but its sockets also reach
+every IPv4 address, in the form ::ffff:127.0.1.5. So a pod's IPv6 address maps to the same loopback
+address as its IPv4 one: nodes give a pod the same number in both ranges. Services have a separate
+address for each family: fd00:10:96::7 is ::ffff:127.112.0.7.
+
 Source: kubernetes pkg/kubelet/envvars/envvars.go, for the variables.
 """
 
@@ -33,18 +39,6 @@ from kactors.transport.streams import (
     accept_all,
     network_of,
 )
-
-# Loopback addresses for pods and Services, so that no network has to be set up.
-#
-# Linux answers at every address of 127.0.0.0/8. A pod at 10.0.1.5 is reached at 127.0.1.5, a
-# Service at 10.96.0.7 at 127.96.0.7: what the cluster calls an address differs in its first number
-# alone.
-#
-# Of IPv6 there is one loopback address, ::1. But a socket of IPv6 also reaches every IPv4 address,
-# in the form ::ffff:127.0.1.5. So a pod's IPv6 address stands for the loopback address that its
-# IPv4 one stands for: nodes give a pod the same number in both of its ranges. Services have
-# another address of each family: fd00:10:96::7 is ::ffff:127.112.0.7.
-
 
 _NODES: Final = 172
 _FIRST_OF_NODES: Final = 16

@@ -1,4 +1,10 @@
-"""The client of a container runtime: gRPC over a Unix socket."""
+"""The client of a container runtime: gRPC over a Unix socket.
+
+In the table of messages, enumerations are plain integers, which are the same on the wire. Unused
+fields are left out, because protobuf skips unknown ones.
+
+Source: kubernetes cri-api pkg/apis/runtime/v1/api.proto, Apache 2.0.
+"""
 
 from collections.abc import AsyncIterator, Callable, Mapping
 from functools import partial
@@ -12,14 +18,6 @@ from kactors.runtime.live import LiveHost
 from kactors.transport.grpc import GrpcClient, GrpcError, StatusCode
 from kactors.transport.streams import StreamError, network_of
 from kactors.transport.streams.live import LiveStreamNetwork
-
-# The messages of the container runtime interface: names, types and numbers of their fields.
-#
-# Enumerations are plain integers here; on the wire there is no difference. Fields that nobody
-# reads are left out, as protobuf skips what it does not know.
-#
-# Source: kubernetes cri-api pkg/apis/runtime/v1/api.proto, Apache 2.0.
-
 
 _OF_SANDBOX: Final = "string pod_sandbox_id=1"
 _OF_CONTAINER: Final = "string container_id=1"

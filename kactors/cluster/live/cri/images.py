@@ -25,12 +25,6 @@ from kactors.images.names import full_reference
 from kactors.node.errors import ImagePullError
 from kactors.transport.grpc import GrpcError
 
-# Imports archives of images into a runtime, in the background and when a pod waits for one.
-#
-# Source: https://github.com/moby/moby/blob/master/image/spec/spec.md,
-# https://github.com/opencontainers/image-spec/blob/main/image-layout.md.
-
-
 _IMPORTED: Final = "imported.json"
 
 
@@ -63,6 +57,10 @@ def _read_member(files: tarfile.TarFile, name: str) -> bytes:
 @attrs.define
 class ImageArchives:
     """The image archives for one runtime.
+
+    They are imported in the background, and when a pod waits for one. Sources:
+    https://github.com/moby/moby/blob/master/image/spec/spec.md,
+    https://github.com/opencontainers/image-spec/blob/main/image-layout.md.
 
     Attributes:
         importing: whether the runtime can import any.

@@ -51,7 +51,7 @@ class StreamingServer:
                 f"Upgrade: SPDY/3.1\r\nX-Stream-Protocol-Version: {protocol}\r\n"
                 "Content-Length: 0\r\n\r\n".encode()
             )
-            rest = await _upgraded(stream)
+            rest = await _read_upgrade_response(stream)
 
             async def receive() -> bytes:
                 nonlocal rest
@@ -94,13 +94,13 @@ class StreamingServer:
             errors = None if tty else await session.open({"streamtype": "stderr"})
             resize = await session.open({"streamtype": "resize"}) if tty else None
             async with trio.open_nursery() as typing:
-                typing.start_soon(_type, terminal, typed, not tty)
+                typing.start_soon(_forward_input, terminal, typed, not tty)
                 if resize is not None and isinstance(terminal, SizedTerminal):
-                    typing.start_soon(_resize, terminal, resize)
+                    typing.start_soon(_forward_sizes, terminal, resize)
                 async with trio.open_nursery() as output:
-                    output.start_soon(_print, printed, terminal, False)
+                    output.start_soon(_forward_output, printed, terminal, False)
                     if errors is not None:
-                        output.start_soon(_print, errors, terminal, True)
+                        output.start_soon(_forward_output, errors, terminal, True)
                 status_text = b""
                 while data := await ended.receive():
                     status_text += data
@@ -120,8 +120,8 @@ class StreamingServer:
             data = await session.open({**headers, "streamtype": "data"})
             problem = b""
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(_type, terminal, data, True)
-                await _print(data, terminal, False)
+                nursery.start_soon(_forward_input, terminal, data, True)
+                await _forward_output(data, terminal, False)
                 with trio.move_on_after(1.0):
                     while more := await errors.receive():
                         problem += more
@@ -130,7 +130,7 @@ class StreamingServer:
             raise ConnectionRefused(problem.decode(errors="replace"))
 
 
-async def _upgraded(stream: ByteStream) -> bytes:
+async def _read_upgrade_response(stream: ByteStream) -> bytes:
     """Read the response that switches to SPDY; return the bytes after it."""
     data = b""
     while b"\r\n\r\n" not in data and len(data) < _HEAD_MAX:
@@ -150,7 +150,7 @@ class _UpgradeRefused(StreamError):
     """The streaming server did not switch to SPDY."""
 
 
-async def _type(terminal: Terminal, stream: SpdyStream, ends: bool) -> None:
+async def _forward_input(terminal: Terminal, stream: SpdyStream, ends: bool) -> None:
     """Forward input, and its end unless the terminal is a TTY."""
     with suppress(StreamBroken):
         while data := await terminal.read():
@@ -159,14 +159,14 @@ async def _type(terminal: Terminal, stream: SpdyStream, ends: bool) -> None:
             await stream.end()
 
 
-async def _resize(terminal: SizedTerminal, stream: SpdyStream) -> None:
+async def _forward_sizes(terminal: SizedTerminal, stream: SpdyStream) -> None:
     """Send the terminal's size whenever it changes."""
     with suppress(StreamBroken):
         while True:
             await stream.send(await terminal.next_size())
 
 
-async def _print(stream: SpdyStream, terminal: Terminal, error: bool) -> None:
+async def _forward_output(stream: SpdyStream, terminal: Terminal, error: bool) -> None:
     """Copy a stream's data to the terminal."""
     while data := await stream.receive():
         await terminal.write(data, error=error)

@@ -28,7 +28,7 @@ def add_archives(directory: Path, sources: Iterable[str]) -> None:
         key = hashlib.sha256(os.fsencode(path.absolute())).hexdigest()[:12]
         archive = directory / f"given-{key}.tar"
         if _is_plain_tar(path):
-            _copy(path, archive)
+            _copy_if_changed(path, archive)
             continue
         images = load_images(source)
         if any(image.stand_in for image in images):
@@ -46,7 +46,7 @@ def _is_plain_tar(path: Path) -> bool:
         return False
 
 
-def _copy(source: Path, archive: Path) -> None:
+def _copy_if_changed(source: Path, archive: Path) -> None:
     """Copy a file unless the copy is up to date: nodes import every changed archive again."""
     wanted, present = source.stat(), archive.stat() if archive.exists() else None
     if present and (present.st_size, present.st_mtime_ns) == (wanted.st_size, wanted.st_mtime_ns):

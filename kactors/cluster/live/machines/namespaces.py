@@ -34,7 +34,7 @@ _LOOPBACK: Final = ("127.", "::1", "localhost")
 _origin: list[int] = []
 
 
-def _switch(descriptor: int) -> None:
+def _enter_namespace(descriptor: int) -> None:
     """Move the calling thread to a namespace. Raises: `LiveClusterError`."""
     library = ctypes.CDLL(None, use_errno=True)
     if library.setns(descriptor, _NEW_NETWORK):
@@ -52,7 +52,7 @@ def enter(pid: int) -> None:
     _origin.append(os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC))
     wanted = os.open(f"/proc/{pid}/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     try:
-        _switch(wanted)
+        _enter_namespace(wanted)
     finally:
         os.close(wanted)
 
@@ -83,7 +83,7 @@ def _call_in(namespaces: Sequence[int], function: Callable[[], ResultT]) -> Resu
     def call_in_namespaces() -> None:
         try:
             for descriptor in namespaces:
-                _switch(descriptor)
+                _enter_namespace(descriptor)
             results.append(function())
         except Exception as problem:  # noqa: BLE001 - it is raised again, in the caller's thread
             problems.append(problem)

@@ -147,7 +147,7 @@ class _PolicyRuleWriter:
             if not ports:
                 yield address_match
             for port in ports:
-                if (text := _port(port, pod)) is not None:
+                if (text := _port_match(port, pod)) is not None:
                     yield f"{address_match}{text}"
 
     def _peer_matches(
@@ -194,7 +194,7 @@ class _PolicyRuleWriter:
                     yield pod
 
 
-def _port(port: Object, pod: Object) -> str | None:
+def _port_match(port: Object, pod: Object) -> str | None:
     """Return the match for a port of a rule; ``None`` if the pod has no port with that name."""
     protocol = port.get("protocol") or "TCP"
     number = port.get("port")
@@ -221,7 +221,7 @@ def _port(port: Object, pod: Object) -> str | None:
     return f"{protocol.lower()} dport {number}{f'-{last}' if last else ''} "
 
 
-def _applying(pod: Object, direction: str, policies: Iterable[Object]) -> list[Object]:
+def _applying_policies(pod: Object, direction: str, policies: Iterable[Object]) -> list[Object]:
     """Return the policies that apply to a pod in one direction."""
     selecting = []
     for policy in policies:
@@ -260,7 +260,7 @@ def policy_rules(
     for pod in pods:
         ips = _ips_of(pod, family) if field(pod, "spec", "nodeName") == node else []
         for direction in (EGRESS, INGRESS):
-            applying = _applying(pod, direction, policies) if ips else []
+            applying = _applying_policies(pod, direction, policies) if ips else []
             if applying:
                 name = f"{direction.lower()}-{ips[0].replace('.', '-').replace(':', '-')}"
                 allowed = dict.fromkeys(writer.rules(pod, direction, applying))

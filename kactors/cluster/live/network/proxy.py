@@ -100,7 +100,7 @@ class ContainerForwarder(ServiceForwarder):
 HEALTH_CHECKS: Final = "service-health-checks"
 
 
-def _ports(table: ServiceTable) -> dict[int, str]:
+def _health_check_ports(table: ServiceTable) -> dict[int, str]:
     """Return the Services with a health check node port, by port."""
     rules = (rule for key in table.services for rule in table.rules_of(key))
     return {
@@ -136,7 +136,7 @@ class ServiceHealthChecks(Actor):
             table = self._life.services
             if table.changes != seen:
                 seen = table.changes
-                self._services = _ports(table)
+                self._services = _health_check_ports(table)
                 for port in sorted(self._listeners.keys() - self._services.keys()):
                     await self._listeners.pop(port).aclose()
                 for port in sorted(self._services.keys() - self._listeners.keys()):

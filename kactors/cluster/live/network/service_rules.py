@@ -253,7 +253,7 @@ def _ruleset_text(
     gone = sorted((before or frozenset()) - names)  # chains before the sets that they use
     lines += [f"delete {kind} {table_name} {name}" for kind, name in gone]
     lines += [f"add set {table_name} {name} {{ {kind} }}" for name, kind in writer.sets.items()]
-    chains = {**_permanent(writer), **writer.chains}
+    chains = {**_permanent_chains(writer), **writer.chains}
     lines += [f"add chain {table_name} {name}" for name in chains if name not in _HOOKS]
     lines += [f"add chain {table_name} {name} {{ {hook} }}" for name, hook in _HOOKS.items()]
     for name, (_, items) in maps.items():
@@ -276,7 +276,7 @@ _HOOKS: Final = {
 }
 
 
-def _permanent(writer: _ServiceRuleWriter) -> dict[str, list[str]]:
+def _permanent_chains(writer: _ServiceRuleWriter) -> dict[str, list[str]]:
     """Return the chains that do not depend on Services."""
     ip = writer.ip
     find = [

@@ -175,7 +175,7 @@ class Disk:
         storage: ClassStorage = self._storage
         whole: Any = named if named and not state else state[0] if len(state) == 1 else state
         storage.saved = _copied(whole)
-        parts = _parts(whole)
+        parts = _term_vote_and_log(whole)
         if not _INITIAL.keys() <= {*parts, *storage.values}:
             # It is in a form of the class's own: then it is what the class has in memory.
             parts = {**self._present(), **parts}
@@ -245,7 +245,7 @@ def _copied(state: Any) -> Any:
     return pickle.loads(pickle.dumps(state))  # noqa: S301 - pickled here
 
 
-def _parts(state: Any) -> dict[str, Any]:
+def _term_vote_and_log(state: Any) -> dict[str, Any]:
     """Return the term, vote and log in a state, as far as they can be identified."""
     if isinstance(state, Mapping):
         return {
