@@ -32,7 +32,8 @@ LEARNERS = (
             "flush",
             "if is_alone(raft) or holds_lease(raft):",
             "if is_alone(raft):\n"
-            "        _answer_reads(raft, [each for each in batch if each.requester is None], index)\n"
+            "        own = [read for read in batch if read.requester is None]\n"
+            "        _answer_reads(raft, own, index)\n"
             "        return\n"
             "    if holds_lease(raft):",
         ),
