@@ -15,6 +15,7 @@ PATCHES: Final = {36: 2, 37: 3}
 """The releases whose fields and behaviour are simulated, with their third numbers."""
 
 SINCE: Final = {
+    "AllowUnsafeMalformedObjectDeletion": 37,
     "ClusterTrustBundle": 37,
     "DRADeviceTaintRules": 37,
     "HPAGeneration": 37,
@@ -23,6 +24,8 @@ SINCE: Final = {
     "NodeControllerLeaseCircuitBreaker": 37,
     "PersistentVolumeClaimUnusedSinceTime": 37,
     "PodCertificateRequest": 37,
+    "PodLevelResourcesFixDefaulting": 37,
+    "SELinuxMount": 37,
     "StorageCapacityScoring": 37,
     "StorageVersionMigrator": 37,
     "VolumeLimitScaling": 37,
@@ -32,10 +35,15 @@ SINCE: Final = {
     "CompoundSetWarning": 37,
     "DeclarativeMessages": 37,
     "DefinitionColumns": 37,
+    "EffectiveDefaultClass": 37,
+    "EvictionCauses": 37,
     "ImageVolumesInTemplates": 37,
     "InternalStructs": 37,
+    "JobLabelUpdates": 37,
+    "ListEquality": 37,
     "OnDeleteCompletesUpdates": 37,
     "PatchMessages": 37,
+    "PodStatusValidation": 37,
     "PreemptionMessage": 37,
     "SandboxConditionReason": 37,
 }

@@ -78,12 +78,14 @@ class FieldError:
         type: the kind of error.
         value: the invalid value.
         detail: the explanation; may be empty.
+        is_generated: whether upstream's generated validation reports it, after all other errors.
     """
 
     type: FieldErrorType
     field: str
     value: Any
     detail: str = ""
+    is_generated: bool = False
 
     def body(self) -> str:
         """Return the message without the path, as causes contain it."""
@@ -123,6 +125,19 @@ def aggregate_texts(messages: Iterable[str]) -> str:
 def immutable_field(path: str, value: Any) -> FieldError:
     """Return the error for a changed field that is immutable."""
     return FieldError(FieldErrorType.INVALID, path, value, "field is immutable")
+
+
+def as_generated(error: FieldError) -> FieldError:
+    """Return an error as upstream's generated validation reports it."""
+    is_terse = error.type in {FieldErrorType.REQUIRED, FieldErrorType.FORBIDDEN}
+    value = None if error.detail == "field is immutable" else error.value
+    detail = "" if is_terse else error.detail
+    return FieldError(error.type, error.field, value, detail, is_generated=True)
+
+
+def modified(path: str) -> FieldError:
+    """Return the error for a change of a field that may be set once (``+k8s:update=NoModify``)."""
+    return invalid(path, None, "field cannot be modified once set")
 
 
 def not_found(path: str, value: Any) -> FieldError:

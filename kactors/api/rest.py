@@ -152,4 +152,5 @@ def _raise_if_invalid(
     if errors:
         if enabled("DeclarativeMessages", resource.minor):
             errors = list({(error.field, error.body()): error for error in errors}.values())
+            errors.sort(key=lambda error: error.is_generated)
         raise Invalid(resource.kind, name_of(obj), errors, group=resource.group)

@@ -117,7 +117,7 @@ class CustomStrategy(Strategy):
         rules = self._checked.rules
         if rules is None:
             return errors
-        if any(error.type in BLOCKING for error in errors):
+        if any(error.type in BLOCKING for error in (*errors, *self._common_meta(new))):
             return [*errors, _UNCHECKED]
         return [*errors, *rules.errors(new, old)]
 

@@ -265,9 +265,10 @@ _ACTIONS: Final = k8s.table(
 validate_validating_policy_binding: Final = k8s.struct(
     "spec",
     _BINDING,
-    k8s.required(
-        "validationActions", _ACTIONS, detail="at least one validation action is required"
+    k8s.generated(
+        k8s.required("validationActions", detail="at least one validation action is required")
     ),
+    k8s.optional("validationActions", _ACTIONS),
 )
 validate_mutating_policy_binding: Final = k8s.struct(
     "spec", _BINDING, k8s.optional("matchResources", _MUTATED_MATCH)

@@ -177,16 +177,12 @@ _SCALING_RULES: Final = k8s.table(
     k8s.required("policies", k8s.items(_SCALING_POLICY), detail="must specify at least one Policy"),
     k8s.pointer("tolerance", NON_NEGATIVE_QUANTITY),
 )
-_REPLICA_RANGE: Final = k8s.having("minReplicas", _check_replica_range)
 _SPEC: Final = k8s.table(
     k8s.pointer("minReplicas", k8s.using(_check_min_replicas, "zero_replicas")),
-    k8s.reworded(
-        k8s.table(_REPLICA_RANGE, k8s.required("maxReplicas", k8s.minimum(1))),
-        k8s.table(
-            k8s.required("maxReplicas", k8s.minimum(1), detail="must be set and greater than 0"),
-            _REPLICA_RANGE,
-        ),
+    k8s.generated(
+        k8s.required("maxReplicas", k8s.minimum(1), detail="must be set and greater than 0")
     ),
+    k8s.having("minReplicas", _check_replica_range),
     k8s.struct("scaleTargetRef", KIND_AND_NAME, k8s.unless("same_target", _TARGET_VERSION)),
     k8s.items_of("metrics", k8s.using(_check_metric, "any_described_version")),
     k8s.when("minReplicas", 0, _check_scales_from_zero),

@@ -7,6 +7,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from kactors.api.features import validated_with
 from kactors.api.field_errors import FieldError, invalid, not_supported, required
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import get_condition, name_of, uid_of
@@ -36,7 +37,10 @@ _ZONE: Final = re.compile(r"[A-Za-z._0-9+-]{1,14}")
 def validate_job(job: Object, old: Object | None = None) -> list[FieldError]:
     """Return the errors in a Job."""
     spec: Object = job.get("spec") or {}
-    errors = validate_generated_selector(job) if old is None or _has_prefixed_labels(old) else []
+    checks_labels = old is None or (
+        _has_prefixed_labels(old) and not validated_with("JobLabelUpdates")
+    )
+    errors = validate_generated_selector(job) if checks_labels else []
     errors += _selected_spec(spec, None if old is None else old.get("spec") or {})
     completions = spec.get("completions") or 0
     if spec.get("completionMode") == "Indexed" and completions > 0:

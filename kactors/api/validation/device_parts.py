@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from kactors.api.expressions.admission import TooExpensive, find_device_fault
-from kactors.api.field_errors import FieldError, forbidden, invalid, required, too_long
+from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid, required, too_long
 from kactors.api.names import is_c_identifier, is_dns1123_subdomain
 from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
@@ -33,8 +33,15 @@ def limited(most: int, *checks: k8s.Check, key: k8s.Check | None = None) -> k8s.
 
 
 def unique_by(name: str) -> k8s.Rule:
-    """Return the rule that a field tells the items of a list apart."""
-    return k8s.text(name, k8s.unique(), at="")
+    """Return the rule that a field tells the items of a list apart (``+k8s:unique=map``)."""
+    rule = k8s.text(name, k8s.unique(), at="")
+
+    def check_item(item: Object, path: str, options: Object, errors: list[FieldError]) -> None:
+        repeated: list[FieldError] = []
+        rule.apply(item, path, options, repeated)
+        errors += [duplicate(path, item) for _ in repeated]
+
+    return k8s.generated(k8s.Rule(check_item), former=rule)
 
 
 def map_entries(key_rule: k8s.Check, value_rule: k8s.Check) -> k8s.Check:
@@ -105,15 +112,16 @@ validate_taint_rule_status: Final = k8s.status(
     k8s.optional("conditions", CONDITIONS, k8s.max_items(8))
 )
 DEVICE_TOLERATION: Final = k8s.table(
-    k8s.optional("key", k8s.LABEL_KEY),
-    k8s.required("operator", k8s.enum("Equal", "Exists")),
+    k8s.generated(
+        k8s.optional("key", k8s.LABEL_KEY), k8s.required("operator", k8s.enum("Equal", "Exists"))
+    ),
     k8s.when("operator", "Equal", k8s.optional("value", k8s.LABEL_VALUE)),
     k8s.when(
         "operator",
         "Exists",
         k8s.optional("value", k8s.rejected("must be empty for operator `Exists`")),
     ),
-    k8s.optional("effect", _EFFECT),
+    k8s.optional("effect", k8s.generated(_EFFECT)),
 )
 
 

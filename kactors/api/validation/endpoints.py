@@ -19,7 +19,7 @@ from kactors.api.validation.addresses import (
     validate_reachable_address,
 )
 from kactors.api.validation.common import PROTOCOL
-from kactors.api.validation.metadata import immutable, validate_labels
+from kactors.api.validation.metadata import validate_labels
 
 _CONTROLLERS: Final = (
     "endpointslice-controller.k8s.io", "endpointslicemirroring-controller.k8s.io"
@@ -107,7 +107,7 @@ def validate_endpoint_slice_update(new: Object, old: Object) -> list[FieldError]
     """Return the errors in an update of an EndpointSlice, whose address type is immutable."""
     known = new.get("endpoints") == old.get("endpoints")
     errors = validate_endpoint_slice({**new, "endpoints": []} if known else new)
-    return errors + immutable(new.get("addressType"), old.get("addressType"), "addressType")
+    return errors + _SAME_ADDRESS_TYPE(new, old=old)
 
 
 @lru_cache(maxsize=8192)  # each update of a slice repeats all of its addresses
@@ -164,12 +164,9 @@ _HINT_NAMES: Final = {
     "forZones": k8s.items(k8s.text("name", k8s.unique(), k8s.LABEL_VALUE)),
     "forNodes": k8s.items(k8s.text("name", k8s.unique(), k8s.DNS_SUBDOMAIN)),
 }
-_ADDRESSES: Final = k8s.table(k8s.max_items(100), k8s.using(_check_addresses, "address_type"))
 _ENDPOINT: Final = k8s.table(
-    k8s.reworded(
-        k8s.required("addresses", _ADDRESSES),
-        k8s.required("addresses", _ADDRESSES, detail="must contain at least 1 address"),
-    ),
+    k8s.generated(k8s.required("addresses", detail="must contain at least 1 address")),
+    k8s.optional("addresses", k8s.max_items(100), k8s.using(_check_addresses, "address_type")),
     k8s.pointer("nodeName", k8s.DNS_SUBDOMAIN),
     k8s.optional("deprecatedTopology", k8s.max_items(16), validate_labels),
     k8s.pointer("hostname", k8s.DNS_LABEL),
@@ -181,6 +178,7 @@ _SLICE_PORT: Final = k8s.table(
     k8s.text("protocol", PROTOCOL),
     k8s.pointer("appProtocol", k8s.LABEL_KEY),
 )
+_SAME_ADDRESS_TYPE: Final = k8s.generated(k8s.immutable("addressType"))
 _SLICE: Final = k8s.table(
     k8s.required("addressType", k8s.enum(*_KINDS)),
     k8s.optional("ports", k8s.first(k8s.max_items(20_000), k8s.items(_SLICE_PORT))),

@@ -203,27 +203,37 @@ def _check_hand_size(queuing: Object, path: str) -> list[FieldError]:
 
 
 _POSITIVE: Final = k8s.minimum(1, "must be positive")
+
+
+def _type(*choices: str) -> k8s.Rule:
+    known = k8s.enum(*choices)
+    return k8s.generated(k8s.required("type", known), former=k8s.text("type", known))
+
+
+def _member(name: str, rule: k8s.Rule, missing: str) -> k8s.Rule:
+    """Return the rules of a field that the struct's type requires."""
+    return k8s.table(
+        k8s.generated(k8s.required_pointer(name, detail=missing)), k8s.pointer(name, rule)
+    )
+
+
+def _no_member(name: str, detail: str) -> k8s.Rule:
+    """Return the rule of a field that the struct's type forbids."""
+    return k8s.pointer(name, k8s.generated(k8s.forbidden(detail)))
+
+
 _QUEUING: Final = k8s.table(
     k8s.number("queueLengthLimit", _POSITIVE),
     k8s.number("queues", _POSITIVE, k8s.maximum(10_000_000, "must not be greater than 10000000")),
     k8s.first(k8s.number("handSize", _POSITIVE), _check_hand_size),
 )
+_IF_QUEUE: Final = "if limited.limitResponse.type is"
 _LIMIT_RESPONSE: Final = k8s.table(
-    k8s.text("type", k8s.enum("Queue", "Reject")),
+    _type("Queue", "Reject"),
     k8s.when(
-        "type",
-        "Queue",
-        k8s.required_pointer(
-            "queuing", _QUEUING, detail="must not be empty if limited.limitResponse.type is Limited"
-        ),
+        "type", "Queue", _member("queuing", _QUEUING, f"must not be empty {_IF_QUEUE} Limited")
     ),
-    k8s.when(
-        "type",
-        "Reject",
-        k8s.pointer(
-            "queuing", k8s.forbidden("must be nil if limited.limitResponse.type is not Limited")
-        ),
-    ),
+    k8s.when("type", "Reject", _no_member("queuing", f"must be nil {_IF_QUEUE} not Limited")),
 )
 _SHARES: Final = k8s.optional(
     "nominalConcurrencyShares", k8s.minimum(0, "must be a non-negative integer")
@@ -238,18 +248,18 @@ _LIMITED: Final = k8s.table(
     ),
 )
 _LEVEL_SPEC: Final = k8s.table(
-    k8s.text("type", k8s.enum("Exempt", "Limited")),
+    _type("Exempt", "Limited"),
     k8s.when(
         "type",
         "Exempt",
-        k8s.pointer("limited", k8s.forbidden("must be nil if the type is not Limited")),
+        _no_member("limited", "must be nil if the type is not Limited"),
         k8s.optional("exempt", _SHARES, _LENDABLE),
     ),
     k8s.when(
         "type",
         "Limited",
-        k8s.pointer("exempt", k8s.forbidden("must be nil if the type is Limited")),
-        k8s.required_pointer("limited", _LIMITED, detail="must not be empty when type is Limited"),
+        _no_member("exempt", "must be nil if the type is Limited"),
+        _member("limited", _LIMITED, "must not be empty when type is Limited"),
     ),
 )
 

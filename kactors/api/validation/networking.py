@@ -1,6 +1,7 @@
 """Validation of NetworkPolicies, ServiceCIDRs and IPAddresses."""
 
 from collections.abc import Collection
+from functools import partial
 from typing import Final
 
 from kactors.api.features import validated_with
@@ -17,7 +18,6 @@ from kactors.api.validation.addresses import (
     validate_network,
 )
 from kactors.api.validation.common import LABEL_SELECTOR, validate_label_selector
-from kactors.api.validation.metadata import immutable
 
 _DIRECTIONS: Final = (("ingress", "from"), ("egress", "to"))
 
@@ -94,7 +94,7 @@ def _check_one_kind_of_peer(peer: Object, path: str) -> list[FieldError]:
 def _check_ip_block(block: Object, path: str, known: Collection[str]) -> list[FieldError]:
     text = block.get("cidr") or ""
     if not text:
-        return [required(f"{path}.cidr")]
+        return []
     errors = validate_network(text, f"{path}.cidr", known)
     if (whole := parse_network(text)) is None:
         return errors
@@ -115,7 +115,9 @@ _PORTS: Final = k8s.items_of(
 _PEERS: Final = k8s.items(
     k8s.optional("podSelector", LABEL_SELECTOR),
     k8s.optional("namespaceSelector", LABEL_SELECTOR),
-    k8s.pointer("ipBlock", k8s.using(_check_ip_block, "known_networks")),
+    k8s.pointer(
+        "ipBlock", k8s.generated(k8s.required("cidr")), k8s.using(_check_ip_block, "known_networks")
+    ),
     _check_one_kind_of_peer,
 )
 _POLICY_TYPES: Final = k8s.first(
@@ -170,15 +172,16 @@ def is_canonical_address(value: str) -> Faults:
 
 _PARENT: Final = k8s.table(
     k8s.optional("group", k8s.DNS_SUBDOMAIN),
-    k8s.required("resource", k8s.PATH_SEGMENT),
-    k8s.required("name", k8s.PATH_SEGMENT),
+    k8s.generated(k8s.required("resource")),
+    k8s.optional("resource", k8s.PATH_SEGMENT),
+    k8s.generated(k8s.required("name")),
+    k8s.optional("name", k8s.PATH_SEGMENT),
     k8s.optional("namespace", k8s.PATH_SEGMENT),
 )
 validate_ip_address: Final = k8s.struct("spec", k8s.required_pointer("parentRef", _PARENT))
-
-
-def validate_ip_address_update(new: Object, old: Object) -> list[FieldError]:
-    """Return the errors in an update of an IPAddress, whose parent is immutable."""
-    after, before = ((obj.get("spec") or {}).get("parentRef") for obj in (new, old))
-    shown = after if after == before else as_internal("networking.ParentReference", after)
-    return [*validate_ip_address(new), *immutable(shown, before, "spec.parentRef")]
+validate_ip_address_update: Final = k8s.update(
+    validate_ip_address,
+    k8s.generated(
+        k8s.immutable("spec.parentRef", partial(as_internal, "networking.ParentReference"))
+    ),
+)

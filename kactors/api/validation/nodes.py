@@ -9,7 +9,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from kactors.api.errors import BadRequest
-from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid, required
+from kactors.api.features import validated_with
+from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid, modified, required
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
@@ -142,7 +143,9 @@ def validate_node_status(new: Object, old: Object) -> list[FieldError]:
         errors += [forbidden("spec.podCIDRs", _ONLY_ONCE.format("podCIDR"))] * changes
     provider = before.get("providerID")
     if provider and after.get("providerID") != provider:
-        errors.append(forbidden("spec.providerID", _ONLY_ONCE.format("providerID")))
+        path = "spec.providerID"
+        former = forbidden(path, _ONLY_ONCE.format("providerID"))
+        errors.append(modified(path) if validated_with("DeclarativeMessages") else former)
     errors += _check_taints(after)
     if (after.get("externalID") or "") != (before.get("externalID") or ""):
         errors.append(forbidden("spec.externalID", "may not be updated"))

@@ -6,11 +6,11 @@ Source: kubernetes pkg/apis/core/validation/validation.go, ``ValidatePodStatusUp
 from collections.abc import Sequence
 from typing import Final
 
+from kactors.api.features import validated_with
 from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid
 from kactors.api.names import is_qualified_name
 from kactors.api.objects import Object, field
 from kactors.api.pods import could_restart_all, should_restart
-from kactors.api.schema.types import as_internal
 from kactors.api.validation import rules as k8s
 from kactors.api.validation.addresses import is_dual_stack, validate_address
 from kactors.api.validation.common import faulty
@@ -154,16 +154,19 @@ def _check_addresses(after: Object, before: Object, name: str, alone: str) -> li
         errors.append(invalid(f"{path}[0].ip", addresses[0], "must be equal to `hostIP`"))
     for index, address in enumerate(addresses):
         errors += validate_address(address, f"{path}[{index}]", known)
+    shown = [{"IP": address} for address in addresses]
     if len(addresses) > 1 and (len(addresses) > 2 or not is_dual_stack(addresses)):
-        detail = "may specify no more than one IP for each IP family"
-        struct = "core.PodIP" if name == "podIPs" else "core.HostIP"
-        shown = [as_internal(struct, entry) for entry in after[name]]
+        errors.append(invalid(path, shown, "may specify no more than one IP for each IP family"))
+    if name == "podIPs" and addresses[:1] == [""] and validated_with("PodStatusValidation"):
+        detail = "podIP and podIPs must either both be set or both be unset"
         errors.append(invalid(path, shown, detail))
     return errors
 
 
 _LINUX_USER: Final = k8s.table(
-    k8s.optional("uid", USER_OR_GROUP_ID),
+    k8s.optional(
+        "uid", k8s.since("PodStatusValidation", k8s.between(0, 2**32 - 1), USER_OR_GROUP_ID)
+    ),
     k8s.optional("gid", USER_OR_GROUP_ID),
     k8s.items_of("supplementalGroups", USER_OR_GROUP_ID),
 )

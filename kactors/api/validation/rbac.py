@@ -27,9 +27,7 @@ def _check_only_urls(rule: Object, path: str) -> list[FieldError]:
     return [invalid(f"{path}.nonResourceURLs", rule["nonResourceURLs"], detail)]
 
 
-_VERBS: Final = k8s.reworded(
-    k8s.required("verbs"), k8s.required("verbs", detail="verbs must contain at least one value")
-)
+_VERBS: Final = k8s.generated(k8s.required("verbs", detail="verbs must contain at least one value"))
 _RESOURCES: Final = k8s.table(
     k8s.required("apiGroups", detail="resource rules must supply at least one api group"),
     k8s.required("resources", detail="resource rules must supply at least one resource"),

@@ -8,8 +8,18 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
-from kactors.api.field_errors import FieldError, duplicate, forbidden, invalid, required, too_long
-from kactors.api.names import is_dns1123_label, is_qualified_name
+from kactors.api.features import validated_with
+from kactors.api.field_errors import (
+    FieldError,
+    duplicate,
+    forbidden,
+    immutable_field,
+    invalid,
+    modified,
+    required,
+    too_long,
+)
+from kactors.api.names import is_dns1123_label, is_dns1123_subdomain, is_qualified_name
 from kactors.api.objects import Object, field
 from kactors.api.pods import is_native
 from kactors.api.schema.types import as_internal
@@ -25,9 +35,9 @@ from kactors.api.validation.device_parts import (
     validate_pool_name,
     validate_qualified_name,
 )
-from kactors.api.validation.metadata import CONDITIONS, TEMPLATE_METADATA, immutable
+from kactors.api.validation.metadata import CONDITIONS, TEMPLATE_METADATA
 from kactors.api.validation.scheduling import NODE_SELECTOR
-from kactors.api.validation.volume_sources import DRIVER_NAME
+from kactors.api.validation.volume_sources import CASELESS_DRIVER_NAME, DRIVER_NAME
 
 _LONGEST_PARAMETERS: Final = 10 * 1024
 _UID: Final = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -84,15 +94,50 @@ def _json_object(value: Any, path: str) -> list[FieldError]:
     return []
 
 
-def _is_extended_resource(name: str) -> bool:
-    return not is_native(name) and not is_qualified_name(name)
+def _extended_resource_faults(name: str) -> list[str]:
+    faults = []
+    if "/" not in name:
+        faults.append("a name must be a domain-prefixed path, such as 'example.com/my-prop'")
+    elif is_native(name):
+        faults.append('must not have "kubernetes.io/" domain')
+    if name.startswith("requests."):
+        faults.append('must not have "requests." prefix')
+    return [*faults, *is_qualified_name(f"requests.{name}")]
+
+
+def _check_attribute_name(name: str, path: str) -> list[FieldError]:
+    """Return the errors that generated validation finds in a name with a domain."""
+    domain, slash, rest = name.partition("/")
+    if not slash or "/" in rest:
+        return validate_qualified_name(name, path)
+    faults = [f"prefix: {fault}" for fault in is_dns1123_subdomain(domain)]
+    errors = k8s.max_bytes(63)(domain, path)
+    errors += faulty(path, domain, faults if domain else ["prefix must not be empty"])
+    empty = invalid(path, "", "name must not be empty")
+    return errors + (validate_qualified_name(rest, path) if rest else [empty])
+
+
+def _check_pool_segments(name: str, path: str) -> list[FieldError]:
+    errors = k8s.max_bytes(253)(name, path)
+    for index, segment in enumerate(name.split("/")):
+        faults = is_dns1123_subdomain(segment) if segment else ["must not be empty"]
+        errors += faulty(path, segment or name, [f"segment {index}: {fault}" for fault in faults])
+    return errors
 
 
 _FULLY_QUALIFIED: Final = k8s.table(
-    validate_qualified_name,
-    k8s.satisfies(
-        lambda name: "/" in name,
-        "a fully qualified name must be a domain and a name separated by a slash",
+    k8s.generated(_check_attribute_name, former=validate_qualified_name),
+    k8s.generated(
+        k8s.satisfies(
+            lambda name: "/" in name,
+            "a fully qualified name must be a domain and a name separated by a slash",
+        )
+    ),
+)
+_EXTENDED_RESOURCE: Final = k8s.generated(
+    k8s.formatted(_extended_resource_faults),
+    former=k8s.satisfies(
+        lambda name: not _extended_resource_faults(name), "must be a valid extended resource name"
     ),
 )
 _NAME: Final = k8s.text("name", k8s.DNS_LABEL)
@@ -110,14 +155,22 @@ _REQUEST: Final = k8s.first(
     k8s.pointer("exactly", _EXACT_REQUEST),
     k8s.optional("firstAvailable", limited(8, _NAME, _EXACT_REQUEST, key=unique_by("name"))),
 )
+# Generated validation looks at the subrequests even if the request is refused as a whole.
+_CLASS_NAMES: Final = k8s.generated(
+    k8s.items_of("firstAvailable", k8s.required("deviceClassName")), former=k8s.table()
+)
 _REFERENCE: Final = k8s.using(_check_request_reference, "request_names")
-_REFERENCES: Final = k8s.optional("requests", limited(32, _REFERENCE, key=k8s.unique()))
+_REFERENCES: Final = k8s.optional(
+    "requests", limited(32, _REFERENCE, key=k8s.generated(k8s.unique()))
+)
 _OPAQUE: Final = k8s.required_pointer(
-    "opaque", k8s.required("driver", DRIVER_NAME), k8s.required_pointer("parameters", _json_object)
+    "opaque",
+    k8s.generated(k8s.required("driver", CASELESS_DRIVER_NAME)),
+    k8s.required_pointer("parameters", _json_object),
 )
 _DEVICES: Final = k8s.optional(
     "devices",
-    k8s.optional("requests", limited(32, _NAME, _REQUEST, key=unique_by("name"))),
+    k8s.optional("requests", limited(32, _NAME, _REQUEST, _CLASS_NAMES, key=unique_by("name"))),
     k8s.optional("constraints", limited(32, _REFERENCES, _check_constraint)),
     k8s.optional("config", limited(32, _REFERENCES, _OPAQUE)),
 )
@@ -129,7 +182,9 @@ def _check_claim_spec(spec: Object, path: str) -> list[FieldError]:
 
 validate_resource_claim: Final = k8s.struct("spec", _check_claim_spec)
 validate_resource_claim_update: Final = k8s.update(
-    k8s.immutable("spec", lambda spec: as_internal("resource.ResourceClaimSpec", spec or {}))
+    k8s.generated(
+        k8s.immutable("spec", lambda spec: as_internal("resource.ResourceClaimSpec", spec or {}))
+    )
 )
 validate_resource_claim_template: Final = k8s.struct(
     "spec", k8s.struct("metadata", TEMPLATE_METADATA), k8s.struct("spec", _check_claim_spec)
@@ -144,10 +199,7 @@ validate_device_class: Final = k8s.struct(
     "spec",
     SELECTORS,
     k8s.optional("config", limited(32, _OPAQUE)),
-    k8s.pointer(
-        "extendedResourceName",
-        k8s.satisfies(_is_extended_resource, "must be a valid extended resource name"),
-    ),
+    k8s.pointer("extendedResourceName", _EXTENDED_RESOURCE),
 )
 validate_device_class_update: Final = k8s.update(validate_device_class)
 
@@ -160,7 +212,9 @@ def validate_resource_claim_status(new: Object, old: Object) -> list[FieldError]
     results = field(status, "allocation", "devices", "results", default=())
     errors = _STATUS(status, "status", allocated=[_device_id(result) for result in results])
     devices = [_device_id(device) for device in status.get("devices") or ()]
-    errors += [duplicate(f"status.devices[{index}]", device)
+    is_generated = validated_with("DeclarativeMessages")
+    shown = status.get("devices", ()) if is_generated else devices
+    errors += [duplicate(f"status.devices[{index}]", shown[index])
                for index, device in enumerate(devices) if device in devices[:index]]  # fmt: skip
     path = "status.reservedFor"
     if users and allocation is None:
@@ -177,7 +231,8 @@ def validate_resource_claim_status(new: Object, old: Object) -> list[FieldError]
     if allocation is None or allocation == known:
         return errors
     if known is not None:
-        return errors + immutable(as_internal("resource.AllocationResult", allocation), known, path)
+        former = immutable_field(path, as_internal("resource.AllocationResult", allocation))
+        return [*errors, modified(path) if is_generated else former]
     return errors + _ALLOCATION(
         allocation, path, request_names=_request_names(new.get("spec") or {})
     )
@@ -217,14 +272,23 @@ def _interface(text: str, path: str) -> list[FieldError]:
     return [] if canonical == text else [invalid(path, text, detail)]
 
 
-_DEVICE: Final = k8s.table(
-    k8s.required("driver", DRIVER_NAME),
-    k8s.required("pool", validate_pool_name),
-    k8s.text("device", k8s.DNS_LABEL),
+_DEVICE_NAME: Final = k8s.text("device", k8s.DNS_LABEL)
+_SHARE_ID: Final = k8s.pointer(
+    "shareID",
+    k8s.generated(
+        k8s.satisfies(_UID.fullmatch, "must be a lowercase UUID in 8-4-4-4-12 format"),
+        former=_check_share_id,
+    ),
 )
-_SHARE_ID: Final = k8s.pointer("shareID", _check_share_id)
-_RESULT: Final = k8s.table(k8s.text("request", _REFERENCE), _DEVICE, BINDING_CONDITIONS, _SHARE_ID)
-_CONFIG_SOURCE: Final = k8s.required("source", k8s.enum("FromClaim", "FromClass"))
+_RESULT: Final = k8s.table(
+    k8s.text("request", _REFERENCE),
+    k8s.required("driver", CASELESS_DRIVER_NAME),
+    k8s.required("pool", k8s.generated(_check_pool_segments, former=validate_pool_name)),
+    _DEVICE_NAME,
+    BINDING_CONDITIONS,
+    _SHARE_ID,
+)
+_CONFIG_SOURCE: Final = k8s.generated(k8s.required("source", k8s.enum("FromClaim", "FromClass")))
 _ALLOCATION: Final = k8s.table(
     k8s.optional(
         "devices",
@@ -234,7 +298,9 @@ _ALLOCATION: Final = k8s.table(
     k8s.pointer("nodeSelector", NODE_SELECTOR),
 )
 _DEVICE_STATUS: Final = k8s.table(
-    _DEVICE,
+    k8s.required("driver", DRIVER_NAME),
+    k8s.required("pool", validate_pool_name),
+    _DEVICE_NAME,
     _SHARE_ID,
     k8s.using(_check_allocated, "allocated"),
     k8s.optional("conditions", k8s.max_items(8), CONDITIONS),

@@ -7,7 +7,8 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
 
-from kactors.api.field_errors import FieldError, forbidden, invalid, required
+from kactors.api.features import validated_with
+from kactors.api.field_errors import FieldError, as_generated, forbidden, invalid, required
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity, value
 from kactors.api.schema.types import as_internal
@@ -28,7 +29,8 @@ _MAX_DEVICES, _MAX_ADVANCED = 128, 64
 _MAX_ATTRIBUTES, _MAX_VALUES = 32, 48
 _MAX_OPTIONS: Final = 10
 _NODE_FIELDS: Final = ("nodeName", "nodeSelector", "allNodes", "perDeviceNodeSelection")
-_VALUE_LISTS: Final = ("bools", "ints", "strings", "versions")
+_VALUE_LISTS: Final = ("ints", "bools", "strings", "versions")
+_VALUES: Final = ("int", "bool", "string", "version", *_VALUE_LISTS)
 _NUMBER: Final = r"(0|[1-9]\d*)"
 _PRE: Final = r"(0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)"
 _BUILD: Final = "[0-9a-zA-Z-]+"
@@ -94,7 +96,7 @@ def _check_devices(spec: Object, path: str, old: Object | None) -> list[FieldErr
             same_taints=old_taints.get(device.get("name")) == device.get("taints"),
             per_device=spec.get("perDeviceNodeSelection"),
         )
-    return errors + k8s.items(unique_by("name"))(devices, path)
+    return errors + k8s.items(k8s.text("name", k8s.unique(), at=""))(devices, path)
 
 
 def _check_totals(device: Object, path: str) -> list[FieldError]:
@@ -125,6 +127,11 @@ def _check_nodes_of_device(device: Object, path: str, per_device: bool) -> list[
 def _check_one_value(attribute: Object, path: str) -> list[FieldError]:
     if len(attribute) == 1:
         return []
+    if validated_with("DeclarativeMessages"):
+        chosen = ", ".join(name for name in _VALUES if name in attribute)
+        choices = ", ".join(f"`{name}`" for name in _VALUES)
+        detail = f"must specify {'exactly ' if chosen else ''}one of: {choices}"
+        return [as_generated(invalid(path, chosen and f"{{{chosen}}}", detail))]
     shown = as_internal("resource.DeviceAttribute", attribute) if attribute else ""
     return [invalid(path, shown, "exactly one value must be specified")]
 

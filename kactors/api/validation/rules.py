@@ -243,14 +243,33 @@ def unless(option: str, *checks: Check) -> Rule:
     return Rule(apply_unless_option, rule.needs)
 
 
-def reworded(new: Check, former: Check) -> Rule:
-    """Apply the first rule in releases with ``DeclarativeMessages``, and the second before."""
-    rules = table(former).apply, table(new).apply
+def since(feature: str, new: Check, former: Check | None = None) -> Rule:
+    """Apply a rule in releases with a feature of `kactors.api.features`, and another before."""
+    rules = (table() if former is None else table(former)).apply, table(new).apply
 
     def apply(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
-        rules[validated_with("DeclarativeMessages")](value, path, options, errors)
+        rules[validated_with(feature)](value, path, options, errors)
 
     return Rule(apply)
+
+
+def generated(*checks: Check, former: Check | None = None) -> Rule:
+    """Apply rules that upstream generates from its comments since ``DeclarativeMessages``.
+
+    Their errors follow all others, and have no detail for a missing or forbidden field and no value
+    for an immutable one.
+
+    Args:
+        former: the rule of earlier releases, if it differs in more than that.
+    """
+    rule = table(*checks)
+
+    def apply(value: Any, path: str, options: _Options, errors: list[FieldError]) -> None:
+        count = len(errors)
+        rule.apply(value, path, options, errors)
+        errors[count:] = map(field_errors.as_generated, errors[count:])
+
+    return since("DeclarativeMessages", Rule(apply), former or rule)
 
 
 def using(function: Callable[..., Iterable[FieldError]], *wanted: str) -> Rule:

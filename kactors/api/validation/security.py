@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
+from kactors.api.features import validated_with
 from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
 from kactors.api.objects import Object
 from kactors.api.schema.types import as_internal
@@ -77,7 +78,9 @@ def validate_operating_system(
         return [not_supported(f"{path}.os", name, ("linux", "windows"))]
     errors = []
     detail = "cannot be set for a windows pod"
-    for field in _ONLY_LINUX_PODS:
+    # Upstream's internal form had the fields about the host in the security context.
+    is_apart = validated_with("InternalStructs")
+    for field in sorted(_ONLY_LINUX_PODS, key=lambda field: is_apart and "." not in field):
         parent, dot, inner = field.partition(".")
         value = (spec.get(parent) or {}).get(inner) if dot else spec.get(field)
         if value or (value is not None and field not in _FLAGS and value != []):
@@ -174,15 +177,18 @@ def _check_no_escalation(context: Object, path: str) -> list[FieldError]:
 
 
 def _shared_processes(_: Object, path: str, spec: Object) -> list[FieldError]:
-    """Check fields of the spec that upstream's internal form has in the security context."""
+    """Check fields of the spec that upstream's internal form had in the security context."""
     if not (spec.get("shareProcessNamespace") and spec.get("hostPID")):
         return []
     detail = "ShareProcessNamespace and HostPID cannot both be enabled"
+    if validated_with("InternalStructs"):
+        path = path.removesuffix(".securityContext")
     return [invalid(f"{path}.shareProcessNamespace", True, detail)]
 
 
 def _check_selinux_change_policy(policy: str, path: str, any_policy: bool) -> list[FieldError]:
-    valid = ("MountOption", "Recursive") if any_policy else ("Recursive",)
+    may_mount = any_policy or validated_with("SELinuxMount")
+    valid = ("MountOption", "Recursive") if may_mount else ("Recursive",)
     return k8s.enum(*valid)(policy, path)
 
 

@@ -20,7 +20,7 @@ from kactors.api.validation.common import (
 )
 from kactors.api.validation.metadata import immutable
 from kactors.api.validation.persistent_volumes import INLINE_VOLUME
-from kactors.api.validation.volume_sources import DRIVER_NAME
+from kactors.api.validation.volume_sources import CASELESS_DRIVER_NAME, DRIVER_NAME
 from kactors.api.validation.volume_warnings import DEPRECATED_LABELS, selector_warnings
 
 _MAX_PARAMETERS: Final = 512
@@ -74,10 +74,10 @@ validate_storage_class: Final = k8s.table(
 )
 validate_storage_class_update: Final = k8s.update(
     validate_storage_class,
-    k8s.immutable("parameters", shown_map),
-    k8s.immutable("provisioner"),
-    k8s.reworded(k8s.immutable("reclaimPolicy", lambda _: None), k8s.immutable("reclaimPolicy")),
-    k8s.immutable("volumeBindingMode"),
+    k8s.generated(
+        k8s.immutable("parameters", shown_map),
+        *map(k8s.immutable, ("provisioner", "reclaimPolicy", "volumeBindingMode")),
+    ),
 )
 
 
@@ -158,7 +158,7 @@ _VOLUME_ERROR: Final = k8s.table(
 validate_volume_attachment: Final = k8s.table(
     k8s.struct(
         "spec",
-        k8s.required("attacher", DRIVER_NAME),
+        k8s.required("attacher", CASELESS_DRIVER_NAME),
         k8s.struct("source", _ATTACHMENT_SOURCE),
         k8s.text("nodeName", k8s.DNS_SUBDOMAIN),
     ),
@@ -174,7 +174,9 @@ validate_volume_attachment: Final = k8s.table(
 )
 validate_volume_attachment_update: Final = k8s.update(
     validate_volume_attachment,
-    k8s.immutable("spec", lambda spec: as_internal("storage.VolumeAttachmentSpec", spec or {})),
+    k8s.generated(
+        k8s.immutable("spec", lambda spec: as_internal("storage.VolumeAttachmentSpec", spec or {}))
+    ),
 )
 
 _TOPOLOGY_KEYS: Final = k8s.items(k8s.not_empty(), k8s.unique(), k8s.LABEL_KEY, indexed=False)

@@ -8,7 +8,14 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from kactors.api.field_errors import FieldError, forbidden, invalid, not_supported, required
+from kactors.api.field_errors import (
+    FieldError,
+    FieldErrorType,
+    forbidden,
+    invalid,
+    not_supported,
+    required,
+)
 from kactors.api.names import is_dns1123_subdomain
 from kactors.api.objects import Object
 from kactors.api.validation import rules as k8s
@@ -147,10 +154,29 @@ def _check_azure_disk_uri(source: Object, path: str) -> list[FieldError]:
     return [] if uri.startswith(start) else [not_supported(f"{path}.diskURI", uri, (form,))]
 
 
+def _caseless_faults(name: str) -> list[str]:
+    return [
+        fault.replace("a lowercase", "an")
+        .replace("lower case ", "")
+        .replace("'example", "'Example")
+        for fault in is_dns1123_subdomain(name.lower())
+    ]
+
+
+def _too_many_characters(path: str, name: str) -> FieldError:
+    return FieldError(FieldErrorType.TOO_LONG, path, name, "may not be more than 63 characters")
+
+
 DRIVER_NAME: Final = k8s.table(
     k8s.max_length(63), k8s.formatted(lambda name: is_dns1123_subdomain(name.lower()))
 )
 """The name of a CSI or device driver."""
+CASELESS_DRIVER_NAME: Final = k8s.generated(
+    k8s.formatted(_caseless_faults),
+    k8s.satisfies(lambda name: len(name) <= 63, _too_many_characters),
+    former=DRIVER_NAME,
+)
+"""The same names, in fields with ``+k8s:format=k8s-long-name-caseless``."""
 ISCSI: Final = _iscsi(k8s.formatted(_iscsi_name_faults))
 STORAGE_OS_NAMES: Final = k8s.table(
     k8s.required("volumeName", k8s.DNS_LABEL), k8s.optional("volumeNamespace", k8s.DNS_LABEL)

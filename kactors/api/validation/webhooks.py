@@ -309,5 +309,5 @@ validate_runtime_class: Final = k8s.table(
     ),
 )
 validate_runtime_class_update: Final = k8s.update(
-    validate_runtime_class, k8s.immutable("handler", lambda handler: handler or "")
+    validate_runtime_class, k8s.generated(k8s.immutable("handler", lambda handler: handler or ""))
 )

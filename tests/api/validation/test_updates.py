@@ -71,7 +71,7 @@ REFUSED = [
     ("ConfigMap", [("immutable", False)], [("immutable", True)], "immutable: Forbidden"),
     ("Secret", [("type", "other")], [], "type: Invalid value: \"other\": field is immutable"),
     ("EndpointSlice", [("addressType", "IPv6"), ("endpoints.0.addresses", ["fd00::1"])], [],
-     "addressType: Invalid value: \"IPv6\": field is immutable"),
+     "addressType: Invalid value: null: field is immutable"),
     ("Node", [("spec.podCIDRs", ["10.1.0.0/24"])], [], "may not change podCIDR except"),
     ("PriorityClass", [("value", 11)], [], "value: Forbidden: may not be changed in an update."),
     ("PriorityClass", [("preemptionPolicy", "Never")], [], "preemptionPolicy: Invalid value"),
@@ -87,7 +87,7 @@ REFUSED = [
     ("PersistentVolumeClaim", [("spec.volumeName", "b")], [("spec.volumeName", "a")],
      "spec is immutable after creation except resources.requests"),
     ("StorageClass", [("parameters", {"a": "b"})], [],
-     "parameters: Invalid value: {\"a\":\"b\"}: field is immutable"),
+     "parameters: Invalid value: null: field is immutable"),
     ("StorageClass", [("volumeBindingMode", "WaitForFirstConsumer")], [], "field is immutable"),
 ]  # fmt: skip
 
