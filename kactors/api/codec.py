@@ -22,7 +22,7 @@ from typing import Any, Final, Generic, TypeVar
 
 import msgpack
 
-from kactors.api.errors import BadRequest
+from kactors.api.errors import BadRequest, InternalError
 from kactors.api.objects import Object
 from kactors.wire import (
     DEFAULT_LIMITS,
@@ -100,11 +100,17 @@ def decode(body: bytes, revision: int = 0) -> Object:
 
     The bytes are not validated, because they come from `encode`. The object is shared and must not
     be changed.
+
+    Raises:
+        InternalError: the bytes are no object, because another client of etcd has written them.
     """
-    if _Mode.paranoid:
-        return _decode_with_revision(body, revision)
-    shared = _Shared.objects.get((body, revision))
-    return _decode_shared(body, revision) if shared is None else shared
+    try:
+        if _Mode.paranoid:
+            return _decode_with_revision(body, revision)
+        shared = _Shared.objects.get((body, revision))
+        return _decode_shared(body, revision) if shared is None else shared
+    except (ValueError, TypeError, AttributeError, msgpack.UnpackException) as problem:
+        raise InternalError(f"StorageError: corrupt object: {problem}") from problem
 
 
 def decode_request(body: bytes) -> Object:

@@ -1,7 +1,6 @@
 """Defaults that several kinds share: of pods, their templates, containers and volumes.
 
-Source: kubernetes pkg/apis/core/v1/defaults.go, zz_generated.defaults.go; kubernetes
-pkg/apis/core/v1/defaults.go; kubernetes pkg/apis/core/v1/defaults.go.
+Source: kubernetes pkg/apis/core/v1/defaults.go, zz_generated.defaults.go.
 """
 
 import re
@@ -9,8 +8,9 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any, Final
 
-from kactors.api.objects import Object, deep_copy
-from kactors.api.pods import is_pod_level, total_quantities
+from kactors.api.objects import Object, deep_copy, field
+from kactors.api.pods import all_containers, is_pod_level, total_quantities
+from kactors.api.quantity import parse_quantity
 
 _MAY_BE_EMPTY: Final = frozenset((
     "completionMode", "failurePolicy", "fsGroupPolicy", "internalTrafficPolicy", "ipFamilyPolicy",
@@ -182,8 +182,6 @@ def default_pod(pod: Object) -> None:
     for name in ("containers", "initContainers"):
         for container in spec.get(name) or ():
             _default_requests(container)
-    if (resources := spec.get("resources")) is not None:
-        _default_pod_resources(resources, spec)
     fill(spec, enableServiceLinks=True)
     if spec.get("hostNetwork"):
         _default_host_ports(spec)
@@ -198,24 +196,36 @@ def _default_requests(container: Object) -> None:
             requests.setdefault(name, amount)
 
 
-def _default_pod_resources(resources: Object, spec: Object) -> None:
-    """Set the default requests of a whole pod, from its containers' requests and its limits."""
-    containers = {name: spec.get(name) or () for name in ("containers", "initContainers")}
+def default_pod_resources(spec: Object, *, all_limits: bool) -> None:
+    """Complete the requests and limits of a whole pod from each other and from its containers'.
+
+    Source: kubernetes pkg/api/pod/util.go, ``DefaultPodLevelResources``.
+
+    Args:
+        all_limits: whether a resource that every container limits gets a limit, too.
+    """
+    resources = spec.get("resources") or {}
     limits, requests = resources.get("limits") or {}, resources.get("requests") or {}
-    if limits or requests:
-        for name, amount in total_quantities({"spec": containers}, "limits").items():
-            if name.startswith("hugepages-") and name not in requests:
-                limits.setdefault(name, str(amount))
-    if limits:
-        resources["limits"] = limits
-        for name, amount in total_quantities({"spec": containers}, "requests").items():
+    if not (limits or requests):
+        return
+    pod = {"spec": {name: spec.get(name) or () for name in ("containers", "initContainers")}}
+    total_limits = total_quantities(pod, "limits")
+    for name, amount in total_limits.items():
+        if name.startswith("hugepages-") and name not in requests:
+            limits.setdefault(name, str(amount))
+    if limits or all_limits:
+        for name, amount in total_quantities(pod, "requests").items():
             if name in {"cpu", "memory"}:
                 requests.setdefault(name, str(amount))
-        for name, text in limits.items():
-            if is_pod_level(name):
-                requests.setdefault(name, text)
-    if requests:
-        resources["requests"] = requests
+    for name in filter(is_pod_level, limits):
+        requests.setdefault(name, limits[name])
+    for name in filter(is_pod_level, requests if all_limits else ()):
+        own = [field(container, "resources", "limits", name) for container in all_containers(pod)]
+        if own and all(own):
+            limits.setdefault(name, str(max(total_limits[name], parse_quantity(requests[name]))))
+    resources.update(
+        {key: texts for key, texts in (("limits", limits), ("requests", requests)) if texts}
+    )
 
 
 def _default_host_ports(spec: Object) -> None:

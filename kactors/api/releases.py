@@ -37,6 +37,7 @@ _STABLE_SINCE: Final = {
     "discovery.k8s.io/v1": 21,
     "events.k8s.io/v1": 19,
     "flowcontrol.apiserver.k8s.io/v1": 29,
+    "metrics.k8s.io/v1": 37,
     "networking.k8s.io/v1 ingressclasses": 19,
     "networking.k8s.io/v1 ingresses": 19,
     "networking.k8s.io/v1 ipaddresses": 33,

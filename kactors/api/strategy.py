@@ -94,6 +94,7 @@ class Strategy:
         deprecation: a warning for all clients that use the kind; may be empty.
         spec_fields: the top-level fields whose change is a new generation.
         pod_spec: the path of the spec of a pod, or of the template of one.
+        newer_fields: the dotted paths of fields that older releases drop, with their features.
         minor: the second number of the release whose rules these are.
     """
 
@@ -111,6 +112,7 @@ class Strategy:
     deprecation: ClassVar[str] = ""
     spec_fields: ClassVar[tuple[str, ...]] = ("spec",)
     pod_spec: ClassVar[tuple[str, ...]] = ()
+    newer_fields: ClassVar[tuple[tuple[str, str], ...]] = ()
 
     def validate_name(self, name: str) -> Faults:
         """Return the faults of a name."""
@@ -125,8 +127,17 @@ class Strategy:
             obj.pop("status", None)
         if self.has_generation:
             obj.setdefault("metadata", {})["generation"] = 1
+        self._drop_disabled(obj, {})
+
+    def _drop_disabled(self, new: Object, old: Object) -> None:
+        """Remove the fields of features that the release lacks, unless the old object has them."""
         if self.pod_spec:
-            drop_disabled_fields(field(obj, *self.pod_spec, default={}), None, self.minor)
+            after, before = (field(obj, *self.pod_spec, default={}) for obj in (new, old))
+            drop_disabled_fields(after, before, self.minor)
+        for path, feature in self.newer_fields:
+            *parents, name = path.split(".")
+            if not enabled(feature, self.minor) and field(old, *parents, name) is None:
+                field(new, *parents, default={}).pop(name, None)
 
     def validate(self, obj: Object) -> list[FieldError]:
         """Return the errors in a new object, metadata included."""
@@ -167,9 +178,7 @@ class Strategy:
         """Restore fields that updates may not change, and set the generation."""
         if self.has_status:
             _take(new, old, "status")
-        if self.pod_spec:
-            after, before = (field(obj, *self.pod_spec, default={}) for obj in (new, old))
-            drop_disabled_fields(after, before, self.minor)
+        self._drop_disabled(new, old)
         self.count_generation(new, old)
 
     def count_generation(self, new: Object, old: Object) -> None:

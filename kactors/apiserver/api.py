@@ -3,8 +3,7 @@
 The order is upstream's: authentication, authorisation, then the resource and the verb. So a client
 without the right to read a resource cannot find out whether it exists.
 
-Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/installer.go`` and ``request/requestinfo.go``
-of Kubernetes.
+Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/installer.go`` of Kubernetes.
 """
 
 from collections.abc import Callable, Sequence
@@ -17,10 +16,8 @@ from kactors.api.codec import decode_request, encode
 from kactors.api.errors import (
     ApiError,
     BadRequest,
-    MalformedSelector,
     NotFound,
 )
-from kactors.api.fields import EVERY_FIELD, FieldSelector
 from kactors.api.names import is_path_segment_name
 from kactors.api.patch.apply import APPLY
 from kactors.api.requests import (
@@ -39,7 +36,6 @@ from kactors.apiserver.authentication.authenticator import Authenticator
 from kactors.apiserver.authentication.impersonation import impersonate
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.authentication.user import ANONYMOUS, User
-from kactors.apiserver.authorization.attributes import Attributes
 from kactors.apiserver.authorization.authorizer import Authorizer
 from kactors.apiserver.backend import Backend
 from kactors.apiserver.component_statuses import ComponentStatuses
@@ -65,6 +61,7 @@ from kactors.apiserver.meter import Meter
 from kactors.apiserver.options import ListOptions, Query
 from kactors.apiserver.registry.object_store import ObjectStore
 from kactors.apiserver.registry.write import Write
+from kactors.apiserver.request_info import attributes_of, check_target, check_verb
 from kactors.apiserver.resource_metrics import ResourceMetrics
 from kactors.apiserver.reviews import Reviews
 from kactors.apiserver.storage import ETCD_ERRORS, Planned, to_api_error
@@ -77,7 +74,6 @@ from kactors.wire import evolve
 Audit: TypeAlias = Callable[[User, ApiRequest, ApiResponse], None]
 """A callback for each response, with the user and the request."""
 
-_ON_COLLECTIONS: Final = ("list", "create", "deletecollection", "watch")
 #: Annotates requests in a version that its definition calls deprecated.
 _DEPRECATED: Final = "k8s.io/deprecated"
 
@@ -208,7 +204,7 @@ class Api:
         user = await self.user_of(first)
         self.authorizer.check(attributes_of(user, first.verb, first))
         resource = self._resource(first)
-        self._check_verb(resource, first.verb, first.subresource)
+        check_verb(resource, first.verb, first.subresource)
         more = (
             resource.conversion is not None
             or resource.structure is not None
@@ -246,7 +242,7 @@ class Api:
                 if not await self.aggregator.watch(user, request, out):
                     raise
                 return
-            self._check_verb(resource, "watch")
+            check_verb(resource, "watch")
             query: Query = request.query
             fields = None
             if served.conversion is not None:
@@ -334,8 +330,6 @@ class Api:
 
         return impersonate(self.authorizer, user, request.impersonation, check_impersonation)
 
-    # What it is about -------------------------------------------------------------------------
-
     def _resource(self, request: ApiRequest | ApiWatch) -> Resource:
         """Return the resource that a request refers to.
 
@@ -355,35 +349,6 @@ class Api:
             if faults := is_path_segment_name(part):
                 raise BadRequest(f'Name parameter invalid: "{part}": {"; ".join(faults)}')
         return resource
-
-    def _check_verb(self, resource: Resource, verb: str, subresource: str = "") -> None:
-        allowed = resource.verbs
-        if subresource:
-            declared = resource.subresource(subresource)
-            if declared is None:
-                raise UnknownPath
-            allowed = declared.verbs
-        if verb not in allowed:
-            raise UnknownMethod
-
-    @staticmethod
-    def _check_place(resource: Resource, request: ApiRequest) -> None:
-        """Check that a request has a namespace and a name exactly where its verb needs them.
-
-        Raises:
-            UnknownPath, UnknownMethod: the path does not fit the verb.
-        """
-        verb, subresource = request.verb, request.subresource
-        if resource.namespaced and not request.namespace:
-            # Across namespaces there are collections, and they can only be read.
-            if request.name or subresource:
-                raise UnknownPath
-            if verb != "list":
-                raise UnknownMethod
-        on_one = bool(subresource) or verb not in _ON_COLLECTIONS
-        if on_one != bool(request.name):
-            # For the other verbs the path distinguishes one object from a collection.
-            raise UnknownMethod if verb in {"create", "update", "patch"} else UnknownPath
 
     async def _dispatch(
         self,
@@ -409,8 +374,8 @@ class Api:
         if subresource == "proxy" and resource.kind in PROXIED:
             await self._admit_connection(user, resource, request, notes)
             return await locate(self.backend, resource, request.namespace, request.name)
-        self._check_verb(resource, verb, subresource)
-        self._check_place(resource, request)
+        check_verb(resource, verb, subresource)
+        check_target(resource, request)
         write = Write(
             user,
             resource,
@@ -478,27 +443,3 @@ class Api:
             self.authorizer.check(attributes_of(write.user, "create", request))
 
         return check_permission
-
-
-def attributes_of(user: User, verb: str, request: ApiRequest | ApiWatch) -> Attributes:
-    """Return the attributes of a request that authorization decides on."""
-    name = request.name if isinstance(request, ApiRequest) else ""
-    subresource = request.subresource if isinstance(request, ApiRequest) else ""
-    fields = EVERY_FIELD
-    if verb in {"list", "watch", "deletecollection"}:
-        fields = _field_selector_of(request.query)
-        # The right to read one object includes lists with a field selector for its name.
-        name = name or fields.required_value("metadata.name") or ""
-    namespace = request.namespace
-    if not request.group and request.resource == "namespaces":
-        namespace = name  # rights in a namespace may be rights on it
-    return Attributes(
-        user, verb, request.group, request.resource, namespace, name, subresource, fields
-    )
-
-
-def _field_selector_of(query: Query) -> FieldSelector:
-    try:
-        return FieldSelector.parse(query.get("fieldSelector", ""))
-    except MalformedSelector:
-        return EVERY_FIELD  # it is refused after the user is known to have the right at all

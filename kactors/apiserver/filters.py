@@ -10,7 +10,7 @@ from functools import partial
 import attrs
 
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch
-from kactors.apiserver.api import Api, attributes_of
+from kactors.apiserver.api import Api
 from kactors.apiserver.audit.auditor import AuditConfig, Auditor
 from kactors.apiserver.audit.event import Notes
 from kactors.apiserver.audit.outputs import Output
@@ -18,6 +18,7 @@ from kactors.apiserver.authentication.user import User
 from kactors.apiserver.flow_control.flow_control import FlowControl, FlowControlConfig, FlowFilter
 from kactors.apiserver.handlers.watch import Sink
 from kactors.apiserver.messages import CheckPath
+from kactors.apiserver.request_info import attributes_of
 from kactors.runtime import current_time
 
 _FLOW_CONTROL = "flowcontrol.apiserver.k8s.io"

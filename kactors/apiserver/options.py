@@ -10,6 +10,7 @@ from typing import Final
 import attrs
 
 from kactors.api.errors import ApiError, BadRequest, Invalid, MalformedSelector
+from kactors.api.features import MINOR, enabled
 from kactors.api.field_errors import (
     FieldError,
     forbidden,
@@ -27,6 +28,13 @@ NOT_OLDER_THAN: Final = "NotOlderThan"
 EXACT: Final = "Exact"
 _MATCHES: Final = (EXACT, NOT_OLDER_THAN)
 _REVISION_MAX: Final = (1 << 63) - 1
+ONLY_IF_CORRUPT: Final = "ignoreStoreReadErrorWithClusterBreakingPotential"
+_NOT_IF_CORRUPT: Final = (
+    "propagationPolicy",
+    "orphanDependents",
+    "gracePeriodSeconds",
+    "preconditions",
+)
 _DIGITS_MAX: Final = 1000
 _MANAGER_BYTES_MAX: Final = 128
 
@@ -159,6 +167,7 @@ class WriteOptions:
         field_validation: how to treat unknown fields: Ignore, Warn or Strict.
         field_manager: the name of the field manager; empty if unset.
         force: whether a server-side apply takes over fields of other managers.
+        only_if_corrupt: whether to delete an object that cannot be decoded, and no other.
         sent: the options as admission webhooks receive them, without a kind.
     """
 
@@ -241,13 +250,15 @@ class DeleteOptions:
     orphan_dependents: bool | None = None
     dry_run: bool = False
     sent: Object = attrs.field(factory=dict, eq=False)
+    only_if_corrupt: bool = False
 
     @classmethod
-    def parse(cls, query: Query, body: Object | None) -> "DeleteOptions":
+    def parse(cls, query: Query, body: Object | None, minor: int = MINOR) -> "DeleteOptions":
         """Parse the options in a body, or those in the query if there is no body.
 
         Args:
             body: the decoded body, or None.
+            minor: the second number of the release.
 
         Raises:
             BadRequest: a value is malformed.
@@ -259,6 +270,13 @@ class DeleteOptions:
         orphan = sent.get("orphanDependents")
         dry_run = sent.get("dryRun") or []
         faults = _delete_faults(propagation, orphan, dry_run)
+        is_known = enabled("AllowUnsafeMalformedObjectDeletion", minor)
+        if only_if_corrupt := is_known and bool(sent.get(ONLY_IF_CORRUPT)):
+            faults += [
+                invalid(ONLY_IF_CORRUPT, True, f"cannot be set together with .{name}")
+                for name in _NOT_IF_CORRUPT
+                if name in sent
+            ]
         if faults:
             raise Invalid("DeleteOptions", "", faults, group="meta.k8s.io")
         return cls(
@@ -269,6 +287,7 @@ class DeleteOptions:
             orphan,
             bool(dry_run),
             sent,
+            only_if_corrupt,
         )
 
 
@@ -277,8 +296,9 @@ def _deletion_in(query: Query) -> Object:
     options: Object = {}
     if "gracePeriodSeconds" in query:
         options["gracePeriodSeconds"] = _parse_int64(query["gracePeriodSeconds"])
-    if "orphanDependents" in query:
-        options["orphanDependents"] = is_true(query, "orphanDependents")
+    for name in ("orphanDependents", ONLY_IF_CORRUPT):
+        if name in query:
+            options[name] = is_true(query, name)
     if "propagationPolicy" in query:
         options["propagationPolicy"] = query["propagationPolicy"]
     if "dryRun" in query:

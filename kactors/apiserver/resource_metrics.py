@@ -18,7 +18,7 @@ from kactors.actors.errors import RequestError
 from kactors.actors.requester import Requester
 from kactors.api.codec import encode
 from kactors.api.errors import NotFound
-from kactors.api.kinds.metrics import GROUP, NODE_METRICS, POD_METRICS
+from kactors.api.kinds.metrics import GROUP
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
@@ -68,8 +68,8 @@ class ResourceMetrics:
             return None
         if request.verb not in resource.verbs or request.subresource:
             raise UnknownMethod
-        make = self._pod_metrics if resource is POD_METRICS else self._node_metrics
-        metrics = await make(self._selected(request))
+        make = self._pod_metrics if resource.namespaced else self._node_metrics
+        metrics = await make(resource, self._selected(request))
         if request.verb == "list":
             items = tuple(StoredObject(encode(obj), 0) for obj in metrics)
             return ApiResponse(200, revision=self.backend.reflector.revision, items=items)
@@ -111,7 +111,7 @@ class ResourceMetrics:
                 by_pod.setdefault(usage.pod_uid, []).append(usage)
         return by_pod
 
-    async def _pod_metrics(self, pods: list[Object]) -> list[Object]:
+    async def _pod_metrics(self, resource: Resource, pods: list[Object]) -> list[Object]:
         used = await self._usage(field(pod, "spec", "nodeName", default="") for pod in pods)
         shares = self._shares({namespace_of(pod) for pod in pods})
         metrics = []
@@ -122,10 +122,10 @@ class ResourceMetrics:
                     _container_metrics(container, extra if index == 0 else 0)
                     for index, container in enumerate(containers)
                 ]
-                metrics.append(self._metrics_object(POD_METRICS, pod, containers=listed))
+                metrics.append(self._metrics_object(resource, pod, containers=listed))
         return metrics
 
-    async def _node_metrics(self, nodes: list[Object]) -> list[Object]:
+    async def _node_metrics(self, resource: Resource, nodes: list[Object]) -> list[Object]:
         names = {name_of(node): node for node in nodes}
         used = await self._usage(names)
         pods = self.backend.cache_of(_core("pods"))
@@ -146,7 +146,7 @@ class ResourceMetrics:
                     cpu += usage.cpu_milli
                     memory += usage.memory_bytes
             metrics.append(
-                self._metrics_object(NODE_METRICS, node, usage=_usage_quantities(cpu, memory))
+                self._metrics_object(resource, node, usage=_usage_quantities(cpu, memory))
             )
         return metrics
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
+from kactors.api.defaults import default_pod_resources
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field
 from kactors.api.registry import REGISTRY
@@ -26,6 +27,8 @@ def with_defaults(obj: Object) -> Object:
     """Return a copy of an object with the defaults of its kind."""
     defaulted: Object = deep_copy(obj)
     REGISTRY.of_object(obj).strategy.default(defaulted)
+    if defaulted["kind"] == "Pod":  # an apiserver does this only when it stores the pod
+        default_pod_resources(defaulted["spec"], all_limits=False)
     return defaulted
 
 

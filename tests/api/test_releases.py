@@ -2,9 +2,12 @@
 
 import pytest
 
+from kactors.api.custom.rules import RULES, compile_rules
 from kactors.api.errors import Invalid
-from kactors.api.objects import field
+from kactors.api.features import VALIDATED_MINOR
+from kactors.api.objects import deep_copy, field
 from kactors.api.releases import internal_registry, public_registry
+from kactors.api.rest import before_update
 from tests.api.kinds.objects import created
 
 OWNER = {"apiVersion": "v1", "kind": "Pod", "name": "p"}
@@ -82,3 +85,100 @@ def test_csi_nodes_have_a_status_from_1_37():
 def test_new_kinds_are_validated(kind, path, value, message):
     with pytest.raises(Invalid, match=message):
         create(37, kind, (path, value))
+
+
+@pytest.mark.parametrize(
+    ("kind", "path", "value"),
+    [
+        ("StatefulSet", "spec.updateStrategy.rollingUpdate.maxUnavailable", 2),
+        ("CSIDriver", "spec.preventPodSchedulingIfMissing", True),
+    ],
+)
+def test_1_36_drops_newer_fields_unless_the_stored_object_has_them(kind, path, value):
+    def updated(old):
+        new = deep_copy(newer)
+        before_update(internal_registry(36).by_name(kind), new, old)
+        return field(new, *path.split("."))
+
+    older, newer = (create(minor, kind, (path, value)) for minor in (36, 37))
+    assert field(older, *path.split(".")) is None
+    assert (updated(older), updated(newer)) == (None, value)
+
+
+CPU, MEMORY = {"cpu": "2"}, {"memory": "1Gi"}
+BOTH = CPU | MEMORY
+
+
+@pytest.mark.parametrize(
+    ("own", "limits", "completed", "quality"),
+    [
+        (CPU, [{"cpu": "1", **MEMORY}], {"requests": BOTH, "limits": BOTH}, "Guaranteed"),
+        (CPU, [{"cpu": "1"}, {}], {"requests": CPU}, "Burstable"),
+        (MEMORY, [CPU], {"requests": BOTH, "limits": CPU}, "Burstable"),
+    ],
+)  # fmt: skip
+def test_a_pod_gets_the_limits_that_all_containers_have_from_1_37(own, limits, completed, quality):
+    containers = [
+        {"name": f"c{index}", "image": "i", "resources": {"limits": amounts}}
+        for index, amounts in enumerate(limits)
+    ]
+    changes = ("spec.resources", {"requests": dict(own)}), ("spec.containers", containers)
+    assert create(36, "Pod", *changes)["spec"]["resources"] == {"requests": own}
+    pod = create(37, "Pod", *changes)
+    assert (pod["spec"]["resources"], pod["status"]["qosClass"]) == (completed, quality)
+
+
+@pytest.mark.parametrize("subresource", ["", "resize"])
+def test_a_client_that_drops_the_resources_of_a_pod_changes_nothing(subresource):
+    old = create(37, "Pod", ("spec.resources", {"limits": dict(CPU)}))
+    old["status"]["containerStatuses"] = [{"name": "c", "resources": {}, "state": {"running": {}}}]
+    new = deep_copy(old)
+    del new["spec"]["resources"]
+    before_update(internal_registry(37).by_name("Pod"), new, old, subresource=subresource)
+    assert new["spec"] == old["spec"]
+
+
+def _list(items, kind, **more):
+    return {"type": "array", "items": items, "x-kubernetes-list-type": kind, **more}
+
+
+ITEM = {"type": "object", "properties": {"k": {"type": "integer"}}}
+LISTS = {
+    "numbers": _list({"type": "integer"}, "set"),
+    "times": _list({"type": "string", "format": "date-time"}, "set"),
+    "objects": _list(ITEM, "set"),
+    "keyed": _list(ITEM, "map", **{"x-kubernetes-list-map-keys": ["k"]}),
+}
+
+
+@pytest.mark.parametrize(
+    ("rule", "minor", "error"),
+    [
+        ("self.numbers == [1, 1]", 36, ""),
+        ("self.numbers == [1, 1]", 37, "failed rule"),
+        ("self.keyed == [self.keyed[0], self.keyed[0]]", 36, ""),
+        ("self.keyed == [self.keyed[0], self.keyed[0]]", 37, "failed rule"),
+        ("self.keyed + self.keyed == [self.keyed[1], self.keyed[0]]", 37, ""),
+        ("self.numbers + [3, 3] == [3, 2, 1]", 37, ""),
+        ("self.times == self.times && size(self.times + self.times) == 1", 37, ""),
+        ("self.objects == self.objects", 37, "only supported on lists of scalar values"),
+        ("size(self.objects + self.objects) == 2", 37, "only supported on lists of scalar values"),
+    ],
+)
+def test_sets_and_keyed_lists_in_rules(rule, minor, error):
+    items = [{"k": 1}, {"k": 2}]
+    obj = {"numbers": [1, 2], "times": ["2020-01-01T00:00:00Z"], "objects": items, "keyed": items}
+    schema = {"type": "object", "properties": LISTS, RULES: [{"rule": rule}]}
+    token = VALIDATED_MINOR.set(minor)
+    try:
+        errors = compile_rules(schema, is_object=False).errors(obj, path="spec")
+    finally:
+        VALIDATED_MINOR.reset(token)
+    assert [error in str(actual) for actual in errors] == ([True] if error else [])
+
+
+def test_new_expressions_may_not_use_includes_yet():
+    """Upstream accepts a function one release after the one that can evaluate it."""
+    validations = ("spec.validations", [{"expression": "[1].includes(1)"}])
+    with pytest.raises(Invalid, match="undeclared reference to 'includes'"):
+        create(37, "ValidatingAdmissionPolicy", validations)

@@ -24,6 +24,7 @@ from kactors.api.expressions.values import (
     UInt,
     equal,
     no_overload,
+    set_key,
     type_of,
 )
 from kactors.api.formats import MalformedPattern, matches
@@ -84,8 +85,7 @@ def _add(left: Any, right: Any) -> Any:
 
 def _concatenate_lists(left: list[Any], right: list[Any]) -> list[Any]:
     if isinstance(left, SetList):
-        known = set(left)
-        return SetList([*left, *(item for item in right if item not in known)])
+        return SetList({set_key(item): item for item in (*left, *right)}.values())
     if not isinstance(left, CorrelatedList):
         return [*left, *right]
     items = {left.key_of(item): item for item in left}

@@ -28,6 +28,7 @@ from kactors.api.expressions.types import (
     Type,
     opaque,
 )
+from kactors.api.features import validated_with
 from kactors.api.go_urls import Url
 from kactors.api.quantity import Quantity
 
@@ -235,13 +236,21 @@ def equal(left: Any, right: Any) -> bool:
     return kind is other and bool(left == right)
 
 
+def set_key(item: Any) -> tuple[type, Any]:
+    """Return the key by which an item of a `SetList` is identified."""
+    if isinstance(item, list | dict):
+        raise ExpressionError("listSet operations are only supported on lists of scalar values")
+    return type(item), item
+
+
 def _equal_items(left: list[Any], right: list[Any]) -> bool:
-    if isinstance(left, SetList):
-        known = {(type(item), item) for item in left if isinstance(item, str | int | float)}
-        return all((type(item), item) in known for item in right)
-    if isinstance(left, CorrelatedList):
-        items = {left.key_of(item): item for item in left}
-        return all(
-            (key := left.key_of(item)) in items and equal(items[key], item) for item in right
-        )
-    return all(map(equal, left, right))
+    if not isinstance(left, SetList | CorrelatedList):
+        return all(map(equal, left, right))
+    key_of = set_key if isinstance(left, SetList) else left.key_of
+    items, keys = {key_of(item): item for item in left}, [key_of(item) for item in right]
+    # Earlier releases take [1, 2] to equal [1, 1], since they only look up the items on the right.
+    if len(set(keys)) < len(items) and validated_with("ListEquality"):
+        return False
+    return all(
+        key in items and equal(items[key], item) for key, item in zip(keys, right, strict=True)
+    )

@@ -40,7 +40,7 @@ from kactors.api.kinds.core import (
 )
 from kactors.api.kinds.extensions import API_SERVICE, CUSTOM_RESOURCE_DEFINITION
 from kactors.api.kinds.flow_control import FLOW_SCHEMA, PRIORITY_LEVEL_CONFIGURATION
-from kactors.api.kinds.metrics import NODE_METRICS, POD_METRICS
+from kactors.api.kinds.metrics import NODE_METRICS, POD_METRICS, STABLE_METRICS
 from kactors.api.kinds.networking import (
     INGRESS,
     INGRESS_CLASS,
@@ -103,6 +103,6 @@ ALL: tuple[Resource, ...] = (
     FLOW_SCHEMA, PRIORITY_LEVEL_CONFIGURATION,
     STORAGE_VERSION_MIGRATION,
     # What is only answered.
-    BINDING, COMPONENT_STATUS, *REVIEWS, NODE_METRICS, POD_METRICS,
+    BINDING, COMPONENT_STATUS, *REVIEWS, NODE_METRICS, POD_METRICS, *STABLE_METRICS,
 )  # fmt: skip
 """In upstream's order: the core group first."""

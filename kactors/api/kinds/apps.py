@@ -127,6 +127,9 @@ class StatefulSetStrategy(Strategy):
     )
     pod_spec = ("spec", "template", "spec")
     has_generation = True
+    newer_fields = (
+        ("spec.updateStrategy.rollingUpdate.maxUnavailable", "MaxUnavailableStatefulSet"),
+    )
 
     def default(self, obj: Object) -> None:
         """Set one replica, ordered pod management, and the retention of claims."""
@@ -146,24 +149,6 @@ class StatefulSetStrategy(Strategy):
         for claim in spec.get("volumeClaimTemplates") or ():
             claim.update(apiVersion="v1", kind="PersistentVolumeClaim")
             default_claim(claim)
-
-    def prepare_for_create(self, obj: Object) -> None:
-        """Remove ``maxUnavailable`` in releases without it."""
-        super().prepare_for_create(obj)
-        if not enabled("MaxUnavailableStatefulSet", self.minor):
-            _rolling_update(obj).pop("maxUnavailable", None)
-
-    def prepare_for_update(self, new: Object, old: Object) -> None:
-        """Remove ``maxUnavailable`` in releases without it, unless it was set before."""
-        is_known = enabled("MaxUnavailableStatefulSet", self.minor)
-        if not is_known and "maxUnavailable" not in _rolling_update(old):
-            _rolling_update(new).pop("maxUnavailable", None)
-        super().prepare_for_update(new, old)
-
-
-def _rolling_update(obj: Object) -> Object:
-    rolling_update: Object = field(obj, "spec", "updateStrategy", "rollingUpdate", default={})
-    return rolling_update
 
 
 STATEFUL_SET = served(

@@ -35,12 +35,7 @@ class HorizontalPodAutoscalerStrategy(Strategy):
 
     rules = Rules(validate_autoscaler, validate_autoscaler_update, validate_autoscaler_status)
     has_generation = True
-
-    def prepare_for_create(self, obj: Object) -> None:
-        """Remove the generation in releases that do not count them."""
-        super().prepare_for_create(obj)
-        if not enabled("HPAGeneration", self.minor):
-            del obj["metadata"]["generation"]
+    newer_fields = (("metadata.generation", "HPAGeneration"),)
 
     def count_generation(self, new: Object, old: Object) -> None:
         """Increment the generation if the spec has changed, in releases that count them."""

@@ -1,9 +1,11 @@
 """Metrics of pods and nodes: what they use, computed for each request and never stored.
 
-Source: kubernetes staging/src/k8s.io/metrics/pkg/apis/metrics/v1beta1/types.go.
+Source: kubernetes staging/src/k8s.io/metrics/pkg/apis/metrics/{v1,v1beta1}/types.go.
 """
 
 from typing import Final
+
+import attrs
 
 from kactors.api.custom.schema import CustomStructure
 from kactors.api.objects import Object
@@ -56,3 +58,5 @@ NODE_METRICS = _metrics_resource("NodeMetrics", "nodes", NodeMetricsStrategy(), 
 POD_METRICS = _metrics_resource(
     "PodMetrics", "pods", PodMetricsStrategy(), containers={"type": "array", "items": _CONTAINER}
 )
+STABLE_METRICS = tuple(attrs.evolve(beta, version="v1") for beta in (NODE_METRICS, POD_METRICS))
+"""The same kinds in ``v1``, which has the same fields."""

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from kactors.api.defaults import containers_of, default_pod, fill, part
+from kactors.api.defaults import containers_of, default_pod, default_pod_resources, fill, part
+from kactors.api.features import enabled
 from kactors.api.field_errors import FieldError
 from kactors.api.kinds.entry import served
 from kactors.api.meta import annotations_of, labels_of, owners_of
@@ -48,9 +49,19 @@ class PodStrategy(Strategy):
     has_generation = True
     returns_deleted = True
 
+    @property
+    def _defaults_resources_late(self) -> bool:
+        """Whether the pod's own resources are completed after admission has set its containers'.
+
+        See https://github.com/kubernetes/kubernetes/issues/136120.
+        """
+        return enabled("PodLevelResourcesFixDefaulting", self.minor)
+
     def default(self, obj: Object) -> None:
         """Set the defaults of the pod."""
         default_pod(obj)
+        if not self._defaults_resources_late:
+            default_pod_resources(obj["spec"], all_limits=False)
         if field(obj, "spec", "terminationGracePeriodSeconds", default=0) < 0:
             obj["spec"]["terminationGracePeriodSeconds"] = 1
 
@@ -62,12 +73,24 @@ class PodStrategy(Strategy):
             if profile is not None:
                 part(container, "securityContext")["appArmorProfile"] = profile
         obj["spec"] = spec
+        if self._defaults_resources_late:
+            default_pod_resources(spec, all_limits=True)
         quality = field(obj, "status", "qosClass") or qos_class(obj)
         status: Object = {"phase": "Pending", "qosClass": quality}
         if spec.get("schedulingGates"):
             created = field(obj, "metadata", "creationTimestamp")
             status["conditions"] = [{**_GATED, "lastTransitionTime": created}]
         obj["status"] = status
+
+    def prepare_for_update(self, new: Object, old: Object) -> None:
+        """Keep the pod's own resources, which older clients drop."""
+        self._keep_resources(new, old)
+        super().prepare_for_update(new, old)
+
+    def _keep_resources(self, new: Object, old: Object) -> None:
+        resources = field(old, "spec", "resources")
+        if resources is not None and self._defaults_resources_late:
+            new["spec"].setdefault("resources", deep_copy(resources))
 
     def early_warnings(self, obj: Object) -> list[str]:
         """Return warnings about AppArmor profiles that are only in annotations."""
@@ -105,7 +128,10 @@ class PodStrategy(Strategy):
         """Restore all fields but the ephemeral containers, or the resources."""
         spec = dict(old.get("spec") or {})
         if name == "resize":
+            self._keep_resources(new, old)
             spec = take_resources(new, old)
+            if self._defaults_resources_late:
+                default_pod_resources(spec, all_limits=True)
         elif added := field(new, "spec", "ephemeralContainers"):
             spec["ephemeralContainers"] = added
         else:

@@ -165,6 +165,7 @@ class CSIDriverStrategy(Strategy):
     namespaced = False
     has_status = False
     allow_unconditional_update = False
+    newer_fields = (("spec.preventPodSchedulingIfMissing", "VolumeLimitScaling"),)
 
     def default(self, obj: Object) -> None:
         """Set the defaults: attachable, persistent volumes, ownership by file system type."""
@@ -181,23 +182,7 @@ class CSIDriverStrategy(Strategy):
         if not spec.get("volumeLifecycleModes"):
             spec["volumeLifecycleModes"] = ["Persistent"]
         if enabled("VolumeLimitScaling", self.minor):
-            spec.setdefault(_PREVENTS_SCHEDULING, False)
-
-    def prepare_for_create(self, obj: Object) -> None:
-        """Remove ``preventPodSchedulingIfMissing`` in releases without it."""
-        super().prepare_for_create(obj)
-        if not enabled("VolumeLimitScaling", self.minor):
-            (obj.get("spec") or {}).pop(_PREVENTS_SCHEDULING, None)
-
-    def prepare_for_update(self, new: Object, old: Object) -> None:
-        """Remove ``preventPodSchedulingIfMissing`` in releases without it, unless it was set."""
-        super().prepare_for_update(new, old)
-        was_set = _PREVENTS_SCHEDULING in (old.get("spec") or {})
-        if not was_set and not enabled("VolumeLimitScaling", self.minor):
-            (new.get("spec") or {}).pop(_PREVENTS_SCHEDULING, None)
-
-
-_PREVENTS_SCHEDULING = "preventPodSchedulingIfMissing"
+            fill(spec, preventPodSchedulingIfMissing=False)
 
 
 class CSINodeStrategy(Strategy):

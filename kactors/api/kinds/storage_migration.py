@@ -5,60 +5,65 @@ pkg/registry/storagemigration/storagemigration/strategy.go.
 """
 
 import re
+from collections.abc import Callable
+from typing import Final
 
-from kactors.api.field_errors import FieldError, invalid, required
+from kactors.api.field_errors import FieldError, immutable_field, invalid
 from kactors.api.kinds.entry import served
 from kactors.api.meta import is_true
-from kactors.api.names import is_dns1035_label, is_dns1123_subdomain
+from kactors.api.names import Faults, is_dns1035_label, is_dns1123_subdomain
 from kactors.api.objects import Object, field
 from kactors.api.strategy import Rules, Strategy
+from kactors.api.validation import rules as k8s
 from kactors.api.validation.metadata import CONDITIONS
 
 
-def _validate_migration(migration: Object) -> list[FieldError]:
-    target: Object = migration["spec"]["resource"]
-    errors = []
-    if not target["resource"]:
-        errors.append(required("spec.resource.resource", "resource is required to be set"))
-    for name, check in (("resource", is_dns1035_label), ("group", is_dns1123_subdomain)):
-        if target[name] and (faults := check(target[name])):
-            errors.append(invalid(f"spec.resource.{name}", target[name], ",".join(faults)))
-    return errors
+def _in_one_error(find_faults: Callable[[str], Faults]) -> k8s.Rule:
+    return k8s.formatted(lambda name: [",".join(faults)] if (faults := find_faults(name)) else ())
 
 
-def _validate_update(new: Object, old: Object) -> list[FieldError]:
-    errors = _validate_migration(new)
-    if new["spec"] != old["spec"]:
-        shown = {"Resource": dict(sorted(new["spec"]["resource"].items()))}
-        errors.append(invalid("spec", shown, "field is immutable"))
-    return errors
-
-
-def _validate_status(new: Object, old: Object) -> list[FieldError]:
+def _check_progress(new: Object, old: Object) -> list[FieldError]:
+    """Return the errors in a status that takes back the version or the outcome."""
     version = field(new, "status", "resourceVersion", default="")
-    conditions = field(new, "status", "conditions", default=None)
-    errors = []
-    if version and not re.fullmatch(r"[1-9][0-9]*", version):
-        detail = f"resource version is not well formed: {version}"
-        errors.append(invalid("status.resourceVersion", version, detail))
-    errors += CONDITIONS(conditions or (), "status.conditions")
-    if field(old, "status", "resourceVersion", default=version) != version:
-        errors.append(invalid("status.resourceVersion", version, "field is immutable"))
+    is_kept = field(old, "status", "resourceVersion", default=version) == version
+    errors = [] if is_kept else [immutable_field("status.resourceVersion", version)]
     faults = []
     if is_true(new, "Succeeded") and is_true(new, "Failed"):
         faults.append("Both success and failed conditions cannot be true at the same time")
     for outcome, name in (("Succeeded", "Success"), ("Failed", "Failed")):
         if is_true(old, outcome) and not is_true(new, outcome):
             faults.append(f"{name} condition cannot be set to false once it is true")
+    conditions = field(new, "status", "conditions")
     return errors + [invalid("status.conditions", conditions, fault) for fault in faults]
+
+
+_TARGET: Final = k8s.table(
+    k8s.required(
+        "resource", _in_one_error(is_dns1035_label), detail="resource is required to be set"
+    ),
+    k8s.optional("group", _in_one_error(is_dns1123_subdomain)),
+)
+_MIGRATION: Final = k8s.struct("spec", k8s.struct("resource", _TARGET))
+_UPDATE: Final = k8s.update(
+    _MIGRATION,
+    k8s.immutable("spec", lambda spec: {"Resource": dict(sorted(spec["resource"].items()))}),
+)
+_VERSION: Final = k8s.satisfies(
+    re.compile("[1-9][0-9]*").fullmatch,
+    lambda path, version: invalid(path, version, f"resource version is not well formed: {version}"),
+)
+_STATUS: Final = k8s.update(
+    k8s.struct(
+        "status", k8s.optional("resourceVersion", _VERSION), k8s.optional("conditions", CONDITIONS)
+    ),
+    k8s.compared(_check_progress),
+)
 
 
 class StorageVersionMigrationStrategy(Strategy):
     """The rules of StorageVersionMigrations, which have all objects of a resource written again."""
 
-    rules = Rules(
-        _validate_migration, _validate_update, _validate_status, rechecked=("metadata", "change")
-    )
+    rules = Rules(_MIGRATION, _UPDATE, _STATUS, rechecked=("metadata", "change"))
     namespaced = False
     allow_unconditional_update = False
     status_leaves_metadata = True

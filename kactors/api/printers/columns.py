@@ -1,10 +1,11 @@
 """Table columns, and the cells that several kinds have in common."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import attrs
 
+from kactors.api.features import enabled
 from kactors.api.meta import annotations_of, metadata_of, name_of
 from kactors.api.objects import Object, field
 from kactors.api.times import parse_time
@@ -80,6 +81,9 @@ class Column:
         format: the format of the values, if known.
         description: the description of the column, if its kind is a custom one.
         priority: the priority of a wide column of a custom kind.
+        since: the feature of `kactors.api.features` that adds the column; empty if all have it.
+        until: the feature that removes it.
+        among: returns a function that replaces `cell`, given all objects of a list.
     """
 
     name: str
@@ -89,6 +93,14 @@ class Column:
     format: str = ""
     description: str = ""
     priority: int = 1
+    since: str = ""
+    until: str = ""
+    among: Callable[[Sequence[Object]], Cell] | None = None
+
+    def exists_in(self, minor: int) -> bool:
+        """Return whether a release has the column."""
+        is_added = not self.since or enabled(self.since, minor)
+        return is_added and not (self.until and enabled(self.until, minor))
 
     @property
     def title(self) -> str:
@@ -102,6 +114,11 @@ Table = tuple[Column, ...]
 def wide(name: str, cell: Cell) -> Column:
     """Return a column that only wide output shows."""
     return Column(name, cell, wide=True)
+
+
+def added_by(feature: str, *columns: Column) -> Table:
+    """Return columns that only releases with a feature have."""
+    return tuple(attrs.evolve(column, since=feature) for column in columns)
 
 
 def number(name: str, cell: Cell) -> Column:

@@ -17,6 +17,7 @@ from kactors.api.printers.columns import (
     Column,
     Table,
     Value,
+    added_by,
     at,
     human_duration,
     labels_text,
@@ -329,15 +330,24 @@ def _migrated_resource_cell(migration: Object, now_ns: int) -> str:
 
 CUSTOM_RESOURCE_DEFINITION: Table = (
     NAME,
-    Column("Scope", at("spec", "scope")),
-    Column("Versions", _served_versions_cell),
-    CREATED_AT,
-    wide("Group", at("spec", "group")),
-    wide("Kind", at("spec", "names", "kind")),
-    wide(
-        "ShortNames", lambda obj, _: ",".join(field(obj, "spec", "names", "shortNames", default=()))
+    *added_by(
+        "DefinitionColumns",
+        Column("Scope", at("spec", "scope")),
+        Column("Versions", _served_versions_cell),
     ),
-    Column("Established", lambda obj, _: is_true(obj, "Established"), type="boolean", wide=True),
+    CREATED_AT,
+    *added_by(
+        "DefinitionColumns",
+        wide("Group", at("spec", "group")),
+        wide("Kind", at("spec", "names", "kind")),
+        wide(
+            "ShortNames",
+            lambda obj, _: ",".join(field(obj, "spec", "names", "shortNames", default=())),
+        ),
+        Column(
+            "Established", lambda obj, _: is_true(obj, "Established"), type="boolean", wide=True
+        ),
+    ),
 )
 CLUSTER_TRUST_BUNDLE: Table = (NAME, Column("SignerName", at("spec", "signerName")))
 POD_CERTIFICATE_REQUEST: Table = (

@@ -3,11 +3,12 @@
 Source: kubernetes pkg/printers/internalversion/printers.go.
 """
 
+from collections.abc import Sequence
 from typing import Final
 
 import attrs
 
-from kactors.api.meta import annotations_of, get_condition, is_being_deleted, labels_of
+from kactors.api.meta import annotations_of, get_condition, is_being_deleted, labels_of, name_of
 from kactors.api.objects import Object, field
 from kactors.api.printers.columns import (
     AGE,
@@ -24,6 +25,7 @@ from kactors.api.printers.columns import (
     text_at,
     wide,
 )
+from kactors.api.volume_binding import default_storage_class
 
 _ROLE: Final = "node-role.kubernetes.io/"
 _MODES: Final = {
@@ -268,11 +270,23 @@ PERSISTENT_VOLUME_CLAIM: Table = (
 )
 
 
+def _marking_default(classes: Sequence[Object]) -> Cell:
+    """Return the cell of names that marks the one class of a list that claims would get."""
+    default = default_storage_class(classes)
+    return lambda obj, _: f"{default} (default)" if name_of(obj) == default else name_of(obj)
+
+
 STORAGE_CLASS: Table = (
-    marked_name(
-        "storageclass.kubernetes.io/is-default-class",
-        "storageclass.beta.kubernetes.io/is-default-class",
+    attrs.evolve(
+        marked_name(
+            "storageclass.kubernetes.io/is-default-class",
+            "storageclass.beta.kubernetes.io/is-default-class",
+        ),
+        until="EffectiveDefaultClass",
     ),
+    # As upstream, a single class and the events of a watch are never marked
+    # (https://github.com/kubernetes/kubernetes/pull/135964).
+    attrs.evolve(NAME, since="EffectiveDefaultClass", among=_marking_default),
     Column("Provisioner", at("provisioner", default="")),
     Column("ReclaimPolicy", at("reclaimPolicy", default="Delete")),
     Column("VolumeBindingMode", at("volumeBindingMode", default="Immediate")),

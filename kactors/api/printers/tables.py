@@ -1,14 +1,13 @@
 """The columns of each kind, and their cells."""
 
 import json
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from importlib.resources import files
 from typing import Final
 
 import attrs
 
-from kactors.api.features import enabled
 from kactors.api.objects import Object
 from kactors.api.printers import extensions, networking, others, workloads
 from kactors.api.printers.columns import AGE, CREATED_AT, NAME, NONE, Column, Table, Value
@@ -82,24 +81,25 @@ _TABLES: Final[dict[str, Table]] = {
 _OTHERS: Final[Table] = (NAME, AGE)
 
 
-def columns_of(resource: Resource, *, wide: bool = False) -> Table:
+def columns_of(resource: Resource, *, wide: bool = False, listed: Sequence[Object] = ()) -> Table:
     """Return the columns of a resource: its own, or name and age.
 
     Args:
         wide: whether to include the columns of ``kubectl get -o wide``.
+        listed: the objects of the table, if they are a list.
     """
     if resource.columns:
         return tuple(column for column in resource.columns if wide or not column.wide)
     if (conversion := resource.conversion) is not None:
         return tuple(
             _converting(column, conversion.to_stored)
-            for column in columns_of(conversion.stored, wide=wide)
+            for column in columns_of(conversion.stored, wide=wide, listed=listed)
         )
-    table = _TABLES.get(resource.qualified_name, _OTHERS)
-    is_new = table is extensions.CUSTOM_RESOURCE_DEFINITION
-    if is_new and not enabled("DefinitionColumns", resource.minor):
-        return _CREATED
-    return tuple(column for column in table if wide or not column.wide)
+    return tuple(
+        column if column.among is None else attrs.evolve(column, cell=column.among(listed))
+        for column in _TABLES.get(resource.qualified_name, _OTHERS)
+        if (wide or not column.wide) and column.exists_in(resource.minor)
+    )
 
 
 def _converting(column: Column, to_stored: Callable[[Object], Object]) -> Column:

@@ -8,6 +8,7 @@ from typing import Any, ClassVar, Final
 
 import attrs
 
+from kactors.api.codec import decode
 from kactors.api.expressions import ExpressionError, evaluate
 from kactors.api.expressions.values import Computed
 from kactors.api.labels import LabelSelector
@@ -29,6 +30,7 @@ from kactors.apiserver.admission.matching import (
 from kactors.apiserver.admission.plugin import AdmissionRequest, Operation, Plugin
 from kactors.apiserver.cache.watch_cache import WatchCache
 from kactors.apiserver.cache.watchers import EVERYTHING, Scope
+from kactors.apiserver.storage import key_of
 
 _DEFINITIONS: Final = ("apiextensions.k8s.io", "customresourcedefinitions")
 _NO_PARAMETERS: Final = (
@@ -187,7 +189,7 @@ class PolicyPlugin(Plugin):
         }
         if not kind or not ref:
             return [BoundPolicy(policy, binding, form, variables)]
-        source = self._place(kind)
+        source = self._cache_of_kind(kind)
         if source is None:
             problem = (
                 "failed to configure policy: failed to find resource referenced by paramKind: "
@@ -198,16 +200,14 @@ class PolicyPlugin(Plugin):
         scope_namespace = (ref.get("namespace") or request.shown_namespace) if namespaced else ""
         if namespaced and not scope_namespace:
             return [BoundPolicy(policy, binding, form, variables, _NO_NAMESPACE)]
-        parameters = await self._parameters(kind, ref, cache, scope_namespace)
+        parameters = await self._parameters(ref, cache, scope_namespace)
         if not parameters and ref.get("parameterNotFoundAction") != "Allow":
             return [BoundPolicy(policy, binding, form, variables, _NO_PARAMETERS)]
         return [
             BoundPolicy(policy, binding, form, {**variables, "params": obj}) for obj in parameters
         ]
 
-    async def _parameters(
-        self, kind: Object, ref: Object, cache: WatchCache, namespace: str
-    ) -> list[Object]:
+    async def _parameters(self, ref: Object, cache: WatchCache, namespace: str) -> list[Object]:
         """Return the objects that a ``paramRef`` selects."""
         if not ref.get("name"):
             selector = LabelSelector.from_object(ref.get("selector") or {})
@@ -218,13 +218,10 @@ class PolicyPlugin(Plugin):
         if (cached := cache.get(namespace, ref["name"])) is not None:
             return [cached.object]
         # An object that was just created may not have reached the cache.
-        resource = self.backend.registry.find_kind(str(kind["apiVersion"]), str(kind["kind"]))
-        if resource is None:
-            return []
-        stored = await self.backend.find(resource, namespace, ref["name"])
-        return [] if stored is None else [stored]
+        stored = await self.backend.storage.get(key_of(cache.prefix, namespace, ref["name"]))
+        return [] if stored is None else [decode(stored.body, stored.revision)]
 
-    def _place(self, kind: Object) -> tuple[WatchCache, bool] | None:
+    def _cache_of_kind(self, kind: Object) -> tuple[WatchCache, bool] | None:
         """Return the cache of a kind, and whether the kind is namespaced; None if unknown."""
         caches, version = self.backend.caches, str(kind.get("apiVersion"))
         resource = self.backend.registry.find_kind(version, str(kind.get("kind")))

@@ -10,7 +10,7 @@ still stored. A client that requests changes after a revision below the floor ha
 Changes are stored for a limited time (`RingLimits.fresh_seconds`), and longer while there are
 few.
 
-Source: ``staging/src/k8s.io/apiserver/pkg/storage/cacher/watch_cache.go`` of Kubernetes.
+Source: apiserver pkg/storage/cacher/{watch_cache,watch_cache_history}.go.
 """
 
 from collections import deque
@@ -23,7 +23,7 @@ import attrs
 from sortedcontainers import SortedDict
 
 from kactors.api.codec import decode
-from kactors.api.errors import BadRequest
+from kactors.api.errors import BadRequest, InternalError
 from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of
@@ -59,7 +59,10 @@ class RingLimits:
 def _entry_of(prefix: bytes, item: Stored, trigger: Trigger | None) -> Entry:
     namespace, name = name_in(prefix, item.key)
     body = shared(item.body)
-    value = None if trigger is None else intern(trigger(decode(body, item.revision)))
+    try:
+        value = None if trigger is None else intern(trigger(decode(body, item.revision)))
+    except InternalError:  # the replica has to go on, or nobody could delete the corrupt object
+        value = ""
     return Entry(item.key, intern(namespace), intern(name), body, item.revision, item.lease, value)
 
 

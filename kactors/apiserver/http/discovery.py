@@ -190,13 +190,23 @@ def _subresources(
         )
 
 
+#: Upstream stores these in the version of the release before, so that a downgrade can read them.
+_STORED_AS_BETA: Final = {
+    "clustertrustbundles.certificates.k8s.io": "v1beta1",
+    "devicetaintrules.resource.k8s.io": "v1beta2",
+    "podcertificaterequests.certificates.k8s.io": "v1beta1",
+    "storageversionmigrations.storagemigration.k8s.io": "v1beta1",
+}
+
+
 def _storage_version_hash(resource: Resource) -> str:
     """Return a hash of the version in which a resource is stored.
 
     Source: ``endpoints/discovery/storageversionhash.go``.
     """
     stored = resource if resource.conversion is None else resource.conversion.stored
-    storage_version = f"{stored.group}/{stored.version}/{stored.kind}"
+    version = _STORED_AS_BETA.get(stored.qualified_name, stored.version)
+    storage_version = f"{stored.group}/{version}/{stored.kind}"
     return base64.b64encode(hashlib.sha256(storage_version.encode()).digest()[:8]).decode()
 
 

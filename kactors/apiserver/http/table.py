@@ -71,7 +71,7 @@ class Rows:
     Args:
         version: the version of the ``Table``.
         include: the part of the object in each row; ``Metadata`` by default.
-        columns: the columns, if they differ from the resource's, as for a subresource.
+        columns: the columns, if they are those of a subresource or of a list.
 
     Raises:
         BadRequest: ``include`` has an unknown value.
@@ -150,7 +150,8 @@ def transformed(
     """
     items: list[Object] | None = obj["items"] if "items" in obj and _is_list(obj) else None
     if form.transform == "Table":
-        columns = SCALE if obj["kind"] == "Scale" else None
+        is_scale = obj["kind"] == "Scale"
+        columns = SCALE if is_scale else columns_of(resource, wide=True, listed=items or ())
         rows = Rows(resource, form.version, query.get("includeObject", ""), columns)
         if items is not None:
             return rows.table(items, obj["metadata"], now_ns)

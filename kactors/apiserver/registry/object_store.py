@@ -17,7 +17,7 @@ from kactors.api.errors import (
 )
 from kactors.api.meta import is_being_deleted, name_of, resource_version_of
 from kactors.api.names import generate_name
-from kactors.api.objects import Object, deep_copy, field
+from kactors.api.objects import Object, deep_copy, field, take_field
 from kactors.api.patch.apply.managers import Managers
 from kactors.api.rest import (
     before_create,
@@ -144,7 +144,7 @@ class ObjectStore:
             try:
                 await self._converting(write, partial(manager.update, new, old))
             except ApiError:  # as upstream: the write is more important than its managers
-                new["metadata"].pop("managedFields", None)
+                take_field(new["metadata"], (old or {}).get("metadata") or {}, "managedFields")
 
     async def _admit(self, write: Write, request: AdmissionRequest) -> None:
         """Call the mutating admission plugins, and discard invalid changes of managed fields.
@@ -325,6 +325,7 @@ class ObjectStore:
                 check_create()
                 new = await self._converting(write, partial(change, None))
                 self._check_identity(write, new)
+                check_uid(write, new, {})
                 request, _ = await self._prepare_new(write, new)
                 body = _encode(write, await self._complete(write, request, new))
                 return WriteDecision(body, lease=await self._lease(write))

@@ -1,6 +1,6 @@
 """Checks of what a request says about the stored object: its name, UID and version."""
 
-from kactors.api.errors import ApiError, BadRequest, Invalid
+from kactors.api.errors import ApiError, BadRequest, Conflict, Invalid
 from kactors.api.field_errors import invalid
 from kactors.api.go_text import quoted
 from kactors.api.meta import name_of, resource_version_of, uid_of
@@ -12,11 +12,16 @@ def check_uid(write: Write, new: Object, old: Object) -> None:
     """Raise `Conflict` if the client has sent another UID than the object's."""
     uid = uid_of(new)
     if uid and not write.is_patch and uid != (actual := uid_of(old)):
-        raise write.conflict(
-            f"StorageError: invalid object, Code: 4, Key: {write.key.decode()}, "
-            f"ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in "
-            f"precondition: {uid}, UID in object meta: {actual}"
-        )
+        why = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {actual}"
+        raise storage_conflict(write, why)
+
+
+def storage_conflict(write: Write, why: str) -> Conflict:
+    """Return the error with which upstream's storage layer refuses a write."""
+    return write.conflict(
+        f"StorageError: invalid object, Code: 4, Key: {write.key.decode()}, "
+        f"ResourceVersion: 0, AdditionalErrorMsg: {why}"
+    )
 
 
 def check_version(write: Write, new: Object, old: Object) -> None:

@@ -9,7 +9,17 @@ from typing import Final
 import attrs
 
 from kactors.api.codec import decode
-from kactors.api.errors import ApiError, BadRequest, Cause, Conflict, Forbidden, TooManyRequests
+from kactors.api.errors import (
+    ApiError,
+    BadRequest,
+    Cause,
+    Conflict,
+    Forbidden,
+    Invalid,
+    TooManyRequests,
+)
+from kactors.api.features import enabled
+from kactors.api.field_errors import invalid
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import (
     generation_of,
@@ -25,7 +35,7 @@ from kactors.api.objects import Object, field, replaced
 from kactors.apiserver.admission.plugin import Operation
 from kactors.apiserver.authentication.user import LOOPBACK
 from kactors.apiserver.handlers.get import read, read_page
-from kactors.apiserver.options import DeleteOptions, ListOptions
+from kactors.apiserver.options import ONLY_IF_CORRUPT, DeleteOptions, ListOptions
 from kactors.apiserver.registry.deletion import check_preconditions, delete
 from kactors.apiserver.registry.guaranteed_update import WriteDecision
 from kactors.apiserver.registry.object_store import ObjectStore, encode_checked
@@ -37,6 +47,9 @@ DISRUPTED_PODS_MAX: Final = 2000
 _ATTEMPTS: Final = 20
 _WOULD_VIOLATE: Final = "Cannot evict pod as it would violate the pod's disruption budget."
 _CAUSE: Final = "DisruptionBudget"
+_REFUSES: Final = "does not allow evicting pods currently"
+_NEGATIVE: Final = "pdb disruptions allowed is negative"
+_UNCONFIRMED: Final = "not confirmed by PDB controller"
 _TERMINAL: Final = ("Succeeded", "Failed")
 
 
@@ -48,9 +61,7 @@ async def evict(store: ObjectStore, write: Write, eviction: Object) -> None:
         NotFound: the pod does not exist.
         Conflict: a precondition failed.
     """
-    if name_of(eviction) not in {"", write.name}:
-        raise BadRequest("name in URL does not match name in Eviction object")
-    options = DeleteOptions.parse({}, eviction.get("deleteOptions") or {})
+    options = _options_of(write, eviction)
     request = write.admission(Operation.CREATE, eviction, None)
     await store.admission.admit(request)
     await store.admission.validate(request)
@@ -89,6 +100,17 @@ async def evict(store: ObjectStore, write: Write, eviction: Object) -> None:
         return
     await _take_from(store, deletion, name_of(budget))
     await _mark_and_delete(store, deletion, options)
+
+
+def _options_of(write: Write, eviction: Object) -> DeleteOptions:
+    if name_of(eviction) not in {"", write.name}:
+        raise BadRequest("name in URL does not match name in Eviction object")
+    options = DeleteOptions.parse({}, eviction.get("deleteOptions") or {}, write.resource.minor)
+    if options.only_if_corrupt:
+        detail = "can not be set for pod eviction, try after removing the option"
+        fault = invalid(f"deleteOptions.{ONLY_IF_CORRUPT}", True, detail)
+        raise Invalid("Eviction", write.name, [fault], group="policy")
+    return options
 
 
 async def _mark_and_delete(store: ObjectStore, write: Write, options: DeleteOptions) -> None:
@@ -180,7 +202,7 @@ async def _take_from(store: ObjectStore, write: Write, name: str) -> None:
         if current is None:
             raise budget_write.not_found()
         budget = decode(current.body, current.revision)
-        left = _disruptions_left(budget)
+        left = _disruptions_left(budget, write.resource.minor)
         status = budget["status"]
         pods = {**(status.get("disruptedPods") or {}), write.name: store.backend.now()}
         new = {**status, "disruptionsAllowed": left, "disruptedPods": pods}
@@ -199,7 +221,7 @@ async def _take_from(store: ObjectStore, write: Write, name: str) -> None:
     await store.guaranteed(budget_write, decide_budget_update)
 
 
-def _disruptions_left(budget: Object) -> int:
+def _disruptions_left(budget: Object, minor: int) -> int:
     """Return how many disruptions a budget allows after this one.
 
     Source: `checkAndDecrement`.
@@ -209,13 +231,10 @@ def _disruptions_left(budget: Object) -> int:
         raise _still_processed_error(budget)
     allowed: int = status.get("disruptionsAllowed") or 0
     if allowed < 0:
-        raise Forbidden("poddisruptionbudget", name, "pdb disruptions allowed is negative")
+        raise _broken_budget(name, _NEGATIVE, _NEGATIVE, minor)
     if len(status.get("disruptedPods") or ()) > DISRUPTED_PODS_MAX:
-        raise Forbidden(
-            "poddisruptionbudget",
-            name,
-            "DisruptedPods map too big - too many evictions not confirmed by PDB controller",
-        )
+        why = f"DisruptedPods map too big - too many evictions {_UNCONFIRMED}"
+        raise _broken_budget(name, why, f"too many pending evictions {_UNCONFIRMED}", minor)
     if not allowed:
         raise _eviction_refusal(f"The disruption budget {name} {_refusal_cause(status)}")
     return allowed - 1
@@ -225,12 +244,19 @@ def _refusal_cause(status: Object) -> str:
     desired, healthy = status.get("desiredHealthy") or 0, status.get("currentHealthy") or 0
     condition = get_condition({"status": status}, "DisruptionAllowed") or {}
     message = condition.get("message") if condition.get("status") == "False" else ""
-    refuses = "does not allow evicting pods currently"
     if message and condition.get("reason") == "SyncFailed":
-        return f"{refuses} because it failed sync: {message}"  # then the numbers mean nothing
+        return f"{_REFUSES} because it failed sync: {message}"  # then the numbers mean nothing
     if healthy <= desired:
         return f"needs {desired} healthy pods and has {healthy} currently"
-    return f"{refuses} ({condition['reason']}): {message}" if message else refuses
+    return f"{_REFUSES} ({condition['reason']}): {message}" if message else _REFUSES
+
+
+def _broken_budget(name: str, why: str, cause: str, minor: int) -> Forbidden:
+    refusal = Forbidden("poddisruptionbudget", name, why, group="policy")
+    if enabled("EvictionCauses", minor):
+        causes = (Cause(_CAUSE, f"The disruption budget {name} {_REFUSES}: {cause}"),)
+        refusal.details = attrs.evolve(refusal.details, causes=causes)
+    return refusal
 
 
 def _still_processed_error(budget: Object) -> TooManyRequests:

@@ -100,5 +100,6 @@ CASES: list[tuple[str, Object, dict[str, Any]]] = [
 def test_cells(kind: str, obj: Object, expected: dict[str, Any]) -> None:
     resource = REGISTRY.by_name(kind)
     whole = {"kind": resource.kind, "metadata": {"name": "x"}, **obj}
-    found = {column.name: column.cell(whole, 0) for column in columns_of(resource, wide=True)}
-    assert {name: found[name] for name in expected} == expected
+    columns = columns_of(resource, wide=True, listed=[whole])
+    cells = {column.name: column.cell(whole, 0) for column in columns}
+    assert {name: cells[name] for name in expected} == expected

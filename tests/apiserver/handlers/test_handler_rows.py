@@ -3,9 +3,8 @@
 Source: ``endpoints/handlers`` of k8s.io/apiserver 1.36 (Apache License 2.0). Rows of other tests
 stand elsewhere: those of ``negotiation`` in ``tests/apiserver/http/test_negotiation.py``, of
 ``fieldmanager`` in ``tests/apiserver/registry/test_managers_after_admission.py``. Left out are rows
-about Go's own machinery (finishers, lazy log values, shared encodings), the histogram of the sizes
-of bodies, and ``TestAuthorizeUnsafeDelete``: to delete objects that cannot be read is an alpha
-feature.
+about Go's own machinery (finishers, lazy log values, shared encodings), and the histogram of the
+sizes of bodies.
 """
 
 import json

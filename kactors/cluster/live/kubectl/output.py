@@ -67,7 +67,7 @@ class Printer:
 
     def lines(self, objects: Sequence[Object], now_ns: int) -> list[str]:
         """Return a line for each object, with the header before the first one."""
-        columns = columns_of(self.resource, wide=self.wide)
+        columns = columns_of(self.resource, wide=self.wide, listed=objects)
         table = []
         if not self._widths:
             heading = ["NAMESPACE"] if self.namespaces else []
