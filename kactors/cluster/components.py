@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 import attrs
 
-from kactors.actors.supervision import above
+from kactors.actors.supervision import above, at_least
 from kactors.api.errors import MalformedQuantity
 from kactors.api.features import enabled
 from kactors.api.quantity import milli_value
@@ -54,6 +54,8 @@ from kactors.controllers.controller_manager import (
     Kind,
     ManagerConfig,
 )
+from kactors.controllers.endpoints import EndpointsController
+from kactors.controllers.endpointslice.controller import EndpointSliceController
 from kactors.controllers.node_lifecycle.controller import NodeLifecycleController
 from kactors.controllers.node_lifecycle.decisions import EvictionRates, Grace
 from kactors.controllers.root_ca_publisher import RootCACertPublisher, TrustBundlePublisher
@@ -91,6 +93,19 @@ class NodeLifecycleTimes:
     rates: EvictionRates = NodeLifecycleController.rates
     monitor_period: float = attrs.field(
         default=NodeLifecycleController.monitor_period, validator=above(0)
+    )
+
+
+@attrs.frozen(kw_only=True)
+class EndpointTimes:
+    """The knobs of the controllers of Endpoints and EndpointSlices.
+
+    Attributes:
+        batch_seconds: the time for which changes of pods are collected before one write.
+    """
+
+    batch_seconds: float = attrs.field(
+        default=EndpointSliceController.batch_seconds, validator=at_least(0)
     )
 
 
@@ -207,6 +222,14 @@ def controllers(blueprint: Blueprint) -> Mapping[str, Kind]:
         grace, rates = chosen.grace, chosen.rates
         monitor_period = chosen.monitor_period
 
+    endpoint_times = blueprint.configured("endpoints", EndpointTimes)
+
+    class Endpoints(EndpointsController):
+        batch_seconds = endpoint_times.batch_seconds
+
+    class Slices(EndpointSliceController):
+        batch_seconds = endpoint_times.batch_seconds
+
     certificates = "" if blueprint.signing is None else blueprint.signing.pem
 
     class Signer(SigningController):
@@ -223,6 +246,8 @@ def controllers(blueprint: Blueprint) -> Mapping[str, Kind]:
 
     classes = {
         "node-lifecycle-controller": Tuned,
+        "endpoints-controller": Endpoints,
+        "endpointslice-controller": Slices,
         "certificatesigningrequest-signing-controller": Signer,
         "root-ca-certificate-publisher-controller": Publisher,
         "kube-apiserver-serving-clustertrustbundle-publisher-controller": BundlePublisher,

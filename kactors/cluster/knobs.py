@@ -27,6 +27,7 @@ _CONFIGS: Final[Mapping[str, str]] = {
     "client": "kactors.client.config:ClientConfig",
     "scheduler": "kactors.scheduler.config:SchedulerConfig",
     "node-lifecycle": "kactors.cluster.components:NodeLifecycleTimes",
+    "endpoints": "kactors.cluster.components:EndpointTimes",
     "kubelet": "kactors.node.config:KubeletConfig",
     "kube-proxy": "kactors.node.kube_proxy:KubeProxyConfig",
     "addons": "kactors.cluster.manifests:AddonManagerConfig",

@@ -44,8 +44,6 @@ from kactors.controllers.service_endpoints import (
     with_trigger_time,
 )
 
-#: As for slices: upstream's ``--endpoint-updates-batch-period``, where it is 0 unless set.
-BATCH_SECONDS: Final = 0.2
 BEHIND_SECONDS: Final = 0.1
 """The delay before another look if the cache does not show the last write."""
 OVER_CAPACITY: Final = "endpoints.kubernetes.io/over-capacity"
@@ -130,6 +128,8 @@ class EndpointsController(ObjectController):
 
     component: ClassVar[str] = "endpoint-controller"
     max_retries: ClassVar[int | None] = MAX_RETRIES
+    #: As for slices: upstream's ``--endpoint-updates-batch-period``, where it is 0 unless set.
+    batch_seconds: ClassVar[float] = 0.2
 
     def setup(self) -> None:
         """Watch Services, the pods that they select, and Endpoints."""
@@ -137,7 +137,7 @@ class EndpointsController(ObjectController):
         self._memos: dict[str, PodMemo[ServicePod | None]] = {}
         self.services = self.reconciles("services").lister
         self.pods = self.observes(
-            "pods", self._selecting_service_keys, batch_seconds=BATCH_SECONDS
+            "pods", self._selecting_service_keys, batch_seconds=self.batch_seconds
         ).lister
         endpoints = self.observes("endpoints", lambda _: ())
         self.listen(endpoints, _Missing(self.queue))

@@ -33,8 +33,8 @@ def test_a_knob_is_a_field_of_a_components_configuration(name: str) -> None:
     assert len(kinds - {type(None)}) == 1, kinds
 
 
-def test_every_component_has_knobs() -> None:
-    assert set(COMPONENTS) == {name.partition(".")[0] for name in KNOBS}
+def test_storms_turn_knobs_of_every_component_but_the_controllers_of_endpoints() -> None:
+    assert set(COMPONENTS) - {"endpoints"} == {name.partition(".")[0] for name in KNOBS}
 
 
 @settings(max_examples=60, deadline=None)

@@ -41,10 +41,6 @@ from kactors.controllers.service_endpoints import (
     with_trigger_time,
 )
 
-#: Pods of a Service that change within so many seconds are one change of its slices: upstream's
-#: ``--endpointslice-updates-batch-period``, where it is 0 unless set.
-BATCH_SECONDS = 0.2
-
 
 class SliceWriter(ObjectController):
     """Base of the controllers that write EndpointSlices.
@@ -112,12 +108,15 @@ class EndpointSliceController(SliceWriter):
 
     component: ClassVar[str] = "endpoint-slice-controller"
     manager: ClassVar[str] = CONTROLLER
+    #: Pods of a Service that change within so many seconds are one change of its slices: upstream's
+    #: ``--endpointslice-updates-batch-period``, where it is 0 unless set.
+    batch_seconds: ClassVar[float] = 0.2
 
     def setup(self) -> None:
         """Watch Services, the pods that they select, and EndpointSlices."""
         self.services = self.reconciles("services").lister
         self.pods = self.observes(
-            "pods", self._selecting_service_keys, batch_seconds=BATCH_SECONDS
+            "pods", self._selecting_service_keys, batch_seconds=self.batch_seconds
         ).lister
         self.triggers = TriggerTimes()
         self.look_at_slices()
