@@ -50,6 +50,9 @@ _FIRST: Final = 2
 _FIRST_CRASHES: Final = 2
 #: Maximum time that an operator gets to repeat a deletion while its cache is old.
 _REACTION_S: Final = 60.0
+#: An old cache lasts this much longer: client-go takes over a lease up to 4.4 s late, and an
+#: operator with webhooks needs as long to start.
+_LINGER_S: Final = 10
 _DELETIONS: Final = ("deleted", "gone")
 
 
@@ -281,7 +284,7 @@ class Planner:
             reaction_s: the time that the component needs to act on the old state once more.
         """
         restart_s = ceil(max(reversed_s, min(self.seen.quiet_s, reversed_s + _RETURN_S))) + 1
-        acted_s = restart_s + ceil(min(reaction_s, _REACTION_S))
+        acted_s = restart_s + ceil(min(reaction_s, _REACTION_S)) + _LINGER_S
         restart, end = self.component.restarted(At(restart_s)), Until(acted_s + self._back_s)
         wishes = dict.fromkeys(
             event.resource

@@ -52,8 +52,11 @@ _ORDER: Final = (
 _UNDOING: Final = ("off-and-on", "down-and-up", "down-up-and-down", "on-off-and-on")
 #: The workloads with one name that come before those with the next name.
 _EQUAL_FIRST: Final = 2
-#: Nothing competes with the only master, and renewals would be a third of an idle cluster's work.
 _KNOBS: Final = {
+    # As upstream: operators read Endpoints when a pod gets ready, often without watching them.
+    "endpoints.batch_seconds": 0,
+    # Pings and renewals are half of an idle cluster's work, and the only master never fails.
+    "client.ping": 600,
     "election.lease_duration": 600,
     "election.renew_deadline": 300,
     "election.retry_period": 60,

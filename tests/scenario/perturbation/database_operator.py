@@ -6,6 +6,8 @@
 * ``elect``: it works only while it holds a Lease.
 * ``generated``: it makes a Secret with a generated name, unless it finds one.
 * ``timer``: it makes a last ConfigMap after a minute, or at once after a restart.
+* ``slow-start``: it needs ten seconds to start.
+* ``replaces``: it deletes its Secret, and makes a new one, when ``spec.storage`` is another.
 * ``old``: the version before the label ``version``.
 """
 
@@ -110,6 +112,15 @@ def reconcile(database: Any) -> None:
         call("PATCH", f"{DATABASES}/{name}", {})
 
 
+def replace_secret(database: Any) -> None:
+    """Give a Database a new Secret if its storage has another size."""
+    name, labels = database["metadata"]["name"], {"storage": database["spec"]["storage"]}
+    metadata = {"name": name, "labels": labels}
+    if ensure("secrets", name, metadata=metadata)["metadata"]["labels"] != labels:
+        call("DELETE", f"{CORE}/secrets/{name}")
+        ensure("secrets", name, metadata=metadata)
+
+
 def leads(seen: dict[str, float]) -> bool:
     """Take or renew the Lease; ``seen`` has the time at which each version was first read."""
     spec = {"holderIdentity": os.environ["HOSTNAME"], "leaseDurationSeconds": LEASE_S}
@@ -126,12 +137,13 @@ def leads(seen: dict[str, float]) -> bool:
 def main() -> None:
     """Reconcile each change; as with an informer, the first list may come from any cache."""
     query, seen, handled = "?resourceVersion=0", {}, set()
+    time.sleep(10 if "slow-start" in sys.argv else 0)
     while True:
         if "elect" not in sys.argv or leads(seen):
             for database in (call("GET", DATABASES + query) or {}).get("items", ()):
                 if database["metadata"]["resourceVersion"] not in handled:
                     handled.add(database["metadata"]["resourceVersion"])
-                    reconcile(database)
+                    (replace_secret if "replaces" in sys.argv else reconcile)(database)
             query = ""
         time.sleep(2)
 

@@ -1,0 +1,116 @@
+"""The likeliest plans of all workloads come first."""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+import attrs
+
+from kactors.scenario import Delete, Scenario
+from kactors.scenario.perturbation import perturb
+from kactors.scenario.perturbation.component import Component
+from kactors.scenario.perturbation.observation import Effect, ObjectEvent, Observed, Written
+from kactors.scenario.perturbation.plans import Perturbed, Planner
+from kactors.scenario.perturbation.samples import Samples
+from kactors.scenario.runner.run import prepare
+
+OPERATOR = Component("manager", "manager", "", "*", "*", "program")
+STEPS = Scenario(name="steps", script=[Delete("db", at_s=at_s) for at_s in (0, 1, 60)], chaos_s=61)
+VERBS = {"created": "create", "changed": "update", "deleted": "delete"}
+
+
+def write(at_s: float, effect: Effect, title: str, *details: str) -> ObjectEvent:
+    """Return the effect of a write on an object such as ``secrets/tls``."""
+    resource, name = title.split("/")
+    written = Written(VERBS[effect], resource, 1, at_s, "", name, "manager", "")
+    return ObjectEvent(at_s, resource, title, name, effect, details, written, details)
+
+
+def likeliest(
+    *events: ObjectEvent, undoes: bool = False, earlier: Sequence[Perturbed] = ()
+) -> list[Perturbed]:
+    """Return the plans of the first rank."""
+    step = attrs.evolve(write(1, "changed", "databases/db"), write=None)
+    seen = Observed((step, *events), (), (), lease_s=0, reads_caches=True, log=())
+    plans = Planner(STEPS, OPERATOR, seen, since_s=1, undoes=undoes, earlier=earlier).plans()
+    return [plan for plan in plans if not plan.rank]
+
+
+def crashes(plans: Sequence[Perturbed]) -> list[str]:
+    """Return the object after whose write each crash comes."""
+    return [plan.between[0].title for plan in plans if plan.pattern == "crash"]
+
+
+def recorded(at_s: float, title: str, path: str = "data.config") -> tuple[ObjectEvent, ...]:
+    """Return a change of an object, and the status that records it."""
+    return write(at_s, "changed", title, path), write(at_s, "changed", "databases/db", "status.at")
+
+
+def test_crashes_between_equal_writes_wait_for_other_members_and_workloads() -> None:
+    events = (*recorded(2, "secrets/node-1"), *recorded(10, "secrets/node-2"))
+    first = likeliest(*events)
+
+    assert crashes(first) == ["secrets/node-1"]
+    assert crashes(likeliest(*events, earlier=first)) == []
+
+
+def test_two_crashes_of_a_workload_come_first_and_none_after_an_annotation() -> None:
+    annotated = recorded(2, "secrets/a", "metadata.annotations.seen")
+    changed = (*recorded(10, "secrets/b"), *recorded(20, "secrets/c"), *recorded(30, "secrets/d"))
+
+    assert crashes(likeliest(*annotated, *changed)) == ["secrets/b", "secrets/c"]
+
+
+def test_missing_a_change_with_its_reversal_comes_later() -> None:
+    assert [plan.pattern for plan in likeliest()] == ["unseen"]
+    assert likeliest(undoes=True) == []
+
+
+def test_the_old_spec_that_has_deleted_data_comes_back_for_as_long_as_that_took() -> None:
+    budget = (write(2, "deleted", "configmaps/db"), write(3, "created", "configmaps/db"))
+    data = (write(41, "deleted", "secrets/db"), write(61, "created", "secrets/db"))
+    (stale,) = (plan for plan in likeliest(*budget, *data) if plan.pattern == "stale")
+
+    assert "a cache of databases from before delete secrets" in stale.text
+    assert stale.chaos_s > stale.at_s + 40
+
+
+def test_an_operator_that_starts_slowly_replaces_data_for_its_old_spec(deploy: Path) -> None:
+    (deploy / "sample.yaml").write_text(
+        "{apiVersion: example.com/v1, kind: Database, metadata: {name: db}, spec: {storage: 1Gi}}"
+    )
+    samples = Samples("python manager.py replaces slow-start", ("deploy",), wanted=("larger",))
+    tried: list[str] = []
+    result = perturb(
+        samples.workloads(),
+        "manager",
+        progress=lambda _done, _total, plan, _outcome: tried.append(plan.text),
+        until=lambda _: True,
+    )
+
+    assert tried[0].endswith("reads a cache of databases from before the step at 1 s")
+    assert result.found[0].outcome.signature == "end state: data was deleted"
+
+
+def test_a_third_field_of_one_sort_waits_for_the_other_sorts(deploy: Path) -> None:
+    spec = "{a: {storage: 1Gi}, b: {storage: 1Gi}, c: {storage: 1Gi}, d: {enabled: true}}"
+    (deploy / "sample.yaml").write_text(
+        f"{{apiVersion: example.com/v1, kind: Database, metadata: {{name: db}}, spec: {spec}}}"
+    )
+    (creation,) = Samples("python manager.py", ("deploy",), wanted=(".", "-d-")).workloads()
+    further = creation.further(Observed((), (), (), lease_s=0, reads_caches=True, log=()))
+
+    assert [workload.scenario.name[3] for workload in further] == ["a", "b", "d", "c"]
+
+
+def test_endpoints_follow_a_pod_at_once(deploy: Path) -> None:
+    """As upstream's do: operators read them when a pod gets ready, and may not look again."""
+    (creation,) = Samples("python manager.py", ("deploy",)).workloads()
+    changed_ns: dict[str, int] = {}
+    with prepare(creation.scenario, 0) as environment:
+        environment.truth.on_change.append(
+            lambda change: changed_ns.update({change.resource: change.at_ns})
+        )
+        environment.come_up()
+
+    for resource in ("endpoints", "endpointslices"):
+        assert 0 < changed_ns[resource] - changed_ns["pods"] < 50_000_000
