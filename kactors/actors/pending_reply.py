@@ -94,7 +94,7 @@ class DirectReply(PendingReply[Any]):
     It is also the object on which the requester waits for that answer.
 
     Args:
-        life: the serving actor's.
+        life: the life of the actor that serves the request.
         source: the address of the actor that sent the request.
         pending: the requests of this host that have no answer yet.
         take: takes the answer or the error.

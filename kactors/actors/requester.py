@@ -16,7 +16,7 @@ class HostRequester:
     """Sends requests in the name of a whole host: in tests and in commands.
 
     Args:
-        system: the host's.
+        system: the actor system of the host.
         name: keeps the chance of several requesters on one host apart.
     """
 

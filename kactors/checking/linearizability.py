@@ -18,7 +18,7 @@ import attrs
 from kactors.checking.model import KeyValue, Model, Part
 from kactors.checking.operation import Operation
 from kactors.checking.prefix import shortest_prefix
-from kactors.checking.search import Budget, OutOfBudget, search
+from kactors.checking.search import OutOfBudget, SearchBudget, search
 
 #: Steps of a model that `check` takes before it gives up: some ten seconds, some 300 MB at worst.
 DEFAULT_BUDGET = 2_000_000
@@ -119,7 +119,7 @@ def check(
     """
     happened = [operation for operation in operations if operation.error is None]
     parts = (KeyValue() if model is None else model).split(happened)
-    allowance = Budget(budget) if stop is None else Budget(budget, stop)
+    allowance = SearchBudget(budget) if stop is None else SearchBudget(budget, stop)
     unspent = 0  # what a violation that was found has left of the budget to no avail
     failures: list[Failure] = []
     undecided = 0
@@ -145,7 +145,7 @@ def check(
     )
 
 
-def _check_part(part: Part, budget: Budget) -> Failure | None:
+def _check_part(part: Part, budget: SearchBudget) -> Failure | None:
     model, operations = part.model, part.operations
     decision = model.shortcut(operations)
     if decision is None:

@@ -14,7 +14,7 @@ import attrs
 from kactors.checking.distinct import Decision
 from kactors.checking.model import Model
 from kactors.checking.operation import Operation
-from kactors.checking.search import Budget, OutOfBudget, search
+from kactors.checking.search import OutOfBudget, SearchBudget, search
 from kactors.checking.timeline import NEVER, Timeline, timeline
 
 
@@ -34,7 +34,7 @@ class Prefix:
 
 
 def shortest_prefix(
-    model: Model[Any], operations: Sequence[Operation], decision: Decision, budget: Budget
+    model: Model[Any], operations: Sequence[Operation], decision: Decision, budget: SearchBudget
 ) -> Prefix:
     """Return the shortest prefix of a history that is not linearizable.
 
@@ -61,7 +61,11 @@ def shortest_prefix(
 
 
 def _check_prefix(
-    model: Model[Any], operations: Sequence[Operation], time: Timeline, end: int, budget: Budget
+    model: Model[Any],
+    operations: Sequence[Operation],
+    time: Timeline,
+    end: int,
+    budget: SearchBudget,
 ) -> Prefix | None:
     """Check the prefix up to position ``end``; return None if it is linearizable."""
     called = [index for index in range(len(operations)) if time.call[index] < end]

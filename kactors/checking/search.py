@@ -49,7 +49,7 @@ class OutOfBudget(Exception):
 
 
 @attrs.define
-class Budget:
+class SearchBudget:
     """The budget of a search: the maximum number of calls of `Model.step`.
 
     Attributes:
@@ -80,7 +80,7 @@ class _Frame:
     choices: Iterator[tuple[int, Hashable]]
 
 
-def search(model: Model[Any], operations: Sequence[Operation], budget: Budget) -> Decision:
+def search(model: Model[Any], operations: Sequence[Operation], budget: SearchBudget) -> Decision:
     """Find a valid order of ``operations``, or the shortest prefix without one.
 
     Raises:
@@ -95,7 +95,9 @@ class _Search:
     Events are nodes of a circular doubly linked list, numbered from 1; node 0 is its end.
     """
 
-    def __init__(self, model: Model[Any], operations: Sequence[Operation], budget: Budget) -> None:
+    def __init__(
+        self, model: Model[Any], operations: Sequence[Operation], budget: SearchBudget
+    ) -> None:
         self.model = model
         self.operations = operations
         self.budget = budget

@@ -42,8 +42,8 @@ class WaitingCopy(Generic[T]):
     """A forked process that waits for calls.
 
     Attributes:
-        about: what it said of itself when it was left.
-        pid: its process.
+        about: the description that was passed to `leave_copy`.
+        pid: the ID of its process.
     """
 
     about: Any
@@ -80,7 +80,7 @@ class CopyServer:
     """Accepts waiting forks of other processes; a context manager that ends them all.
 
     Attributes:
-        address: to be given to `leave_copy`.
+        address: the address to pass to `leave_copy`.
         copies: those that wait.
     """
 
@@ -142,8 +142,8 @@ def leave_copy(address: str, about: Any, function: Callable[[Any], Any]) -> None
     """Fork a copy of this process that waits at this instant; return at once in the original.
 
     Args:
-        address: of a `CopyServer`.
-        about: what is said to the server; it can be pickled.
+        address: the address of a `CopyServer`.
+        about: a description of the copy for the server; it must be picklable.
         function: is called with each argument in a fork of the copy.
     """
     connected = socket.socket(socket.AF_UNIX)

@@ -83,12 +83,12 @@ class _Course:
     """The progress of one fault.
 
     Attributes:
-        fault: as in the plan, with its symbols.
-        owner: names it, among equals too.
-        order: of what happens at the same instant: that of any plan that has this fault.
-        armed: it is on the agenda, or watched for.
-        effect: while it lasts and afterwards.
-        fired: what has begun: the fault with hosts for its symbols.
+        fault: the fault as in the plan, with its symbols unresolved.
+        owner: a name that also distinguishes it from equal faults.
+        order: its sort key among simultaneous events; the same in any plan with this fault.
+        armed: whether its start is scheduled, or its trigger is being watched.
+        effect: its effect, from its start on.
+        fired: the fault that has begun, with its symbols resolved to hosts.
         began_ns, ended_ns: true time.
         active: whether it has begun and not ended.
         healed: its effect was undone before or at its end.
@@ -116,7 +116,7 @@ class ActionSchedule:
     A world may run simultaneous events in any order, but the order of a plan is defined.
 
     Args:
-        call_at: the world's.
+        call_at: the world's function that schedules a call.
     """
 
     def __init__(self, call_at: Callable[[int, Callable[[Any], None], Any], object]) -> None:
@@ -155,7 +155,7 @@ class Injector:
 
     Args:
         target: the world.
-        plan: what to do to it.
+        plan: the faults to inject.
         recorder: traces every beginning and end.
 
     Raises:

@@ -21,7 +21,7 @@ from kactors.whatif.dump import Dump
 LISTED_MAX: Final = 200
 
 
-class Truth(Protocol):
+class ClusterObjects(Protocol):
     """The objects of a cluster."""
 
     def objects(self, resource: str) -> Mapping[tuple[str, str], Object]:
@@ -46,7 +46,7 @@ class ObjectQuestions:
     """
 
     def __init__(
-        self, truth: Truth, history: ChangeHistory, records: Records, seed: int = 0
+        self, truth: ClusterObjects, history: ChangeHistory, records: Records, seed: int = 0
     ) -> None:
         self._truth = truth
         self._records = records

@@ -45,7 +45,7 @@ class AnsweredRequest:
 
     Attributes:
         at_s: scenario time at which the answer came.
-        request: the client's.
+        request: the client's request.
         status: the status code of the response.
     """
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from kactors.programs.resolver import socket_address
 from kactors.programs.sockets import SimulatedSocket
-from kactors.programs.transport import StreamTransport
+from kactors.programs.transport import AsyncioTransport
 
 if TYPE_CHECKING:
     from kactors.programs.loop import ProgramLoop
@@ -78,7 +78,7 @@ class ProgramServer(asyncio.AbstractServer):
                 protocol = self._loop.secure(
                     protocol, self._ssl, server_side=True, **self._timeouts
                 )
-            StreamTransport(self._loop, endpoint, protocol, server=self)
+            AsyncioTransport(self._loop, endpoint, protocol, server=self)
 
     def attach(self) -> None:
         """Count a new connection."""

@@ -41,7 +41,7 @@ def system_error(error: StreamError) -> OSError:
     return kind(number, text)
 
 
-class StreamTransport(asyncio.Transport):
+class AsyncioTransport(asyncio.Transport):
     """An asyncio transport for a simulated connection.
 
     Args:

@@ -67,10 +67,6 @@ def _describe_request_vote(message: RequestVote) -> str:
     return _describe_log_end(message) + (" transfer" if message.transfer else "")
 
 
-def _describe_request_vote_reply(message: RequestVoteReply) -> str:
-    return _describe_vote_reply(message)
-
-
 def _describe_pre_vote_reply(message: PreVoteReply) -> str:
     return f"for={message.campaign_term} {_describe_vote_reply(message)}"
 
@@ -118,7 +114,7 @@ def _recovering_suffix(disk: int) -> str:
 
 _DETAILS: Final[dict[type[Message], Callable[[Any], str]]] = {
     RequestVote: _describe_request_vote,
-    RequestVoteReply: _describe_request_vote_reply,
+    RequestVoteReply: _describe_vote_reply,
     PreVote: _describe_log_end,
     PreVoteReply: _describe_pre_vote_reply,
     AppendEntries: _describe_append,

@@ -253,11 +253,6 @@ class RaftLog:
     # The driver's progress
 
     @property
-    def has_unwritten(self) -> bool:
-        """True if entries or a snapshot wait to be persisted."""
-        return self.handed <= self.last_index or self.has_unwritten_snapshot
-
-    @property
     def has_unwritten_snapshot(self) -> bool:
         """True if a received snapshot waits to be persisted."""
         return self.snapshot is not None and not self._snapshot_handed

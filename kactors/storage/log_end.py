@@ -23,7 +23,7 @@ class SegmentSupply:
     same reason, but with ``fallocate``, which leaves part of the work for later.
 
     Args:
-        directory: the log's.
+        directory: the directory of the log.
         filled_bytes: the number of zeros to write into a new file; 0 for none.
     """
 
@@ -34,7 +34,7 @@ class SegmentSupply:
         self._files_made = 0
         self._ready: str | None = None
         self._taken = Event()
-        self._turn = Turn()
+        self._turn = ObservableLock()
 
     async def clear(self) -> None:
         """Delete the unfinished files that a crash has left.
@@ -337,7 +337,7 @@ async def _mend_tail(file: File, log: FoundLog) -> None:
     await file.sync()  # also if nothing was written: an earlier recovery may have died here
 
 
-class Turn:
+class ObservableLock:
     """A lock whose release tasks can also wait for without acquiring it.
 
     Group commit needs this. A task that finds a sync in progress waits for its end, and then checks

@@ -47,7 +47,7 @@ class Scan:
     """The frames of a segment, up to the first that cannot be read.
 
     Attributes:
-        records: the caller's.
+        records: the caller's records, without those that the log writes for itself.
         framer: the framer for further frames; its `durable` is the number that the frames prove.
         records_end: the offset behind the last record.
         last_type: the type of the last frame, 0 if there is none.
@@ -204,7 +204,7 @@ class Recovery:
         records: the records in order. All of them are durable now, also those that had not been
             acknowledged before the crash.
         first_number: the number of the first record, or of the next one if there are no records.
-        metadata: the caller's, as it was when the log was created.
+        metadata: the caller's metadata, as it was when the log was created.
         carried: the records of types that are carried over, the latest records before the
             first.
         cut_bytes: the size of the torn tail that was cut off; nothing in it had been

@@ -110,7 +110,7 @@ class Framer:
       acknowledged: if that is damaged, it was no torn write.
 
     Attributes:
-        seed: the segment's.
+        seed: the seed of the segment's checks.
         chain: the check of the last frame, or the segment's chain before the first.
         end: the offset at which the next frame begins.
         durable: the offset up to which the segment is synced.
@@ -156,7 +156,7 @@ def read_frames(
     Args:
         data: the segment from its beginning.
         upto: the end of the data to read.
-        seed: the segment's.
+        seed: the seed of the segment's checks.
         chain: the check of the frame before.
     """
     unpack, checksum, padding = _HEADER.unpack_from, crc32c, _PADDING
@@ -184,7 +184,7 @@ def read_header(data: bytes, offset: int, seed: int) -> FrameHeader | None:
     Args:
         data: the segment from its beginning.
         offset: a multiple of 16, with at least 16 bytes left.
-        seed: the segment's.
+        seed: the seed of the segment's checks.
     """
     check, body, durable, kind = _HEADER.unpack_from(data, offset)
     if not kind or crc32c(data[offset + 4 : offset + 16], seed ^ offset >> 4) != check:
@@ -293,7 +293,7 @@ def decode_header(path: str, data: bytes) -> tuple[SegmentHeader, int]:
     """Return the header at the beginning of ``data``, and the seed of its frames.
 
     Args:
-        path: the segment's, whose last part must agree with the header.
+        path: the path of the segment, whose last part must agree with the header.
         data: the beginning of the segment, at least the whole header.
 
     Raises:

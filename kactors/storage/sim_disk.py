@@ -36,7 +36,7 @@ class SimDisk:
     waits.
 
     Args:
-        seed: the world's.
+        seed: the seed of the world.
         host: the host of the disk. Random numbers come from streams with the key (seed, "disk",
             host, kind).
         chance: returns the random stream of a kind; tests can replace it.

@@ -208,7 +208,7 @@ class Snapshot:
 
     Attributes:
         index: the index of the last log entry that it covers, which is also its name.
-        metadata: the caller's.
+        metadata: the caller's metadata.
         size: the size of its data, in bytes.
         file: its path on the disk.
     """

@@ -34,7 +34,7 @@ from kactors.storage.errors import (
     ancestors_of,
     join,
 )
-from kactors.storage.log_end import LogEnd, SegmentSupply, Turn
+from kactors.storage.log_end import LogEnd, ObservableLock, SegmentSupply
 from kactors.storage.recovery import Recovery, read_log
 from kactors.storage.segment import PAYLOAD_BYTES_MAX, TYPE_MAX, Record, SegmentHeader, framed_bytes
 
@@ -83,8 +83,8 @@ class Wal:
         self._segment_bytes = segment_bytes
         self._queue: list[_Batch] = []
         self._last = self._last_found = end.written
-        self._turn = Turn()
-        self._release_turn = Turn()
+        self._turn = ObservableLock()
+        self._release_turn = ObservableLock()
         self._failure: BaseException | None = None
         self._closed = False
 
@@ -338,7 +338,9 @@ class Wal:
                 f"the log in {self._directory!r} has failed before: restart and open it again"
             ) from self._failure
 
-    async def _in_turn(self, work: Callable[[], Awaitable[None]], turn: Turn | None = None) -> None:
+    async def _in_turn(
+        self, work: Callable[[], Awaitable[None]], turn: ObservableLock | None = None
+    ) -> None:
         """Run disk work exclusively and without cancellation; a failure breaks the log."""
         turn = turn or self._turn
         while turn.busy:

@@ -176,8 +176,8 @@ class StreamOptions:
         queue_bytes_max: bytes that may wait for one peer; further frames are dropped.
         connections_max: connections accepted at one time; further ones are closed at once.
         handshake_seconds: the seconds for connecting, and then again for TLS and hello together.
-        ping_seconds: after so long a silence the peer is pinged.
-        silence_seconds: after so long a silence the connection counts as half-open, and
+        ping_seconds: the peer is pinged after a silence of this length.
+        silence_seconds: after a silence of this length the connection counts as half-open, and
             after so long without taking a byte the peer counts as stalled.
         backoff_seconds: the first pause between two dials of one peer; each further one
             doubles it, and is then shortened by up to half, at random. A connection that

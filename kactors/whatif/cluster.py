@@ -34,7 +34,7 @@ class DumpedCluster:
     """A cluster at one moment; questions do not change it.
 
     Attributes:
-        config: of the scheduler; the default one if None.
+        config: the scheduler's configuration; the default one if None.
         registry: the scheduler's plugins; the default ones if None.
         seed: the seed of all random choices.
     """

@@ -25,7 +25,7 @@ class Arrangement:
     """The placement of all pods, with statistics; shares are between 0 and 1.
 
     Attributes:
-        nodes: by pod, as ``namespace/name``.
+        nodes: the node of each pod, by ``namespace/name``.
         pending: the reason of each pod without a node.
         nodes_used: the number of nodes with pods other than those of DaemonSets.
         cpu, memory: the requested share of what nodes have, over all of them.

@@ -39,9 +39,9 @@ class NodeVerdict:
 
     Attributes:
         total: the sum of its weighted scores; None if it is refused.
-        scores: by plugin, with their weights.
+        scores: the weighted scores by plugin.
         refused_by: the first filter that refuses the node.
-        reason: in that filter's words.
+        reason: the reason that this filter gives.
         objections: every filter that refuses the node, with its reason.
     """
 

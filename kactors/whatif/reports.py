@@ -13,7 +13,7 @@ class WorkloadOutage:
         workload: as ``namespace/name``.
         pods: the number of pods that were ready before.
         fewest: ready pods at the worst moment.
-        seconds: for which there were fewer than before.
+        seconds: the time during which there were fewer than before.
     """
 
     workload: str
@@ -97,7 +97,7 @@ class EvictedPod:
 
     Attributes:
         pod: as ``namespace/name``.
-        node: of its successor; empty if it finds none.
+        node: the node of its replacement; empty if none fits.
         reason: why it finds none, or cannot be evicted.
     """
 

@@ -51,7 +51,7 @@ class StandIns:
     """The simulated counterpart of a dump: objects, and pods for each node.
 
     Attributes:
-        names: of the simulated nodes, by those of the dump's.
+        names: the names of the simulated nodes, by their names in the dump.
         node_patches: by simulated node: the labels and taints that a pool cannot give.
         surroundings: applied first: namespaces, priority classes, budgets, ...
         pods: created next, on their nodes.

@@ -8,7 +8,7 @@ from kactors.checking.actions import Delete, Get, Put
 from kactors.checking.distinct import decide
 from kactors.checking.model import Register
 from kactors.checking.operation import Operation
-from kactors.checking.search import Budget, search
+from kactors.checking.search import SearchBudget, search
 from kactors.runtime.random import Random, stream
 from tests.checking.histories import explains, op, respects_real_time
 
@@ -34,7 +34,7 @@ def draw(rng: Random) -> list[Operation]:
 def agree(history: list[Operation]) -> bool:
     """Decide both ways and compare; tell whether it is linearizable."""
     quick = decide(history)
-    slow = search(Register("x"), history, Budget(10_000_000))
+    slow = search(Register("x"), history, SearchBudget(10_000_000))
 
     assert quick is not None
     assert quick.blocked == slow.blocked

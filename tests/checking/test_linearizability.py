@@ -11,7 +11,7 @@ from kactors.checking.actions import Cas, Compare, Delete, Get, Put, Txn, TxnRes
 from kactors.checking.linearizability import Verdict, check
 from kactors.checking.model import Register
 from kactors.checking.operation import Operation
-from kactors.checking.search import Budget, search
+from kactors.checking.search import SearchBudget, search
 from kactors.runtime.random import Random, stream
 from tests.checking.histories import (
     brute_force,
@@ -161,7 +161,7 @@ def test_a_prefix_is_shortened_only_as_far_as_the_budget_lasts() -> None:
     """The verdict does not wait for the shortest prefix, it makes do with the best so far."""
     twice = [op(Put("x", 1), 1, 2), op(Put("x", 1), 3, 4)]
     history = [*twice, op(Get("x"), 5, 9, None), op(Delete("x"), 20, 21, 1)]
-    spent = Budget(100)
+    spent = SearchBudget(100)
     search(Register("x"), history, spent)
 
     shortest, rushed = check(history), check(history, budget=100 - spent.left)

@@ -21,8 +21,8 @@ from kactors.etcd.messages import (
 )
 from kactors.etcd.server.snapshot import (
     SnapshotBegin,
+    SnapshotDecoder,
     SnapshotEnd,
-    SnapshotReader,
     SnapshotVersions,
     _frame,
     dump,
@@ -254,7 +254,7 @@ def test_versions_that_cannot_be_are_refused(
         _frame(SnapshotVersions(oldest, oldest=True)),
         _frame(SnapshotVersions(log, oldest=False)),
     ]
-    reader = SnapshotReader()
+    reader = SnapshotDecoder()
     for frame in frames:
         reader.feed(frame)
     reader.feed(_frame(SnapshotEnd(crc32c(b"".join(frames)))))

@@ -179,7 +179,7 @@ KEYS = (
         number=42,
         source="etcd lessor recovery",
         invariant="every member has the same state",
-        apply=_edit("server.snapshot:SnapshotReader.finish", "lease.keys[kv.key] = None", "pass"),
+        apply=_edit("server.snapshot:SnapshotDecoder.finish", "lease.keys[kv.key] = None", "pass"),
     ),
 )
 

@@ -147,7 +147,7 @@ def test_an_acknowledged_write_makes_its_entries_durable() -> None:
 
     assert log.durable_index == 3
     assert [entry.index for entry in log.unstable] == [4]
-    assert log.has_unwritten
+    assert log.handed <= log.last_index
 
 
 def test_a_write_that_was_overtaken_vouches_for_nothing_that_replaced_it() -> None:

@@ -37,7 +37,7 @@ from kactors.etcd.driver.log_records import (
     replay,
 )
 from kactors.etcd.errors import SnapshotMalformed
-from kactors.etcd.server.snapshot import SnapshotReader
+from kactors.etcd.server.snapshot import SnapshotDecoder
 from kactors.etcd.server.store import Store
 from kactors.raft.messages import SnapshotMetadata
 from kactors.raft.ready import Chunk, Ready
@@ -375,7 +375,7 @@ class _Incoming:
 
     def __init__(self, writer: SnapshotWriter) -> None:
         self.writer = writer
-        self.reader = SnapshotReader()
+        self.reader = SnapshotDecoder()
         self.checksum = 0
 
     async def take(self, data: bytes) -> None:
@@ -401,7 +401,7 @@ async def _newest(
                 if log.term(index) != at.term:
                     await disk.delete(join(SNAPSHOT_DIRECTORY, reader.snapshot.file.split("/")[-1]))
                     continue
-                parser = SnapshotReader()
+                parser = SnapshotDecoder()
                 checksum = 0
                 async for piece in reader.chunks():
                     parser.feed(piece)

@@ -172,13 +172,13 @@ def load(pieces: Iterable[bytes]) -> Store:
     Raises:
         SnapshotMalformed: the snapshot is malformed or incomplete.
     """
-    reader = SnapshotReader()
+    reader = SnapshotDecoder()
     for piece in pieces:
         reader.feed(piece)
     return reader.finish()
 
 
-class SnapshotReader:
+class SnapshotDecoder:
     """An incremental decoder for a snapshot that is being received."""
 
     def __init__(self) -> None:

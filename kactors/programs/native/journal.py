@@ -24,7 +24,7 @@ class Journal:
     There is one order for the whole world, because containers of several hosts share volumes.
 
     Attributes:
-        number: of the folder for what the supervisors of the world share.
+        number: the number of the folder that the world's supervisors share.
         on_close: functions that are called when the world is closed, before its files are deleted.
     """
 

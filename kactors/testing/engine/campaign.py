@@ -168,7 +168,7 @@ class Campaign:
         faults: the faults of all runs together, by kind.
         probes, sums: the probes and sums of all runs together.
         complete: whether it was not interrupted, and no run was lost.
-        availability: of all runs together, by scenario and service.
+        availability: the availability over all runs, by scenario and service.
     """
 
     alike: int = 1

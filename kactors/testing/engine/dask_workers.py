@@ -33,7 +33,7 @@ class DaskWorkers:
     """All workers of a Dask cluster.
 
     Attributes:
-        address: of its scheduler, as ``HOST:PORT``.
+        address: the address of its scheduler, as ``HOST:PORT``.
     """
 
     address: str

@@ -45,7 +45,7 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
     Attributes:
         name: the name in reports.
         parts: returns the removable parts of a schedule, the most disruptive ones first.
-        simpler: how what remains becomes simpler.
+        simpler: functions that simplify a schedule once no more parts can be removed.
         sums: names of an outcome's numbers that are added up over all runs.
         together: the number of schedules that one process runs, to save the cost of its start.
         returns_outcomes: campaigns see the outcomes of all runs, not only those of failures.

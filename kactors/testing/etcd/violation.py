@@ -44,7 +44,7 @@ class Violation:
 
     Attributes:
         text: a description in whole sentences.
-        detail: of what sort, for promises of several sorts; part of the signature.
+        detail: the kind of violation, if the property has several; part of the signature.
     """
 
     promise: Promise

@@ -16,7 +16,7 @@ class Watching(ClientWatch):
     """A client's watch that records all events.
 
     Attributes:
-        created_revision: of the store when the watch was created first.
+        created_revision: the store's revision when the watch was first created.
     """
 
     def __init__(self, session: Session, client: str, request: Watch) -> None:

@@ -25,7 +25,7 @@ class MaelstromOutcome:
     """The result of a test.
 
     Attributes:
-        settings: with which it ran.
+        settings: the settings of the run.
         problems: the problems; empty if the program has passed.
         facts: numbers about the run.
         events: the history.

@@ -14,7 +14,7 @@ class Settings:
     Attributes:
         workload: the name of one of `kactors.testing.maelstrom.workloads.WORKLOADS`.
         command: the program and its arguments.
-        folder: for the nodes' files.
+        folder: the folder for the nodes' files.
         seed: decides messages, faults and requests.
         node_count: the number of nodes.
         rate: requests in a second, of all clients together.

@@ -49,7 +49,6 @@ class Clients:
     def __init__(self, world: "World") -> None:
         self._world = world
         self._number = 0
-        self._dice = Dice(world.seed, 0xC11E)
         self._writes: dict[int, _Write] = {}
         self._reads: dict[int, _Read] = {}
         self.acknowledged = 0

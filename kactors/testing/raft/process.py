@@ -38,10 +38,10 @@ class Process:
         boot: counts its starts.
         joining: whether it may start with an empty disk.
         gone: whether it will never be started again.
-        pauses: effects that keep it from doing anything.
-        fuse: small steps until the power fails, 0 for never.
-        tear: of the next write of several records at most so many stay, as the power fails in its
-            midst; 0 for all.
+        pauses: the active effects that pause it.
+        fuse: the number of small steps until the power fails; 0 for never.
+        tear: the most records that survive a power failure during its next write of several
+            records; 0 for all.
         tick_ns: the duration of its ticks.
         slowness: a factor on the time that the disk needs.
         stalled_until_ns: no write is durable before.

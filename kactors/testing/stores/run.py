@@ -55,7 +55,7 @@ class Schedule:
     """The seed, settings and faults that determine a run of a store.
 
     Attributes:
-        seed: for all that is random.
+        seed: the seed of all random choices.
         plan: the faults; times count from the start of the clients.
         clients: the number of clients.
         seconds: the duration of the phase with faults.
@@ -103,7 +103,7 @@ class StoreOutcome:
     Attributes:
         schedule: the schedule.
         violation: the promise that was broken, and how; None if all held.
-        kind: of the violation: smaller schedules have to break the same promise.
+        kind: the kind of the violation, which smaller schedules have to reproduce.
         answered, unknown: operations of clients.
         history: all of them.
         logs: the last lines that each member has written.

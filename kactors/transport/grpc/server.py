@@ -154,7 +154,7 @@ class Session:
 
     Attributes:
         connection: the protocol below.
-        limits: the server's.
+        limits: the limits of the server.
         peer: the address of the client.
         user: the name in its certificate.
         held_bytes: the size of messages that are not complete, or not taken yet.

@@ -203,7 +203,7 @@ class Exchange:
     """One request, and the ways to answer it.
 
     Attributes:
-        request: the client's.
+        request: the client's request.
         stream: the connection.
         answered: whether an answer has begun.
     """

@@ -47,7 +47,7 @@ class UsageTable:
     Attributes:
         changed: called after each look.
         in_volumes: bytes by pod uid and volume name.
-        traffic: of the network interfaces of pods, by pod uid.
+        traffic: the traffic of the pods' network interfaces, by pod uid.
     """
 
     client: CriClient

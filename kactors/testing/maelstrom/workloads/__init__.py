@@ -5,7 +5,7 @@ from typing import Final
 
 from kactors.testing.maelstrom.workloads.elements import Broadcast, GrowOnlySet
 from kactors.testing.maelstrom.workloads.logs import Logs
-from kactors.testing.maelstrom.workloads.registers import LinearizableStore
+from kactors.testing.maelstrom.workloads.registers import Registers
 from kactors.testing.maelstrom.workloads.simple import Counter, Echo, GrowOnlyCounter, UniqueIds
 from kactors.testing.maelstrom.workloads.transactions import ListAppend, ReadWriteRegister
 from kactors.testing.maelstrom.workloads.workload import Workload
@@ -18,7 +18,7 @@ WORKLOADS: Final[Mapping[str, type[Workload]]] = {
     "g-counter": GrowOnlyCounter,
     "g-set": GrowOnlySet,
     "kafka": Logs,
-    "lin-kv": LinearizableStore,
+    "lin-kv": Registers,
     "pn-counter": Counter,
     "txn-list-append": ListAppend,
     "txn-rw-register": ReadWriteRegister,

@@ -16,7 +16,7 @@ _KEYS_AT_ONCE: Final = 2
 _OPERATIONS_PER_KEY: Final = 60
 
 
-class LinearizableStore(Workload):
+class Registers(Workload):
     """Reads, writes and compare-and-set operations on a few keys, which are replaced over time."""
 
     _operations = 0

@@ -38,12 +38,12 @@ class TimeSource(StrEnum):
 
 
 @attrs.frozen
-class Pace:
+class TickStep:
     """The time step of a class.
 
     Attributes:
         source: the way in which the class receives the time.
-        step: what passes between two calls of ``tick``, in the unit of the class.
+        step: the time between two calls of ``tick``, in the unit of the class.
         calls: calls in one tick of the harness.
     """
 
@@ -52,7 +52,7 @@ class Pace:
     calls: int = 1
 
     @classmethod
-    def of(cls, source: TimeSource, wait: float) -> "Pace":
+    def of(cls, source: TimeSource, wait: float) -> "TickStep":
         """Return the time step for a class with this election timeout.
 
         Steps are round numbers, because some classes send heartbeats when the time is a multiple of

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from kactors.testing.raft.class_adapter.clock import (
     CLOCK,
-    Pace,
+    TickStep,
     TimeSource,
     replace_clocks,
     time_source,
@@ -42,7 +42,7 @@ class ClassRaft(Adapter):
     def __init__(self, made: Callable[..., Any]) -> None:
         self.made = made
         self.name = getattr(made, "__name__", "the Raft under test")
-        self.pace = Pace()
+        self.pace = TickStep()
         self.base = 0
         self._reader = LogReader()
         if isinstance(made, type):
@@ -69,7 +69,7 @@ class ClassRaft(Adapter):
             self._election_timeout(self._standalone_member(seed), source)
             for seed in range(1, _ASKED + 1)
         ]
-        self.pace = Pace.of(source, sum(waits) / len(waits))
+        self.pace = TickStep.of(source, sum(waits) / len(waits))
 
     def _counts_calls(self) -> bool:
         """Return whether a member starts an election while its clock stands still.
