@@ -240,11 +240,11 @@ class System:
             del self.cells[name]
             self._lives[name] = cell.lives
 
-    def note(self, cell: Cell, event: str, reason: str = "") -> None:
+    def note(self, cell: Cell, what: str, reason: str = "") -> None:
         """Record an event of an actor in the trace."""
         if self._recorder is not None:
             name = cell.address.name
-            self._recorder.record(self.host, name, event, life=cell.lives, reason=reason)
+            self._recorder.record(self.host, name, what, life=cell.lives, reason=reason)
 
     def ref(self, target: Address | str, *, source: Address | None = None) -> Ref:
         """Return a handle on an actor; ``host/name`` or an address.

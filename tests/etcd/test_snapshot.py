@@ -24,7 +24,7 @@ from kactors.etcd.server.snapshot import (
     SnapshotDecoder,
     SnapshotEnd,
     SnapshotVersions,
-    _frame,
+    _with_length_prefix,
     dump,
     load,
 )
@@ -205,9 +205,9 @@ def test_what_is_no_snapshot_is_refused() -> None:
     begin = SnapshotBegin(1, 5, 1, 5, 0, (), (), ())
     end = SnapshotEnd(0)
     for parts in (
-        [_frame(end)],
-        [_frame(begin), _frame(begin)],
-        [_frame(begin), _frame(Put(b"a"))],
+        [_with_length_prefix(end)],
+        [_with_length_prefix(begin), _with_length_prefix(begin)],
+        [_with_length_prefix(begin), _with_length_prefix(Put(b"a"))],
         [b"\xff\xff\xff\xff"],
         [len(b"junk").to_bytes(4, "big"), b"junk"],
     ):
@@ -250,14 +250,14 @@ def test_versions_that_cannot_be_are_refused(
     oldest: tuple[KeyValue, ...], log: tuple[KeyValue, ...], format_: int
 ) -> None:
     frames = [
-        _frame(SnapshotBegin(format_, 50, 1, 20, 5, (), (), ())),
-        _frame(SnapshotVersions(oldest, oldest=True)),
-        _frame(SnapshotVersions(log, oldest=False)),
+        _with_length_prefix(SnapshotBegin(format_, 50, 1, 20, 5, (), (), ())),
+        _with_length_prefix(SnapshotVersions(oldest, oldest=True)),
+        _with_length_prefix(SnapshotVersions(log, oldest=False)),
     ]
     reader = SnapshotDecoder()
     for frame in frames:
         reader.feed(frame)
-    reader.feed(_frame(SnapshotEnd(crc32c(b"".join(frames)))))
+    reader.feed(_with_length_prefix(SnapshotEnd(crc32c(b"".join(frames)))))
 
     with pytest.raises(SnapshotMalformed):
         reader.finish()
