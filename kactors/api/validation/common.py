@@ -5,11 +5,11 @@ apimachinery pkg/apis/meta/v1/validation/validation.go.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from kactors.api.field_errors import FieldError, invalid, required
-from kactors.api.names import Faults, is_percent, mentioned_pattern
+from kactors.api.names import is_percent, mentioned_pattern
 from kactors.api.objects import Object
 from kactors.api.quantity import parse_quantity, whole_number
 from kactors.api.validation import rules as k8s
@@ -18,7 +18,7 @@ from kactors.api.validation.metadata import validate_labels
 _HTTP_PATH: Final = r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"
 
 
-def faulty(path: str, value: Any, faults: Faults) -> list[FieldError]:
+def faulty(path: str, value: Any, faults: Iterable[str]) -> list[FieldError]:
     """Return each fault of a name as an error."""
     return [invalid(path, value, fault) for fault in faults]
 
