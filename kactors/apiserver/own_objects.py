@@ -66,15 +66,15 @@ class KubernetesService:
 
     async def _addresses(self) -> list[str]:
         """Return the addresses of all running replicas, including this one."""
-        mine = self._config.advertise_address
+        own_address = self._config.advertise_address
         if not await self._keep_lease():
             # A key from this replica's life before hangs on a lease that ends soon.
             await self._show()
         page = await self._storage.page(LEASE_KEYS)
         addresses = [item.key.removeprefix(LEASE_KEYS).decode() for item in page.items]
-        if mine not in addresses:
+        if own_address not in addresses:
             await self._show()
-            addresses.append(mine)
+            addresses.append(own_address)
         return sorted(addresses)
 
     async def _show(self) -> None:

@@ -48,11 +48,11 @@ class Binder:
         namespace = namespace_of(binding)
         gathered = self._gathering.get(namespace)
         if gathered is not None:
-            mine: Waiter[_Problem] = waiter()
-            gathered.append(_Waiting(binding, mine))
+            own_waiter: Waiter[_Problem] = waiter()
+            gathered.append(_Waiting(binding, own_waiter))
             if len(gathered) == TOGETHER_MAX - 1:
                 del self._gathering[namespace]
-            problem = await mine.wait()
+            problem = await own_waiter.wait()
         else:
             problem = await self._write(namespace, binding)
         if problem is not None:

@@ -163,18 +163,18 @@ class WorkQueue(Generic[ItemT]):
             await self._wait_for_key(next_due)
 
     async def _wait_for_key(self, until_ns: int | None) -> None:
-        mine: Waiter[None] = waiter()
-        self._waiting[mine] = None
+        own_waiter: Waiter[None] = waiter()
+        self._waiting[own_waiter] = None
         woken = False
         try:
             if until_ns is None:
-                await mine.wait()
+                await own_waiter.wait()
             else:
                 # Time may have passed since the queue was looked at: what is due needs no wait.
-                await mine.wait_for(max(0, until_ns - current_time_ns()) / NANOSECONDS, None)
+                await own_waiter.wait_for(max(0, until_ns - current_time_ns()) / NANOSECONDS, None)
             woken = True
         finally:
-            if self._waiting.pop(mine, self) is self and not woken:
+            if self._waiting.pop(own_waiter, self) is self and not woken:
                 self._wake_one()  # it was meant for a worker that is not cancelled
 
     def done(self, item: ItemT) -> None:
@@ -207,12 +207,12 @@ class WorkQueue(Generic[ItemT]):
         """Shut down, and wait until all items that were handed out are done."""
         self.shut_down()
         if self._queue or self._processing:
-            mine: Waiter[None] = waiter()
-            self._drained[mine] = None
+            own_waiter: Waiter[None] = waiter()
+            self._drained[own_waiter] = None
             try:
-                await mine.wait()
+                await own_waiter.wait()
             finally:
-                self._drained.pop(mine, None)
+                self._drained.pop(own_waiter, None)
 
     # -- inside ------------------------------------------------------------------------------
 

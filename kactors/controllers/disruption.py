@@ -261,16 +261,18 @@ class DisruptionController(ObjectController):
 
         Source: ``getPdbForPod``.
         """
-        mine = name_of(pdb)
-        others = [other for other in self.budgets.list(namespace_of(pdb)) if name_of(other) != mine]
+        budget_name = name_of(pdb)
+        others = [
+            other for other in self.budgets.list(namespace_of(pdb)) if name_of(other) != budget_name
+        ]
         for pod in pods if others else ():
             further = [
                 name_of(other) for other in others if _selector_of(other).matches(labels_of(pod))
             ]
-            if further and mine < min(further):
+            if further and budget_name < min(further):
                 message = (
                     f'Pod "{namespace_of(pod)}"/"{name_of(pod)}" matches multiple '
-                    f'PodDisruptionBudgets.  Chose "{mine}" arbitrarily.'
+                    f'PodDisruptionBudgets.  Chose "{budget_name}" arbitrarily.'
                 )
                 self.recorder.event(pod, WARNING, "MultiplePodDisruptionBudgets", message)
 

@@ -159,8 +159,8 @@ class ResourceClaimController(ObjectController):
     def _find_generated_claim(self, pod: Object, name: str) -> Object | None:
         for claim in self.claims.list(namespace_of(pod)):
             owner = owner_of_controller(claim)
-            mine = owner is not None and owner["uid"] == uid_of(pod)
-            if mine and annotations_of(claim).get(CLAIM_NAME) == name:
+            is_owned = owner is not None and owner["uid"] == uid_of(pod)
+            if is_owned and annotations_of(claim).get(CLAIM_NAME) == name:
                 return claim
         return None
 

@@ -170,4 +170,6 @@ def _resource_of(name: str, definition: Object | None) -> GroupVersionResource |
         custom = defined(definition)
         return None if custom is None else custom.names
     matching = (resource for resource in REGISTRY.served() if resource.qualified_name == name)
-    return next((GroupVersionResource.of(one) for one in matching if one.storage_prefix), None)
+    return next(
+        (GroupVersionResource.of(served) for served in matching if served.storage_prefix), None
+    )

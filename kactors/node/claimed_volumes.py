@@ -192,10 +192,10 @@ class ClaimedVolumes:
                 raise VolumeNotReady(str(error)) from error
             except (ApiError, ClientError) as error:
                 key = f"{namespace_of(pod)}/{claim}"
-                mine = self._mounted.get(uid_of(pod), {}).get(key)
-                if mine is None:
+                mounted = self._mounted.get(uid_of(pod), {}).get(key)
+                if mounted is None:
                     raise VolumeNotReady(f"{claim} could not be read: {error}") from error
-                mounts[name] = self._store.directory(mine.volume, key)
+                mounts[name] = self._store.directory(mounted.volume, key)
         return mounts
 
     async def _mount_claim(self, pod: Object, name: str) -> VolumeDir:
@@ -211,8 +211,8 @@ class ClaimedVolumes:
         one_pod = _ONE_POD in (field(volume, "spec", "accessModes", default=()) or ())
         attached = attached_volume_name(volume) if self._attach else ""
         wanted = _Mounted(key, volume_name, attached, one_pod)
-        mine = self._mounted.setdefault(uid, {})
-        if key not in mine:
+        pod_mounts = self._mounted.setdefault(uid, {})
+        if key not in pod_mounts:
             if one_pod and self._is_used_by_another(uid, volume_name):
                 raise VolumeNotReady(
                     "volume uses the ReadWriteOncePod access mode and is already in use by "
@@ -222,7 +222,7 @@ class ClaimedVolumes:
                 await self._check_attached(volume)
             if self._store.is_lost(key):
                 raise VolumeNotReady(f"volume {volume_name}: input/output error")
-            mine[key] = wanted
+            pod_mounts[key] = wanted
         await self._expand(claim, volume)
         directory = self._store.directory(volume_name, key)
         directory.source = volume

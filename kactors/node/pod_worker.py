@@ -405,11 +405,11 @@ class PodWorker:
             reported = {**reported, **ends}
         known = shown.get("conditions") or ()
         own = (*OWN_CONDITIONS, *RESIZE_CONDITIONS)
-        mine = [
+        own_conditions = [
             condition for condition in reported.get("conditions") or () if condition["type"] in own
         ]
         others = [condition for condition in known if condition["type"] not in own]
-        return {**reported, "conditions": [*mine, *others]}
+        return {**reported, "conditions": [*own_conditions, *others]}
 
     def _previous_statuses(self) -> dict[str, Object]:
         old = self._node.statuses.get(self.pod)

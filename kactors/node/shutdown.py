@@ -59,10 +59,12 @@ class Shutdown:
         self._changed()
         for important, seconds in ((False, grace - critical), (True, critical)):
             until = current_time() + seconds
-            mine = [worker for worker in self._running() if _is_important(worker.pod) is important]
-            for worker in mine:
+            workers = [
+                worker for worker in self._running() if _is_important(worker.pod) is important
+            ]
+            for worker in workers:
                 worker.fail(_FAILURE, seconds)
-            while any(not worker.finished for worker in mine) and current_time() < until:
+            while any(not worker.finished for worker in workers) and current_time() < until:
                 await sleep(_LOOK_SECONDS)
         return len(self._running())
 

@@ -52,9 +52,9 @@ class _Session:
     async def take(self, data: bytes) -> None:
         """Add input, and wait while too much is buffered; empty bytes mean the end."""
         while self._size > _WAITING_MAX:
-            mine: Waiter[None] = waiter()
-            self._writers.append(mine)
-            await mine.wait()
+            own_waiter: Waiter[None] = waiter()
+            self._writers.append(own_waiter)
+            await own_waiter.wait()
         if data:
             self._waiting.append(data)
             self._size += len(data)

@@ -282,8 +282,8 @@ def _extended_resource_of(device_class: Object) -> str:
 def _is_newer(obj: Object, assumed: Object) -> bool:
     """Return whether an object is newer than the assumed one; True if that is unknown."""
     versions = (version["metadata"].get("resourceVersion") for version in (obj, assumed))
-    mine, theirs = (int(version) if str(version or "").isdigit() else None for version in versions)
-    return mine is None or theirs is None or mine > theirs
+    first, second = (int(version) if str(version or "").isdigit() else None for version in versions)
+    return first is None or second is None or first > second
 
 
 def _controller_of(pod: Object) -> str:

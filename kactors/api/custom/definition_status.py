@@ -62,7 +62,7 @@ def _build_condition(kind: str, holds: bool | None, reason: str, message: str) -
 def _names(definition: Object, others: Iterable[Object]) -> tuple[Object, str, str]:
     """Return a definition's accepted names, and the reason and message of the last conflict."""
     spec, status = definition["spec"], definition.get("status") or {}
-    wanted, mine = spec["names"], status.get("acceptedNames") or {}
+    wanted, accepted_names = spec["names"], status.get("acceptedNames") or {}
     resources: set[str] = set()
     kinds: set[str] = set()
     for other in others:
@@ -73,7 +73,7 @@ def _names(definition: Object, others: Iterable[Object]) -> tuple[Object, str, s
             *(taken.get("shortNames") or ())
         }
         kinds |= {taken.get(name) or "" for name in _KINDS}
-    accepted: dict[str, Any] = {"plural": "", "kind": "", **mine}
+    accepted: dict[str, Any] = {"plural": "", "kind": "", **accepted_names}
     faults: list[tuple[str, str]] = []
     for name in ("plural", "singular", "shortNames", "kind", "listKind"):
         value = wanted.get(name)
@@ -82,7 +82,7 @@ def _names(definition: Object, others: Iterable[Object]) -> tuple[Object, str, s
         clashes = [
             f"{quoted(requested)} is already in use"
             for requested in asked
-            if requested in used and requested and requested not in (mine.get(name) or ())
+            if requested in used and requested and requested not in (accepted_names.get(name) or ())
         ]
         if clashes:
             reason = f"{name[0].upper()}{name[1:]}Conflict"

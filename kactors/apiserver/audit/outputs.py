@@ -314,9 +314,9 @@ class AuditLogFile:
         os.write(self._file, line)
 
     def _rotate(self) -> None:
-        mine = os.fstat(self._file).st_ino
+        open_inode = os.fstat(self._file).st_ino
         try:
-            is_current = self._path.stat().st_ino == mine  # else another replica was faster
+            is_current = self._path.stat().st_ino == open_inode  # else another replica was faster
         except FileNotFoundError:
             is_current = False
         if is_current:

@@ -131,9 +131,9 @@ class EtcdReflector:
         if self.ready and self.revision >= revision:
             return
         self._waits += 1
-        mine: Waiter[bool] = waiter()
-        heappush(self._waiting, (revision, self._waits, mine))
-        if not await mine.wait_for(seconds, False):
+        own_waiter: Waiter[bool] = waiter()
+        heappush(self._waiting, (revision, self._waits, own_waiter))
+        if not await own_waiter.wait_for(seconds, False):
             # The revision usually comes from a quorum, so the watched member may be the one that is
             # behind.
             self._suspect()

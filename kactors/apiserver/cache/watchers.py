@@ -126,9 +126,9 @@ class Watcher:
         """
         if self._events or self.closed:
             return
-        mine: Waiter[None] = waiter()
-        self._waiter = mine
-        await mine.wait_for(max(0.0, seconds), None)
+        own_waiter: Waiter[None] = waiter()
+        self._waiter = own_waiter
+        await own_waiter.wait_for(max(0.0, seconds), None)
         self._waiter = None
 
     def _wake_reader(self) -> None:

@@ -179,7 +179,7 @@ def _options_of(kind: str, query: Query) -> Query:
             return {"ports": query.get("port", [])}
         case "run":
             return {}
-    flags = {ours for theirs, ours in _STREAMS.items() if query.get(theirs, [""])[0] == "1"}
+    flags = {flag for parameter, flag in _STREAMS.items() if query.get(parameter, [""])[0] == "1"}
     if "tty" in flags:
         flags.discard("stderr")
     if not flags - {"tty"}:

@@ -274,9 +274,9 @@ class _Gift:
         Raises:
             InternalError: the range is exhausted.
         """
-        ranges, mine = self._ranges, node_ports_of(self._service)
+        ranges, own_ports = self._ranges, node_ports_of(self._service)
         for port in ranges.ports.candidates(ranges.draw):
-            if port not in mine and self._is_free(_port_key(port), ranges.taken_ports):
+            if port not in own_ports and self._is_free(_port_key(port), ranges.taken_ports):
                 yield port
         raise InternalError("failed to allocate a nodePort: range is full")
 

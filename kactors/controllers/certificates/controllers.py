@@ -126,8 +126,8 @@ def is_client_of_node(signing: Object, request: x509.CertificateSigningRequest) 
 
 def is_own_client_of_node(signing: Object, request: x509.CertificateSigningRequest) -> bool:
     """Return whether a kubelet renews its own certificate."""
-    mine = signing["spec"].get("username") == _common_name(request)
-    return mine and is_client_of_node(signing, request)
+    is_own_request = signing["spec"].get("username") == _common_name(request)
+    return is_own_request and is_client_of_node(signing, request)
 
 
 REQUESTS: Final = "certificatesigningrequests"

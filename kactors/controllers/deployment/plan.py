@@ -174,8 +174,8 @@ class _Step:
         }
         if active:
             return self._resize_olds(active)
-        mine = uid_of(self.new) if self.new else None
-        if any(not is_terminal(pod) for uid, pods in self.pods.items() if uid != mine
+        new_uid = uid_of(self.new) if self.new else None
+        if any(not is_terminal(pod) for uid, pods in self.pods.items() if uid != new_uid
                for pod in pods):  # fmt: skip
             return True
         if self.new is None:

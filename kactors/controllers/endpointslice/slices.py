@@ -157,8 +157,8 @@ def plan(
     groups: dict[Group, list[Object]] = {}
     others: list[Object] = []
     for endpoint_slice in existing:
-        mine = is_controlled_by(endpoint_slice, service)
-        (groups.setdefault(_family_and_ports(endpoint_slice), []) if mine else others).append(
+        is_owned = is_controlled_by(endpoint_slice, service)
+        (groups.setdefault(_family_and_ports(endpoint_slice), []) if is_owned else others).append(
             endpoint_slice
         )
     wanted = {group: wanted.get(group, ()) for group in (*groups, *wanted)}

@@ -114,12 +114,12 @@ class ReplicaSetController(ObjectController):
         if known is None or known.selector != selector:
             known = self.known[key] = KnownPods(selector)
         namespace = namespace_of(replica_set)
-        mine = self.pods.controlled_by(uid_of(replica_set))
+        controlled = self.pods.controlled_by(uid_of(replica_set))
         orphans = [pod for pod in self.pods.controlled_by("")
                    if namespace_of(pod) == namespace and is_active(pod)]  # fmt: skip
-        news = [*known.unknown(mine), *orphans]
+        news = [*known.unknown(controlled), *orphans]
         owned = await self.claim(self.resource, "pods", replica_set, selector, news) if news else ()
-        return known.note(mine, owned)
+        return known.note(controlled, owned)
 
     async def _manage(
         self, key: str, replica_set: Object, active: list[Object]

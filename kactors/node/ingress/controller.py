@@ -176,14 +176,16 @@ class IngressController(Actor):
 
     def _served(self) -> list[Object]:
         """Return the Ingresses of the classes that name this controller."""
-        mine = {
+        own_classes = {
             name_of(ingress_class)
             for ingress_class in self._classes.list()
             if field(ingress_class, "spec", "controller") == CONTROLLER
         }
         ingresses = self._ingresses.list()
         return [
-            ingress for ingress in ingresses if field(ingress, "spec", "ingressClassName") in mine
+            ingress
+            for ingress in ingresses
+            if field(ingress, "spec", "ingressClassName") in own_classes
         ]
 
     @serves

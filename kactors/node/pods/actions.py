@@ -173,12 +173,12 @@ def _init_containers(
         return True
     through = any(runtime.current(container["name"]) for container in pod["spec"]["containers"])
     before = through  # the container that is looked at was through before
-    mine: list[Object] = []
+    to_start: list[Object] = []
     for index in reversed(range(len(specs))):
         container, status = specs[index], runtime.current(specs[index]["name"])
         sidecar = is_sidecar(container)
         if status is None:
-            mine += [container] if before and sidecar else []
+            to_start += [container] if before and sidecar else []
             continue
         if before and not sidecar:
             continue
@@ -191,18 +191,18 @@ def _init_containers(
         elif sidecar or init_container_failed(status):
             if not sidecar and not should_restart(pod, container, status.exit_code):
                 return None
-            mine.append(container)
+            to_start.append(container)
             passed = False
         else:
             passed = True
         if passed and index == len(specs) - 1:
             through = True
         elif passed and not before:
-            mine.append(specs[index + 1])
+            to_start.append(specs[index + 1])
         before = True
     if not before:
-        mine.append(specs[0])
-    starts += reversed(mine)
+        to_start.append(specs[0])
+    starts += reversed(to_start)
     return through
 
 

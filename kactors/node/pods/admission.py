@@ -78,8 +78,8 @@ def admit(
         return _predicate_rejection("NodeAffinity")
     ports = host_ports(pod["spec"])
     if any(
-        ports_conflict(mine, taken)
-        for mine in ports
+        ports_conflict(wanted, taken)
+        for wanted in ports
         for other in used
         for taken in host_ports(other["spec"])
     ):

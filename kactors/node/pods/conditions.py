@@ -46,7 +46,7 @@ def pod_conditions(
     if not sandbox and enabled("SandboxConditionReason", minor):
         message = "no pod sandbox exists" if runtime.sandbox is None else "pod sandbox is not ready"
         no_sandbox = {"reason": "PodSandboxNotReady", "message": message}
-    mine = [
+    own_conditions = [
         condition_of("PodReadyToStartContainers", sandbox, no_sandbox, old, now),
         condition_of("Initialized", not incomplete, incomplete or completed, old, now),
         condition_of("Ready", not unready and not gate, unready or gate, old, now),
@@ -55,13 +55,13 @@ def pod_conditions(
     ]
     if could_restart_all(pod):
         restarting, why = _all_restarting(pod, status, runtime, old)
-        mine.append(condition_of(ALL_RESTARTING, restarting, why, old, now))
+        own_conditions.append(condition_of(ALL_RESTARTING, restarting, why, old, now))
     others = [
         condition
         for condition in old.get("conditions") or ()
         if condition["type"] not in OWN_CONDITIONS
     ]
-    return [*(observed(condition, pod) for condition in mine), *others]
+    return [*(observed(condition, pod) for condition in own_conditions), *others]
 
 
 def observed(condition: Object, pod: Object) -> Object:

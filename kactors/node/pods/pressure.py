@@ -249,8 +249,10 @@ def pods_to_preempt(
 def _may_preempt(pod: Object, other: Object) -> bool:
     if is_critical(pod) and not is_critical(other):
         return True
-    mine, theirs = (field(compared, "spec", "priority", default=None) for compared in (pod, other))
-    return mine is not None and theirs is not None and bool(mine > theirs)
+    priority, other_priority = (
+        field(compared, "spec", "priority", default=None) for compared in (pod, other)
+    )
+    return priority is not None and other_priority is not None and bool(priority > other_priority)
 
 
 def _requests_with_pod_count(pod: Object) -> Amounts:

@@ -172,10 +172,12 @@ def categorize_endpoints(
         anywhere = anywhere or any(
             endpoint.ready or _serves_while_terminating(endpoint) for endpoint in endpoints
         )
-        mine = [endpoint for endpoint in endpoints if endpoint.node == node]
-        local = tuple(endpoint for endpoint in mine if endpoint.ready)
+        local_endpoints = [endpoint for endpoint in endpoints if endpoint.node == node]
+        local = tuple(endpoint for endpoint in local_endpoints if endpoint.ready)
         if not local:
-            local = tuple(endpoint for endpoint in mine if _serves_while_terminating(endpoint))
+            local = tuple(
+                endpoint for endpoint in local_endpoints if _serves_while_terminating(endpoint)
+            )
     return Categories(cluster, local, anywhere)
 
 

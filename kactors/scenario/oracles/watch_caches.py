@@ -121,9 +121,9 @@ class WatchCaches(Oracle):
             for name, obj in self.scene.truth.objects(plural).items()
         }
         for name in (*held, *stored):
-            mine, true = held.get(name), stored.get(name)
-            if mine != true and name not in fresh:
-                has = f"it has revision {mine} of" if mine else "it does not know"
+            cached, true = held.get(name), stored.get(name)
+            if cached != true and name not in fresh:
+                has = f"it has revision {cached} of" if cached else "it does not know"
                 done = f"revision {true} was stored" if true else "it was deleted"
                 return f"{has} {thing(plural, *name)}, and {done}"
         return ""
@@ -140,12 +140,12 @@ def _revision_of(event: _Told) -> int:
 
 
 def _first_difference(plural: str, reported: list[_Told], happened: list[_Told]) -> str:
-    for mine, true in zip(reported, happened, strict=False):
-        if mine[0] > true[0]:
+    for reported_event, true in zip(reported, happened, strict=False):
+        if reported_event[0] > true[0]:
             return f"missed that {_describe_change(plural, true)}"
-        if mine != true:
+        if reported_event != true:
             return (
-                f"reports that {_describe_change(plural, mine)}, when "
+                f"reports that {_describe_change(plural, reported_event)}, when "
                 f"{_describe_change(plural, true)} came next"
             )
     if len(reported) < len(happened):

@@ -259,17 +259,17 @@ class RunEnvironment:
 
     def suits(self, scenario: Scenario, seed: int) -> bool:
         """Return whether the start of the cluster would be the same for another run."""
-        mine = self.scenario
+        current = self.scenario
         return (
             beginning_of(seed) == self.beginning
-            and scenario.topology == mine.topology
-            and scenario.workload == mine.workload
-            and (scenario.setup, scenario.setup_s) == (mine.setup, mine.setup_s)
-            and scenario.controllers == mine.controllers
-            and scenario.plugins == mine.plugins
-            and scenario.programs == mine.programs
-            and scenario.images == mine.images
-            and scenario.come_up_s == mine.come_up_s
+            and scenario.topology == current.topology
+            and scenario.workload == current.workload
+            and (scenario.setup, scenario.setup_s) == (current.setup, current.setup_s)
+            and scenario.controllers == current.controllers
+            and scenario.plugins == current.plugins
+            and scenario.programs == current.programs
+            and scenario.images == current.images
+            and scenario.come_up_s == current.come_up_s
         )
 
     # -- coming up -------------------------------------------------------------------------

@@ -170,10 +170,10 @@ class Allocator:
             return self._claim(wanted, rules, allocations, claim, request + 1)
 
         for choice in wanted[claim][request]:
-            mine = allocations[claim]
-            if not choice.count or len(mine) + choice.count > DEVICES_MAX:
+            allocation = allocations[claim]
+            if not choice.count or len(allocation) + choice.count > DEVICES_MAX:
                 continue
-            if self._devices_of(choice, choice.count, 0, mine, rules[claim], then):
+            if self._devices_of(choice, choice.count, 0, allocation, rules[claim], then):
                 return True
         return False
 
@@ -182,7 +182,7 @@ class Allocator:
         wanted: _Wanted,
         missing: int,
         start: int,
-        mine: list[Chosen],
+        allocation: list[Chosen],
         rules: Sequence[Object],
         then: Callable[[], bool],
     ) -> bool:
@@ -192,12 +192,12 @@ class Allocator:
         if wanted.everything is not None:
             device = wanted.everything[len(wanted.everything) - missing]
             pool = next(pool for pool, candidate in self._devices if candidate is device)
-            chosen = self._take(wanted, pool, device, mine, rules)
+            chosen = self._take(wanted, pool, device, allocation, rules)
             if chosen is None:
                 return False
-            if self._devices_of(wanted, missing - 1, 0, mine, rules, then):
+            if self._devices_of(wanted, missing - 1, 0, allocation, rules, then):
                 return True
-            self._release_device(pool, mine.pop())
+            self._release_device(pool, allocation.pop())
             return False
         hopeless: set[tuple[str, bytes]] = set()
         for position in range(start, len(self._devices)):
@@ -215,12 +215,12 @@ class Allocator:
                     f"the search for devices was given up after {STEPS_MAX} steps: ask for fewer "
                     "devices in one claim, or with narrower selectors"
                 )
-            if self._take(wanted, pool, device, mine, rules) is None:
+            if self._take(wanted, pool, device, allocation, rules) is None:
                 continue
             next_place = position if device.capacity is not None else position + 1
-            if self._devices_of(wanted, missing - 1, next_place, mine, rules, then):
+            if self._devices_of(wanted, missing - 1, next_place, allocation, rules, then):
                 return True
-            self._release_device(pool, mine.pop())
+            self._release_device(pool, allocation.pop())
             if alike:
                 hopeless.add(kind)
         return False
@@ -230,7 +230,7 @@ class Allocator:
         wanted: _Wanted,
         pool: Pool,
         device: Device,
-        mine: list[Chosen],
+        allocation: list[Chosen],
         rules: Sequence[Object],
     ) -> Chosen | None:
         """Allocate a device; return None if it is in use, or if a constraint forbids it."""
@@ -238,7 +238,7 @@ class Allocator:
         tolerations = wanted.spec.get("tolerations") or ()
         consumed: dict[str, int] | None = None
         if admin:
-            if any(other.device is device for other in mine):
+            if any(other.device is device for other in allocation):
                 return None
         elif device.capacity is not None:
             consumed = self._share(wanted, device)
@@ -253,7 +253,7 @@ class Allocator:
                 return None
         name = f"{wanted.parent}/{wanted.name}" if wanted.parent else wanted.name
         chosen = Chosen(name, device, admin, consumed, tolerations)
-        if not all(_keeps(rule, chosen, mine) for rule in rules):
+        if not all(_keeps(rule, chosen, allocation) for rule in rules):
             return None
         if device.consumes and not self._count(pool, device, 1):
             return None
@@ -263,7 +263,7 @@ class Allocator:
             total = self._consumed.setdefault(device.id, self._inventory.consumed(device.id))
             for key, amount in consumed.items():
                 total[key] = total.get(key, 0) + amount
-        mine.append(chosen)
+        allocation.append(chosen)
         return chosen
 
     def _release_device(self, pool: Pool, chosen: Chosen) -> None:
@@ -343,7 +343,7 @@ def _by_policy(asked: int | None, there: int, policy: Object | None) -> int | No
     return asked
 
 
-def _keeps(rule: Object, chosen: Chosen, mine: Sequence[Chosen]) -> bool:
+def _keeps(rule: Object, chosen: Chosen, allocation: Sequence[Chosen]) -> bool:
     """Return whether a device satisfies a constraint together with the claim's other devices."""
     requests = rule.get("requests") or ()
 
@@ -362,7 +362,7 @@ def _keeps(rule: Object, chosen: Chosen, mine: Sequence[Chosen]) -> bool:
     value = _attribute_of(chosen.device, name)
     if value is None:
         return False
-    others = [_attribute_of(choice.device, name) for choice in mine if concerned(choice)]
+    others = [_attribute_of(choice.device, name) for choice in allocation if concerned(choice)]
     return all((other == value) is bool(equal) for other in others)
 
 

@@ -326,11 +326,11 @@ class DynamicResources(
         had = before is not None and field(before, "status", "allocation") is not None
         if had and field(new, "status", "allocation") is None:
             return Hint.QUEUE
-        mine = new["metadata"].get("namespace", "") == pod.namespace and any(
+        is_own_claim = new["metadata"].get("namespace", "") == pod.namespace and any(
             name == name_of(new) for _, name in claim_names(pod)
         )
         same = before is not None and (before.get("status") or {}) == (new.get("status") or {})
-        return Hint.QUEUE if mine and not same else Hint.SKIP
+        return Hint.QUEUE if is_own_claim and not same else Hint.SKIP
 
     def _after_pod(self, pod: PodInfo, _old: object, new: object) -> Hint:
         """Queue the pod if all of its claims were created."""

@@ -261,14 +261,14 @@ class InterPodAffinity(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlugi
         labels: Mapping[str, str],
     ) -> None:
         """Add the preferences that an existing pod contributes."""
-        mine, theirs = pod.needs, existing.needs
-        required = (WeightedTerm(self.hard_weight, term) for term in theirs.affinity)
-        self._add_term_scores(scoring, mine.preferred_affinity, existing, labels, 1)
-        self._add_term_scores(scoring, mine.preferred_anti_affinity, existing, labels, -1)
+        needs, existing_needs = pod.needs, existing.needs
+        required = (WeightedTerm(self.hard_weight, term) for term in existing_needs.affinity)
+        self._add_term_scores(scoring, needs.preferred_affinity, existing, labels, 1)
+        self._add_term_scores(scoring, needs.preferred_anti_affinity, existing, labels, -1)
         if self.hard_weight:
             self._add_term_scores(scoring, required, pod, labels, 1)
-        self._add_term_scores(scoring, theirs.preferred_affinity, pod, labels, 1)
-        self._add_term_scores(scoring, theirs.preferred_anti_affinity, pod, labels, -1)
+        self._add_term_scores(scoring, existing_needs.preferred_affinity, pod, labels, 1)
+        self._add_term_scores(scoring, existing_needs.preferred_anti_affinity, pod, labels, -1)
 
     def _add_term_scores(
         self,

@@ -99,10 +99,10 @@ class VolumeRestrictions(PreFilterPlugin, FilterPlugin):
 
     def filter(self, state: CycleState, pod: PodInfo, node: NodeInfo, /) -> Status | None:
         """Reject the node if a disk conflicts; reject all nodes if an exclusive claim is in use."""
-        mine = () if pod.volumes is None else pod.volumes.disks
-        for other in node.pods_with_volumes.values() if mine else ():
-            theirs = () if other.volumes is None else other.volumes.disks
-            if any(_conflict(volume, another) for volume in mine for another in theirs):
+        disks = () if pod.volumes is None else pod.volumes.disks
+        for other in node.pods_with_volumes.values() if disks else ():
+            other_disks = () if other.volumes is None else other.volumes.disks
+            if any(_conflict(volume, another) for volume in disks for another in other_disks):
                 return self.DISK
         return self.IN_USE if self.is_in_use(state) else None
 
@@ -157,20 +157,22 @@ def _conflict(volume: Object, other: Object) -> bool:
     kind = _restricted_volume_kind(volume)
     if not kind or other.get(kind) is None:
         return False
-    mine, theirs = volume[kind], other[kind]
+    source, other_source = volume[kind], other[kind]
     if kind == "awsElasticBlockStore":
-        return bool(mine.get("volumeID") == theirs.get("volumeID"))
-    if mine.get("readOnly") and theirs.get("readOnly"):
+        return bool(source.get("volumeID") == other_source.get("volumeID"))
+    if source.get("readOnly") and other_source.get("readOnly"):
         return False
     match kind:
         case "gcePersistentDisk":
-            return bool(mine.get("pdName") == theirs.get("pdName"))
+            return bool(source.get("pdName") == other_source.get("pdName"))
         case "iscsi":
-            return bool(mine.get("iqn") == theirs.get("iqn"))
+            return bool(source.get("iqn") == other_source.get("iqn"))
         case _:
             same = all(
-                (mine.get(field) or default) == (theirs.get(field) or default)
+                (source.get(field) or default) == (other_source.get(field) or default)
                 for field, default in (("pool", "rbd"), ("image", ""))
             )
-            monitors = mine.get("monitors") or ()
-            return same and any(monitor in monitors for monitor in theirs.get("monitors") or ())
+            monitors = source.get("monitors") or ()
+            return same and any(
+                monitor in monitors for monitor in other_source.get("monitors") or ()
+            )

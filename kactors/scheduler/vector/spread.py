@@ -144,11 +144,11 @@ class SpreadCounts:
         """Return which of the feasible rows remain."""
         own = self._own_matches(pod)
         result = feasible
-        for rule, domains, mine in zip(self.rules, self._domains, own, strict=True):
+        for rule, domains, own_count in zip(self.rules, self._domains, own, strict=True):
             domains.refresh()
             constraint = rule.constraint
             least = domains.least(constraint.min_domains)
-            open_domains = domains.counts <= constraint.max_skew - mine + least
+            open_domains = domains.counts <= constraint.max_skew - own_count + least
             open_domains[0] = False
             if not open_domains[1:].all() or not domains.column.complete:
                 result = result & open_domains[domains.column.domain]
@@ -158,10 +158,10 @@ class SpreadCounts:
         """Return for each row the index of the plugin's objection in `OBJECTIONS`; 0 for none."""
         reasons: NDArray[np.int8] | None = None
         own = self._own_matches(pod)
-        for rule, domains, mine in zip(self.rules, self._domains, own, strict=True):
+        for rule, domains, own_count in zip(self.rules, self._domains, own, strict=True):
             domains.refresh()
             constraint, domain = rule.constraint, domains.column.domain
-            limit = constraint.max_skew - mine + domains.least(constraint.min_domains)
+            limit = constraint.max_skew - own_count + domains.least(constraint.min_domains)
             by_domain = np.where(domains.counts > limit, 2, 0).astype(np.int8)
             by_domain[0] = 1
             reasons = (

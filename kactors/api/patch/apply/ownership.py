@@ -141,17 +141,17 @@ def updated(
         versions: the versions of the kind; unless given, all are the same.
     """
     changes = _Changes(versions or OneForm(shape), old, new, writer)
-    mine = changes.of(writer.api_version)
+    own_changes = changes.of(writer.api_version)
     me = writer.manager(UPDATED)
     changes.take_from(managers, me)
     before = managers.get(me)
-    if taken := mine.added | mine.modified:
+    if taken := own_changes.added | own_changes.modified:
         fields = frozenset(taken)
         if before is not None:
-            fields |= before.fields - mine.removed
+            fields |= before.fields - own_changes.removed
         managers[me] = Owned(fields, writer.api_version, writer.time)
     elif before is not None:
-        managers.take(frozenset(mine.removed), [me])
+        managers.take(frozenset(own_changes.removed), [me])
     _cap(managers)
     return managers
 
