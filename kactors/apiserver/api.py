@@ -248,7 +248,7 @@ class Api:
             if served.conversion is not None:
                 fields, query = split_selector(served, query)
                 resource, query = served.conversion.stored, stored_query(served.conversion, query)
-            options = ListOptions.parse(query, watch=True)
+            options = ListOptions.parse(query, watch=True, minor=resource.minor)
             if request.confirm:
                 options = options.of_old_client()
             if request.shared:

@@ -26,6 +26,8 @@ from kactors.api.schema import conform
 
 NOT_OLDER_THAN: Final = "NotOlderThan"
 EXACT: Final = "Exact"
+_STREAMS_FIRST: Final = 32
+_STREAMS_SINCE: Final = 34
 _MATCHES: Final = (EXACT, NOT_OLDER_THAN)
 _REVISION_MAX: Final = (1 << 63) - 1
 ONLY_IF_CORRUPT: Final = "ignoreStoreReadErrorWithClusterBreakingPotential"
@@ -89,8 +91,8 @@ class ListOptions:
         return attrs.evolve(self, initial_events=True) if begins and self.bookmarks else self
 
     @classmethod
-    def parse(cls, query: Query, *, watch: bool = False) -> "ListOptions":
-        """Parse the options in a query.
+    def parse(cls, query: Query, *, watch: bool = False, minor: int = MINOR) -> "ListOptions":
+        """Parse the options in a query, as the release with a minor version does.
 
         Raises:
             BadRequest: a value is malformed.
@@ -113,7 +115,7 @@ class ListOptions:
             bookmarks=is_true(query, "allowWatchBookmarks"),
             initial_events=None if initial is None else is_true(query, "sendInitialEvents"),
         )
-        faults = options._watch_faults() if watch else options._list_faults()
+        faults = options._watch_faults(minor) if watch else options._list_faults()
         if faults:
             raise Invalid("ListOptions", "", faults, group="meta.k8s.io")
         return options
@@ -140,11 +142,15 @@ class ListOptions:
             faults.append(forbidden(path, detail))
         return faults
 
-    def _watch_faults(self) -> list[FieldError]:
+    def _watch_faults(self, minor: int) -> list[FieldError]:
         path, faults = "resourceVersionMatch", []
         if self.initial_events is not None and self.match != NOT_OLDER_THAN:
             detail = "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"
             faults.append(forbidden(path, detail))
+        # The gate was on in 1.32, and off again in 1.33. Clients fall back to a list of any age.
+        if self.initial_events is not None and minor < _STREAMS_SINCE and minor != _STREAMS_FIRST:
+            detail = "is forbidden for watch unless the WatchList feature gate is enabled"
+            faults.append(forbidden("sendInitialEvents", f"sendInitialEvents {detail}"))
         if not self.match:
             return faults
         if self.initial_events is None:

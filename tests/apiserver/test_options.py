@@ -99,6 +99,15 @@ def test_what_does_not_go_together_in_a_watch_is_invalid(query: dict[str, str]) 
         ListOptions.parse(query, watch=True)
 
 
+def test_releases_without_streaming_lists_refuse_initial_events() -> None:
+    query = {"sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan"}
+    for minor in (32, 34):
+        assert ListOptions.parse(query, watch=True, minor=minor).initial_events
+    for minor in (31, 33):
+        with pytest.raises(Invalid, match="unless the WatchList feature gate is enabled"):
+            ListOptions.parse(query, watch=True, minor=minor)
+
+
 def test_write_options() -> None:
     """All is the only dry run, and fields are looked at unless one says otherwise."""
     assert WriteOptions.parse({}, "CreateOptions") == WriteOptions()
