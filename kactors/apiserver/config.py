@@ -70,8 +70,8 @@ class ApiServerConfig:
         limited_resources: resources that can be used only if a ResourceQuota covers them, as in the
             configuration of upstream's admission plugin ResourceQuota.
         admission_control_config_file: a file with an ``AdmissionConfiguration``; empty for none.
-        service_hosts: whether a host named ``NAME.NAMESPACE.svc`` may serve a webhook whose Service
-            has no pods. In the live world that name would be resolved by the machine's DNS.
+        service_hosts: whether a host named ``NAME.NAMESPACE.svc`` serves the webhooks of that
+            Service. In the live world that name would be resolved by the machine's DNS.
         api_services: whether to create APIServices for the apiserver's own groups.
         proxy_certificate: the files of the client certificate, and of its key, for requests to
             extension servers; upstream's ``--proxy-client-cert-file`` and

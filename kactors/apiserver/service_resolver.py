@@ -40,6 +40,7 @@ from kactors.transport.streams import (
     StreamNetwork,
     network_of,
 )
+from kactors.transport.streams.sim.network import SimStreamNetwork
 from kactors.transport.streams.tls import connect_tls
 
 _KUBELET = "kubelet"
@@ -52,7 +53,7 @@ class ServiceResolver:
     Attributes:
         backend: provides the Services and their endpoints.
         actor: sends requests to the kubelets.
-        hosts: whether a host named ``NAME.NAMESPACE.svc`` can replace a Service without pods.
+        hosts: whether a host named ``NAME.NAMESPACE.svc`` replaces a Service's pods.
     """
 
     backend: Backend
@@ -76,6 +77,10 @@ class ServiceResolver:
                 raise problem from missing
             target_port = self._target_port(namespace, name, port)
             return _HostsInstead(network_of(self.actor.host), problem, target_port), port
+        network, host = network_of(self.actor.host), f"{name}.{namespace}.svc"
+        # The pod that a program stands for gets ready, but nothing in it serves the port.
+        if self.hosts and isinstance(network, SimStreamNetwork) and network.knows(host):
+            return _HostsInstead(network, NotFound("service", name), endpoint["port"]), port
         kubelet = Address(endpoint["node"], _KUBELET)
         return PodNetwork(self.actor, self._session, kubelet, endpoint["uid"]), endpoint["port"]
 
@@ -95,7 +100,7 @@ class ServiceResolver:
 
 @attrs.frozen
 class _HostsInstead:
-    """The network of hosts, as a replacement for a Service without pods.
+    """The network of hosts, as a replacement for the pods of a Service.
 
     Attributes:
         problem: the error to raise if no host has the Service's name.

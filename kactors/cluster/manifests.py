@@ -23,7 +23,7 @@ from kactors.api.patch.three_way import (
     last_applied,
     with_last_applied,
 )
-from kactors.api.registry import REGISTRY
+from kactors.api.registry import REGISTRY, version_rank
 from kactors.api.releases import find_removed
 from kactors.api.resource import Resource
 from kactors.client.config import ClientConfig
@@ -226,7 +226,9 @@ async def custom_resource(client: Client, name: str) -> tuple[GroupVersionResour
         if name not in by_kind:
             return None
         spec = by_kind[name]
-    version = next(entry["name"] for entry in spec["versions"] if entry.get("served"))
+    # The preferred version, as kubectl takes it: a write through an old one may lose newer fields.
+    served = (entry["name"] for entry in spec["versions"] if entry.get("served"))
+    version = min(served, key=version_rank)
     names = GroupVersionResource(spec["group"], version, spec["names"]["plural"])
     return names, spec.get("scope") == "Namespaced"
 

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.api.meta import namespace_of
-from kactors.api.objects import Object
+from kactors.api.meta import labels_of, name_of, namespace_of
+from kactors.api.objects import Object, field
 from kactors.apiserver.authentication.user import service_account_user
 from kactors.cluster.custom_components import CustomProgram
 from kactors.cluster.simulated import SimulatedCluster
@@ -105,12 +105,20 @@ class Programs:
                 if member.program is None and custom.name not in host.system.cells:
                     self._start(member)
                 elif member.program is not None and custom.pod:
-                    for path, file in self._changed_files(
-                        member, self._require_pod(custom)
-                    ).items():
+                    pod = self._require_pod(custom)
+                    self._name_after_services(custom.name, pod)
+                    for path, file in self._changed_files(member, pod).items():
                         member.program.mount(path, file)
             except (ConfigMissing, VolumeNotReady) as problem:
                 member.problem = str(problem)
+
+    def _name_after_services(self, host: str, pod: Object) -> None:
+        """Give a host the names of its pod's Services; operators create some for their webhooks."""
+        for service in self._truth.in_namespace("services", namespace_of(pod)):
+            selector = field(service, "spec", "selector")
+            if selector and selector.items() <= labels_of(pod).items():
+                name = f"{name_of(service)}.{namespace_of(pod)}.svc"
+                self._cluster.world.network.tcp.names.add(name, host)
 
     def _start(self, member: _Member) -> None:
         """Start a program.

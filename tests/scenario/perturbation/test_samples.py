@@ -8,7 +8,7 @@ import attrs
 import pytest
 
 from kactors.api.meta import name_of
-from kactors.client.resources import MERGE_PATCH
+from kactors.client.resources import JSON_PATCH
 from kactors.cluster.cert_manager import cert_manager_definitions
 from kactors.programs.native import NativeUnavailable, check_available
 from kactors.scenario import (
@@ -179,8 +179,16 @@ def test_a_webhook_is_served_with_the_certificate_of_the_stand_in(deploy: Path) 
     )
     other = {**sample, "spec": {}}
 
+    # Some operators create the Service of their webhook themselves, with a selector for their pod.
+    (hooks,) = (obj for obj in manifests(deploy / "operator.yaml") if obj["kind"] == "Service")
+    hooks["metadata"]["namespace"] = "system"
     with pytest.raises(InvalidScenario, match="one database is enough"):
-        attrs.evolve(scenario, script=(*steps, Apply(other, at_s=3))).run()
+        attrs.evolve(
+            scenario,
+            workload=[hooks if obj["kind"] == "Service" else obj for obj in operator.objects],
+            programs=(attrs.evolve(operator.program(), aliases=()),),
+            script=(*steps, Apply(other, at_s=3)),
+        ).run()
     outcome = attrs.evolve(scenario, script=(*steps, Apply(sample, at_s=3, patience_s=2))).run()
     assert outcome.signature == "liveness: step Apply"  # the same object was accepted before
     script = (*steps, Apply(other, at_s=3, patience_s=2))
@@ -269,13 +277,17 @@ def test_labelled_objects_and_those_of_kinds_that_a_sample_defines_are_samples(
 def test_an_object_waits_for_the_definition_that_an_earlier_one_asks_for(deploy: Path) -> None:
     definition, sample = manifests(deploy / "crd.yaml", deploy / "sample.yaml")[:2]
     request = service("maker", selector={"defines": "Database"})
+    old = {"openAPIV3Schema": {"type": "object"}}  # steps take the preferred version instead
+    older = {"name": "v1alpha1", "served": True, "storage": False, "schema": old}
+    definition["spec"]["versions"].insert(0, older)
+    change = [{"op": "test", "path": "/apiVersion", "value": "example.com/v1"}]
     scenario = Scenario(
         name="late",
         topology=Topology.of(masters=1, nodes=1, dns_replicas=0),
         script=(
             Apply((request, sample), at_s=0),
             Apply(definition, at_s=6),
-            Patch("db", kind="database.example.com", patch={}, content_type=MERGE_PATCH, at_s=9),
+            Patch("db", kind="database.example.com", patch=change, content_type=JSON_PATCH, at_s=9),
         ),
         chaos_s=10,
     )
