@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from kactors.cluster import SimulatedCluster, Topology
+from kactors.controllers.endpoints import EndpointsController
 from kactors.node.kubelet import Kubelet
 from kactors.node.messages import Execute
 from kactors.scenario import deployment, service
@@ -72,3 +73,11 @@ def test_names_are_looked_up(cluster: SimulatedCluster) -> None:
     assert status == 0
     assert printed.endswith(f"Name:\tshop\nAddress: {found['spec']['clusterIP']}\n")
     assert execute(cluster, "nslookup", "nowhere")[0] == 1
+
+
+def test_a_command_takes_longer_than_a_ready_pod_needs_to_become_an_endpoint(
+    cluster: SimulatedCluster,
+) -> None:
+    began_s = cluster.world.time
+    assert execute(cluster, "true") == (0, "")
+    assert cluster.world.time - began_s > EndpointsController.batch_seconds

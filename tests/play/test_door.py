@@ -54,10 +54,10 @@ def test_a_stopped_cluster_answers_and_is_followed_step_by_step(door: Door) -> N
 
     assert "stopped" in before
     assert "replicasets default/slow-" in "".join(steps)
-    door.run("kactors play speed 5")
     pod = door.run("kubectl get pods -l app=web -o name | head -1").strip()
-    assert "started" in door.run(f"kubectl logs {pod}")
     assert "seen" in door.run(f"kubectl exec {pod} -- echo seen")
+    door.run("kactors play speed 5")
+    assert "started" in door.run(f"kubectl logs {pod}")
     assert "deployed" in door.run(f"helm install shop {CHART} --wait --timeout 60s")
 
 

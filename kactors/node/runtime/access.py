@@ -22,10 +22,14 @@ from kactors.node.runtime.files import ContainerFiles
 from kactors.node.runtime.log import ContainerLog, Line
 from kactors.node.runtime.shell import CommandNotFound, Shell, Terminal
 from kactors.node.runtime.web_commands import Web
+from kactors.runtime import sleep
 from kactors.transport.http.messages import MalformedMessage, head_of
 from kactors.transport.http.server import HttpLimits, RequestParser
 
 _NOT_FOUND: Final = 127
+#: The time that starting a command takes. It is above the batch period of endpoints: as in real
+#: clusters, an operator that has run a command in a ready pod finds the pod in its Services.
+_EXEC_S: Final = 0.25
 
 
 class Log(Protocol):
@@ -143,6 +147,7 @@ class SimulatedAccess:
         self, pod: Object, container: ContainerStatus, command: Sequence[str], terminal: Terminal
     ) -> int:
         """See `ContainerAccess.execute`."""
+        await sleep(_EXEC_S)
         return await self._new_shell(name_of(pod), container, terminal).run(command)
 
     async def attach(self, pod: Object, container: ContainerStatus, terminal: Terminal) -> int:
