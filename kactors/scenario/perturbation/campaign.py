@@ -38,6 +38,7 @@ from kactors.scenario.scenario import Scenario
 
 _WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
 _CANNOT_START: Final = " ends at every start"
+_NO_OLD_CACHES: Final = "streams its lists, which are never old: --kubernetes 1.33 tries old caches"
 _LAST_LINES: Final = 5
 _REFUSAL: Final = re.compile(r"^Patch.*? is refused: (.*): make it fit the cluster$")
 
@@ -270,6 +271,8 @@ class _Campaign:
                 f"later work may be untested: {error}"
             )
             self.on_note(self.warnings[-1])
+        if trial.observed.streams_lists and not (trial.observed.reads_caches or self.prepared):
+            self.on_note(f"note: {self.stage.name} {_NO_OLD_CACHES}")
         self.prepared.append(prepared)
         self.waiting += workload.further(trial.observed)
         return prepared

@@ -14,7 +14,7 @@ from kactors import wire
 from kactors.api.meta import annotations_of, is_being_deleted
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
-from kactors.api.requests import ApiRequest
+from kactors.api.requests import ApiRequest, ApiWatch
 from kactors.cluster.addresses import APISERVER
 from kactors.cluster.stale_caches import accepts_any_age, client_host
 from kactors.faults.watcher import tag_of
@@ -115,6 +115,7 @@ class Observed:
         lease_s: the duration of the component's lease; 0 if it elects no leader.
         reads_caches: whether it sends lists that an outdated cache may answer.
         log: the lines that programs have printed, each with its time.
+        streams_lists: whether it begins watches with the present objects, instead of lists.
     """
 
     events: tuple[ObjectEvent, ...]
@@ -123,6 +124,7 @@ class Observed:
     lease_s: float
     reads_caches: bool
     log: tuple[tuple[float, str], ...]
+    streams_lists: bool = False
 
     @property
     def writes(self) -> list[tuple[Written, ObjectEvent]]:
@@ -170,7 +172,7 @@ class Observation:
         self._unanswered: deque[Written] = deque()
         self._events: list[ObjectEvent] = []
         self._lease_s = 0.0
-        self._reads_caches = False
+        self._reads_caches = self._streams_lists = False
         self._log = _Log(environment)
         self._stream = io.TextIOWrapper(self._log, "utf-8", "replace", write_through=True)
         environment.world.network.on_deliver.append(self._on_delivered)
@@ -186,11 +188,15 @@ class Observation:
         if (
             envelope.target.name == APISERVER
             and matches_address(self._component.writers, *envelope.source)
-            and tag_of(envelope.payload) == "api.request"
+            and tag_of(envelope.payload) in {"api.request", "api.watch"}
         ):
             request = wire.decode(envelope.payload)
-            assert isinstance(request, ApiRequest), request
-            self._record_request(request, client_host(self._environment.world, envelope, request))
+            assert isinstance(request, ApiRequest | ApiWatch), request
+            host = client_host(self._environment.world, envelope, request)
+            if isinstance(request, ApiRequest):
+                self._record_request(request, host)
+            elif host in self._hosts:
+                self._streams_lists |= "sendInitialEvents" in request.query
         return Verdict.PASS
 
     def _record_request(self, request: ApiRequest, host: str) -> None:
@@ -282,7 +288,9 @@ class Observation:
         )
         log = tuple((seconds(at_ns), _COLOURS.sub("", line)) for at_ns, line in self._log.lines)
         events = tuple(self._events)
-        return Observed(events, resources, custom, self._lease_s, self._reads_caches, log)
+        return Observed(
+            events, resources, custom, self._lease_s, self._reads_caches, log, self._streams_lists
+        )
 
 
 def _effect_of(change: Change) -> Effect:

@@ -8,6 +8,7 @@
 * ``timer``: it makes a last ConfigMap after a minute, or at once after a restart.
 * ``slow-start``: it needs ten seconds to start.
 * ``replaces``: it deletes its Secret, and makes a new one, when ``spec.storage`` is another.
+* ``streams``: it begins with a streaming list, and reads no cache.
 * ``old``: the version before the label ``version``.
 """
 
@@ -137,6 +138,10 @@ def leads(seen: dict[str, float]) -> bool:
 def main() -> None:
     """Reconcile each change; as with an informer, the first list may come from any cache."""
     query, seen, handled = "?resourceVersion=0", {}, set()
+    if "streams" in sys.argv:  # without ConfigMaps, the answer is a single bookmark
+        options = "sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=1"
+        call("GET", f"{CORE}/configmaps?watch=1&timeoutSeconds=1&labelSelector=none&{options}")
+        query = ""
     time.sleep(10 if "slow-start" in sys.argv else 0)
     while True:
         if "elect" not in sys.argv or leads(seen):

@@ -156,12 +156,13 @@ def test_a_program_that_ignores_the_sample_is_refused() -> None:
 
 
 @pytest.mark.usefixtures("deploy")
-def test_an_error_that_lasts_without_faults_is_named() -> None:
+def test_an_error_that_lasts_without_faults_and_streaming_lists_are_named() -> None:
     source = Path("manager.py").read_text()
     complaint = 'print("level=error msg=no binary"); time.sleep(2)'
     Path("manager.py").write_text(source.replace("time.sleep(2)", complaint))
-    done, result = perturbed("", "--budget=0.001s")
+    done, result = perturbed("streams", "--budget=0.001s")
 
+    assert "manager streams its lists, which are never old: --kubernetes 1.33" in done.stderr
     (warning,) = result["warnings"]
     assert warning.endswith("later work may be untested: level=error msg=no binary")
     assert warning in done.stdout
