@@ -52,7 +52,7 @@ class Workload:
         further: derives more workloads from the run without faults.
         needs_writes: whether it is an error if the component changes nothing without faults.
         known: the resources and names of objects whose creation another workload has, too.
-        undoes: whether each step undoes the one before it.
+        undoes: whether a component that misses a step and the next one has nothing new to do.
     """
 
     scenario: Scenario

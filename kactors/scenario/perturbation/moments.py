@@ -76,7 +76,7 @@ class Reversal:
     Attributes:
         step_s: the time of the last step before the deletion.
         again_s: the time of the object's last creation.
-        is_replacement: whether it is created again before the next step.
+        is_replacement: whether that creation comes before the next step.
     """
 
     deletion: ObjectEvent
@@ -112,7 +112,7 @@ def reversals(
         ]
         if again:
             step = bisect_right(steps, deletion.at_s)
-            is_replacement = bisect_right(steps, again[0]) == step
+            is_replacement = bisect_right(steps, again[-1]) == step
             yield Reversal(deletion, steps[step - 1] if step else 0.0, again[-1], is_replacement)
 
 

@@ -92,7 +92,7 @@ class Planner:
     Attributes:
         since_s: earlier moments are not perturbed, because another scenario has them, too.
         known: the resources and names of objects whose creation another scenario has, too.
-        undoes: whether each step undoes the one before it.
+        undoes: see `Workload`.
         earlier: the plans of other scenarios; crashes between equal writes come later here.
     """
 
@@ -310,7 +310,6 @@ class Planner:
                     f"does not see the state between the steps at {first_s:g} s and {second_s:g} s"
                 )
                 away = self.component.away(At(start_s), round(end_s - start_s, 3))
-                # An operator that misses a change and its reversal has nothing to do.
                 rank = Rank.VERY_LIKELY if self.undoes else Rank.LIKELIEST
                 yield self._plan("unseen", text, rank, (start_s, end_s), away)
 
