@@ -20,6 +20,7 @@ SINCE: Final = {
     "DRADeviceTaintRules": 37,
     "HPAGeneration": 37,
     "HPAScaleToZero": 37,
+    "HugepageAwareEviction": 37,
     "MaxUnavailableStatefulSet": 37,
     "NodeControllerLeaseCircuitBreaker": 37,
     "PersistentVolumeClaimUnusedSinceTime": 37,
@@ -30,6 +31,7 @@ SINCE: Final = {
     "StorageVersionMigrator": 37,
     "VolumeLimitScaling": 37,
     # Upstream has no feature gates for the following.
+    "BindingRetries": 37,
     "BindingValidation": 37,
     "CSINodeStatus": 37,
     "CompoundSetWarning": 37,
@@ -41,11 +43,14 @@ SINCE: Final = {
     "InternalStructs": 37,
     "JobLabelUpdates": 37,
     "ListEquality": 37,
+    "ObjectMetricMessage": 37,
     "OnDeleteCompletesUpdates": 37,
     "PatchMessages": 37,
     "PodStatusValidation": 37,
     "PreemptionMessage": 37,
+    "PullSecretEventOnFailure": 37,
     "SandboxConditionReason": 37,
+    "SchedulerDeviceMessages": 37,
 }
 """The release from which a feature gate of upstream is on by default."""
 

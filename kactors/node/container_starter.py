@@ -10,6 +10,7 @@ from functools import partial
 from math import inf
 from typing import Final
 
+from kactors.api.features import enabled
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
@@ -212,16 +213,35 @@ class ContainerStarter:
         for sandbox in unused_sandboxes(runtime.sandboxes(uid), runtime.containers(uid)):
             runtime.remove_sandbox(sandbox.id)
 
-    async def _secrets(self, pod: Object) -> list[Object]:
-        """Return the existing image pull secrets of a pod."""
-        secrets, volumes, namespace = [], self._node.volumes, namespace_of(pod)
+    async def _secrets(self, pod: Object) -> dict[str, Object | None]:
+        """Return the image pull secrets of a pod by name; ``None`` for those that are missing."""
+        volumes, namespace = self._node.volumes, namespace_of(pod)
+        secrets: dict[str, Object | None] = {}
         for pull_secret in pod["spec"].get("imagePullSecrets") or ():
-            reference = Reference("secrets", pull_secret.get("name") or "", optional=True)
-            with suppress(VolumeNotReady):
-                await volumes.read(namespace, reference)
-                secret = volumes.known(namespace, reference)
-                secrets += [] if secret is None else [secret]
+            if name := pull_secret.get("name"):
+                reference, secrets[name] = Reference("secrets", name, optional=True), None
+                with suppress(VolumeNotReady):
+                    await volumes.read(namespace, reference)
+                    secrets[name] = volumes.known(namespace, reference)
         return secrets
+
+    async def _pull_with_secrets(self, pod: Object, container: Object) -> None:
+        """Pull an image, and warn of missing secrets. Raises: as the runtime's ``pull_image``."""
+        node, secrets = self._node, await self._secrets(pod)
+        missing = ", ".join(name for name, secret in secrets.items() if secret is None)
+        warns = not enabled("PullSecretEventOnFailure", node.config.minor)
+        try:
+            await node.runtime.pull_image(pod, container, [*filter(None, secrets.values())])
+        except ImagePullError:
+            warns |= container.get("imagePullPolicy") != "Never"
+            raise
+        finally:
+            if missing and warns:
+                message = (
+                    f"Unable to retrieve some image pull secrets ({missing}); attempting to pull "
+                    "the image may not succeed."
+                )
+                node.tell(pod, WARNING, "FailedToRetrieveImagePullSecret", message)
 
     async def _pull(self, pod: Object, container: Object) -> float:
         """Pull the image if necessary; return 0 if it is there, else the seconds until a retry."""
@@ -256,7 +276,7 @@ class ContainerStarter:
             async with node.pull_lock:
                 if policy == "Always" or (policy != "Never" and image not in node.runtime.images()):
                     node.tell(pod, NORMAL, "Pulling", f'Pulling image "{image}"')
-                await node.runtime.pull_image(pod, container, await self._secrets(pod))
+                await self._pull_with_secrets(pod, container)
         except MalformedBehaviour as error:
             self.waiting[name] = Waiting("CreateContainerError", str(error))
             return CONFIG_RETRY_SECONDS

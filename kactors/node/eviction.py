@@ -9,11 +9,13 @@ Source: kubernetes pkg/kubelet/eviction/eviction_manager.go (synchronize).
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
+from kactors.api.features import enabled
 from kactors.api.objects import Object
 from kactors.api.quantity import value
 from kactors.client.events import WARNING
 from kactors.node.config import KubeletConfig
 from kactors.node.image_gc import ImageGarbageCollector, used_disk
+from kactors.node.node_status import huge_page_bytes
 from kactors.node.pod_context import PodContext
 from kactors.node.pods.pressure import (
     CONDITIONS,
@@ -72,6 +74,10 @@ class EvictionManager:
         self._evict = evict
         self._node = node
         self._capacity = {name: value(config.capacity.get(name, "0")) for name in _UNITS}
+        # Huge pages count as used, not as less capacity, on which percentages are based.
+        self._huge = (
+            huge_page_bytes(config) if enabled("HugepageAwareEviction", config.minor) else 0
+        )
         self.images = ImageGarbageCollector(runtime, self._capacity[DISK], self._warn)
         self._observed: dict[str, float] = {}  # conditions, and when there was a shortage last
 
@@ -114,7 +120,7 @@ class EvictionManager:
     def _short_at_most(self) -> bool:
         """Return whether a shortage is possible, from quick estimates that are never too low."""
         memory, disk = self._runtime.used_at_most
-        short = zip(_UNITS, (memory, disk), strict=True)
+        short = zip(_UNITS, (memory + self._huge, disk), strict=True)
         return any(
             shortage_of(name, self._config.eviction_hard, self._capacity[name], used)
             for name, used in short
@@ -124,7 +130,7 @@ class EvictionManager:
         if resource == DISK:
             used = used_disk(self._runtime)
         else:
-            used = sum(
+            used = self._huge + sum(
                 self._container_usage(container.id, resource)
                 for container in self._runtime.containers()
             )

@@ -9,7 +9,7 @@ from typing import Any, Final
 from kactors import __version__
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
-from kactors.api.quantity import format_quantity, parse_quantity
+from kactors.api.quantity import Quantity, format_quantity, parse_quantity
 from kactors.api.releases import full_version
 from kactors.api.service_addresses import IPV6, family_of
 from kactors.api.times import format_time
@@ -30,12 +30,23 @@ _FEATURES: Final = ("RestartAllContainersOnContainerExits",)
 
 
 def allocatable_of(config: KubeletConfig) -> dict[str, str]:
-    """Return the allocatable resources: the capacity without reserved amounts."""
+    """Return the allocatable resources: the capacity without reserved amounts and huge pages."""
     allocatable = {}
     for name, text in config.capacity.items():
         left = parse_quantity(text) - parse_quantity(config.reserved.get(name, "0"))
+        if name == "memory" and (huge := huge_page_bytes(config)):
+            left = Quantity(max(0, left.nanos - huge * 10**9), left.format)
         allocatable[name] = format_quantity(left)
     return allocatable
+
+
+def huge_page_bytes(config: KubeletConfig) -> int:
+    """Return the part of a node's memory that is set aside as huge pages."""
+    return sum(
+        parse_quantity(text).value()
+        for name, text in config.capacity.items()
+        if name.startswith("hugepages-")
+    )
 
 
 def new_node(config: KubeletConfig) -> Object:

@@ -430,3 +430,22 @@ def test_logs_go_with_their_pods() -> None:
         cluster.world.hosts["n1"].system.kill("kubelet", "a restart")
         cluster.world.run_for(5)
         assert removed == ["deleted"]
+
+
+@pytest.mark.parametrize(("minor", "warned"), [(36, {"pulls", "fails"}), (37, {"fails"})])
+def test_a_missing_pull_secret_is_reported(minor: int, warned: set[str]) -> None:
+    with NodeCluster(minor=minor) as cluster:
+        for name, failure in (("pulls", "0"), ("fails", "1")):
+            cluster.run_pod(
+                name,
+                behaviour={"pull-seconds": "1", "pull-failure": failure},
+                containers=[container(image=f"{name}:1")],
+                imagePullSecrets=[{"name": "login"}],
+            )
+        cluster.world.run_for(8)
+        assert warned == {
+            event["involvedObject"]["name"]
+            for event in cluster.objects("events").values()
+            if event["reason"] == "FailedToRetrieveImagePullSecret"
+            and "(login)" in event["message"]
+        }

@@ -14,6 +14,7 @@ from kactors.node.pods.pressure import (
     Shortage,
     admit_under,
     message_of,
+    over_limit,
     rank,
     shortage_of,
 )
@@ -119,6 +120,26 @@ def test_a_node_short_of_memory_evicts_the_greediest_pod() -> None:
         cluster.world.run_for(320)
         pressure = get_condition(cluster.get("Node", "n1") or {}, "MemoryPressure") or {}
         assert pressure["status"] == "False"
+
+
+@pytest.mark.parametrize(("minor", "phase"), [(36, "Running"), (37, "Failed")])
+def test_huge_pages_are_not_available_memory(minor: int, phase: str) -> None:
+    capacity = {"cpu": "4", "memory": "2Gi", "hugepages-2Mi": "1Gi", "pods": "10"}
+    with NodeCluster(capacity=capacity, minor=minor) as cluster:
+        cluster.run_pod(behaviour=QUICK | {"memory-bytes": "1000000000"})
+        cluster.world.run_for(30)
+        assert cluster.phase() == phase
+        assert (cluster.get("Node", "n1") or {})["status"]["allocatable"]["memory"] == "1Gi"
+
+
+def test_a_sidecar_is_held_to_its_limit_on_disk() -> None:
+    small, large = ({"limits": {DISK: limit}} for limit in ("1Ki", "1Gi"))
+    side = container(name="side", restartPolicy="Always", resources=small)
+    logging = pod(containers=[container(resources=large)], initContainers=[side])
+    assert not over_limit(logging, {"side": 1024})
+    assert over_limit(logging, {"side": 1025}) == (
+        'Container side exceeded its local ephemeral storage limit "1Ki". '
+    )
 
 
 def test_a_full_disk_costs_unused_images_before_pods() -> None:

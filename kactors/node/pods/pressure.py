@@ -23,7 +23,7 @@ from kactors.api.pods import (
 from kactors.api.qos import qos_class
 from kactors.api.quantity import Format, Quantity, value
 from kactors.node.pods.admission import Rejection
-from kactors.node.pods.containers import pod_requests
+from kactors.node.pods.containers import is_sidecar, pod_requests
 from kactors.node.pods.status import PodFailure
 
 MEMORY: Final = "memory"
@@ -70,7 +70,7 @@ def shortage_of(
         capacity: the capacity in bytes.
         used: the used amount in bytes.
     """
-    available = capacity - used
+    available = max(0, capacity - used)
     for signal in _SIGNALS[resource] if capacity else ():  # a node may not say what it has
         if (text := thresholds.get(signal)) is None:
             continue
@@ -170,7 +170,8 @@ def over_limit(pod: Object, usage: Usage, in_volumes: int = 0) -> str:
     most = total_quantities(pod, "limits").get(DISK)
     if most is not None and most.value() < sum(usage.values()) + in_volumes:
         return f"Pod ephemeral local storage usage exceeds the total limit of containers {most}. "
-    for container in pod["spec"].get("containers") or ():
+    sidecars = filter(is_sidecar, pod["spec"].get("initContainers") or ())
+    for container in (*(pod["spec"].get("containers") or ()), *sidecars):
         limit = ((container.get("resources") or {}).get("limits") or {}).get(DISK)
         if limit is not None and usage.get(container["name"], 0) > value(limit):
             name = container["name"]
