@@ -35,7 +35,7 @@ DEFAULT_PLUGINS: Final = (
     PluginChoice("SchedulingGates"),
     PluginChoice("PrioritySort"),
     PluginChoice("NodeUnschedulable"),
-    PluginChoice("NodeName"),
+    PluginChoice("NodeName"),  # 1.37 has it earlier, but no pod in the queue has a `nodeName`
     PluginChoice("TaintToleration", 3),
     PluginChoice("NodeAffinity", 2),
     PluginChoice("NodePorts"),

@@ -5,6 +5,7 @@ from itertools import count
 from typing import Final, Self
 
 from kactors.api.errors import ApiError, Conflict, NotFound
+from kactors.api.features import MINOR, enabled
 from kactors.api.meta import annotations_of, get_condition, key_of, resource_version_of
 from kactors.api.objects import Object, field, replaced
 from kactors.api.times import format_time
@@ -32,6 +33,9 @@ from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed, Extender
 #: Attempts without a pause for a binding of unknown outcome; each has its own timeout.
 _TRIES_AT_ONCE: Final = 3
 _PAUSE_SECONDS: Final = 1.0
+#: The pauses before a binding is repeated that failed with 500: client-go's ``DefaultBackoff``.
+_RETRY_SECONDS: Final = (0.01, 0.05, 0.25)
+_INTERNAL_ERROR: Final = 500
 
 
 _FOUND_OUT = "scheduler: a binding of unknown outcome had happened"
@@ -46,6 +50,7 @@ class EffectRunner:
         pods: the known pods, to skip writes without a change.
         storage: the known claims and volumes, by kind; may be added later.
         extenders: the client for extenders that bind pods.
+        minor: the second number of the cluster's release.
     """
 
     def __init__(
@@ -55,7 +60,9 @@ class EffectRunner:
         pods: Lister,
         storage: Mapping[str, Lister] | None = None,
         extenders: ExtenderClient | None = None,
+        minor: int = MINOR,
     ) -> None:
+        self._retry_seconds = _RETRY_SECONDS if enabled("BindingRetries", minor) else ()
         self._extenders = extenders
         self._client = client
         self._storage = {} if storage is None else storage
@@ -176,7 +183,7 @@ class EffectRunner:
         Upstream forgets the pod when one request fails, and relies on the kubelet to reject pods
         that do not fit.
         """
-        unknown = False
+        unknown, retries = False, iter(self._retry_seconds)
         for number in count(1):
             try:
                 await self._pods.bind(_pod_reference(effect.pod), effect.node)
@@ -191,9 +198,14 @@ class EffectRunner:
                     return
             except (NotFound, NotLeading, ShutDown):
                 raise  # the pod is gone, or there is no right to bind it
-            except (ApiError, ClientError):
+            except (ApiError, ClientError) as problem:
                 if not unknown:
-                    raise
+                    # Upstream also retries 503 and refused connections, as our client does itself.
+                    is_internal = isinstance(problem, ApiError) and problem.code == _INTERNAL_ERROR
+                    if not is_internal or (pause := next(retries, None)) is None:
+                        raise
+                    await sleep(pause)
+                    continue
             else:
                 return
             if number >= _TRIES_AT_ONCE:
@@ -212,7 +224,7 @@ class EffectRunner:
         return known == (pod.uid, effect.node)
 
     async def _patch(self, effect: PatchPodStatus) -> None:
-        """Write the reason for a failed attempt to the pod's status, if it has changed."""
+        """Write the result of an attempt to the pod's status, if it has changed."""
         pod = effect.pod
         known = self._known.get(pod.name, pod.namespace)
         if known is None or known["metadata"].get("uid") != pod.uid:
@@ -226,6 +238,8 @@ class EffectRunner:
         before = (known.get("status") or {}).get("nominatedNodeName") or ""
         if nominated is not None and nominated != before:
             status["nominatedNodeName"] = nominated or None
+        if effect.extended_claim is not None:
+            status["extendedResourceClaimStatus"] = effect.extended_claim
         if status:
             patch = {"metadata": {"uid": pod.uid}, "status": status}
             await self._pods.patch(pod.name, patch, pod.namespace, subresource="status")

@@ -56,21 +56,22 @@ class EvictPod:
 
 @record
 class PatchPodStatus:
-    """PATCH ``pods/status`` of a pod that could not be scheduled.
+    """PATCH ``pods/status`` of a pod that is not bound.
 
     Attributes:
         reason: the reason of the condition ``PodScheduled=False``: Unschedulable, SchedulerError;
-            empty
-            leaves the condition as it is.
+            empty leaves the condition as it is.
         message: the message of that condition.
         nominated_node: the nominated node for ``status.nominatedNodeName``; None leaves it as it
             is.
+        extended_claim: the pod's ``status.extendedResourceClaimStatus``; None leaves it as it is.
     """
 
     pod: PodName
     reason: str
     message: str
     nominated_node: str | None = None
+    extended_claim: Object | None = None
 
 
 @record

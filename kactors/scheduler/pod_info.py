@@ -4,26 +4,18 @@ Source: kubernetes pkg/scheduler/framework/types.go (``PodInfo``); kubernetes
 staging/src/k8s.io/component-helpers/storage/ephemeral/ephemeral.go.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping
 from typing import Final, Self
 
 import attrs
 
-from kactors.api.meta import get_condition, key_of, owner_of_controller, uid_of
-from kactors.api.objects import Object
+from kactors.api.meta import key_of, owner_of_controller, uid_of
+from kactors.api.objects import Object, field
 from kactors.api.placement import with_label_keys
-from kactors.api.quantity import milli_value
+from kactors.api.pods import all_containers, is_pod_level, total_quantities
 from kactors.api.times import parse_time
 from kactors.scheduler.record import record
 from kactors.scheduler.requirements import Requirements, requirements_of
-
-# A pod's spec as it counts, where that is not what is written in it.
-#
-# While a pod is being resized its requests are the largest of those in the spec, those that the
-# kubelet has allocated, and those that the containers really have.
-#
-# Source: kubernetes staging/src/k8s.io/component-helpers/resource/helpers.go
-# (``determineContainerReqs``).
 
 
 def counted_spec(pod: Object) -> Object:
@@ -33,52 +25,36 @@ def counted_spec(pod: Object) -> Object:
         spec = with_label_keys(spec, pod["metadata"].get("labels") or {})
     status = pod.get("status")
     if status and "containerStatuses" in status:
-        spec = _with_resize(spec, pod, status)
+        spec = _with_resize(spec, status)
     return spec
 
 
-def _with_resize(spec: Object, pod: Object, status: Object) -> Object:
-    actual = _statuses_by_name(status.get("containerStatuses") or ())
-    sidecars = _statuses_by_name(status.get("initContainerStatuses") or ())
-    if not actual and not sidecars:
-        return spec
-    pending = get_condition(pod, "PodResizePending")
-    infeasible = pending is not None and pending.get("reason") == "Infeasible"
-    changed: Object = {}
-    for field, statuses in (("containers", actual), ("initContainers", sidecars)):
-        before: Sequence[Object] = spec.get(field) or ()
-        after = [
-            _resized(container, statuses.get(container["name"]), infeasible) for container in before
-        ]
-        if any(new is not old for new, old in zip(after, before, strict=True)):
-            changed[field] = after
-    return {**spec, **changed} if changed else spec
+def _with_resize(spec: Object, status: Object) -> Object:
+    """Return a spec whose requests for the whole pod cover a resize in progress, if there is one.
 
+    The largest total counts, not the largest request of each container: a resize that moves CPU
+    from one container to another needs no more room (kubernetes/kubernetes#140047).
 
-def _statuses_by_name(statuses: Iterable[Object]) -> Mapping[str, Object]:
-    return {status["name"]: status for status in statuses if status.get("resources") is not None}
-
-
-def _resized(container: Object, status: Object | None, infeasible: bool) -> Object:
-    """Return a container with the requests that are in effect; itself if they are its own."""
-    if status is None:
-        return container
-    resources = container.get("resources") or {}
-    wanted = resources.get("requests") or {}
-    actual = status["resources"].get("requests") or {}
-    allocated = status.get("allocatedResources") or {}
-    if actual == wanted and allocated in ({}, wanted):
-        return container
-    counted = dict({} if infeasible else wanted)
-    for amounts in (actual, allocated):
-        for name, amount in amounts.items():
-            if name not in counted or milli_value(amount) > milli_value(counted[name]):
-                counted[name] = amount
-    if counted.keys() == wanted.keys() and all(
-        milli_value(counted[name]) == milli_value(wanted[name]) for name in wanted
+    Source: kubernetes staging/src/k8s.io/component-helpers/resource/helpers.go
+    (``AggregateContainerRequests``).
+    """
+    wanted = {
+        container["name"]: field(container, "resources", "requests", default={})
+        for container in all_containers({"spec": spec})
+    }
+    if all(
+        requests in (None, wanted.get(container["name"]))
+        for part in ("containerStatuses", "initContainerStatuses")
+        for container in status.get(part) or ()
+        for requests in (
+            field(container, "resources", "requests"),
+            container.get("allocatedResources"),
+        )
     ):
-        return container
-    return {**container, "resources": {**resources, "requests": counted}}
+        return spec
+    totals = total_quantities({"spec": {**spec, "overhead": None}, "status": status}, "requests")
+    requests = {name: str(total) for name, total in totals.items() if is_pod_level(name)}
+    return {**spec, "resources": {"requests": requests}}
 
 
 _DISKS: Final = (

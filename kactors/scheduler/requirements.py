@@ -180,7 +180,7 @@ class Requirements:
         features: the features that the kubelet must declare.
         host_ports: the host ports of its containers.
         images: image names in normal form, one for each container and image volume that has one.
-        containers: the number of containers, including init containers.
+        image_sources: the number of containers, init containers and image volumes.
         required_nodes: node selector and required node affinity.
         preferred_nodes: preferred node affinity.
         tolerations: as in the spec.
@@ -202,7 +202,7 @@ class Requirements:
     features: frozenset[str] = frozenset()
     host_ports: tuple[HostPort, ...]
     images: tuple[str, ...]
-    containers: int
+    image_sources: int
     required_nodes: RequiredNodeAffinity
     preferred_nodes: PreferredSchedulingTerms
     tolerations: tuple[Object, ...]
@@ -317,7 +317,8 @@ def _parse_requirements(
     affinity = spec.get("affinity") or {}
     requests, scored, alone = pod_requests(spec)
     containers = (*(spec.get("containers") or ()), *(spec.get("initContainers") or ()))
-    ports, images = host_ports(spec), images_of_pod((*containers, *image_volumes))
+    image_sources = (*containers, *image_volumes)
+    ports, images = host_ports(spec), images_of_pod(image_sources)
     near, apart = affinity.get("podAffinity"), affinity.get("podAntiAffinity")
     return Requirements(
         requests=requests,
@@ -327,7 +328,7 @@ def _parse_requirements(
         features=(features := required_features(spec)),
         host_ports=ports,
         images=images,
-        containers=len(containers),
+        image_sources=len(image_sources),
         required_nodes=RequiredNodeAffinity.of_pod({"spec": spec}),
         preferred_nodes=PreferredSchedulingTerms.of_pod({"spec": spec}),
         tolerations=tuple(spec.get("tolerations") or ()),
@@ -350,7 +351,7 @@ def _parse_requirements(
                 sorted(features),
                 ports,
                 images,
-                len(containers),
+                len(image_sources),
                 affinity.get("nodeAffinity"),
                 spec.get("nodeSelector"),
                 spec.get("tolerations"),

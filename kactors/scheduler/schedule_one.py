@@ -355,6 +355,8 @@ class ScheduleOne:
 
 def _may_preempt(error: FitError) -> bool:
     """Return whether PostFilter plugins may help: not if every node's rejection is final."""
+    # Upstream runs them all the same, and so its message ends in a stray "not found", which is an
+    # error of DynamicResources about its own state.
     filtered = not error.pre_filter_message or error.statuses.absent.code is Code.UNSCHEDULABLE
     return filtered and bool(error.node_count)
 

@@ -253,7 +253,9 @@ class Scheduler(Actor):
         self._extenders = None
         if context.scheduler.extenders:
             self._extenders = ExtenderClient(network_of(self.host))
-        self._runner = EffectRunner(client, recorder, pods, self._storage, self._extenders)
+        self._runner = EffectRunner(
+            client, recorder, pods, self._storage, self._extenders, self._context.scheduler.minor
+        )
         self.start_soon(recorder.run, name="events")
         self.start_soon(self._run, name="scheduler")
 

@@ -97,9 +97,7 @@ def test_a_pod_that_fits_nowhere() -> None:
     assert isinstance(event, RecordEvent)
     assert isinstance(patch, PatchPodStatus)
     assert (patch.reason, event.reason) == ("Unschedulable", "FailedScheduling")
-    assert patch.message.startswith(
-        "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: 0/1"
-    )
+    assert patch.message.startswith("0/1 nodes are available: 1 Insufficient cpu. preemption: 0/1")
     scheduler.node_changed(node("n", cpu="1"), node("n", cpu="1", labels={"x": "y"}), 0)
     assert scheduler.queue.pending().unschedulable == 1
     scheduler.node_changed(node("n", cpu="1"), node("n", cpu="4"), 0)

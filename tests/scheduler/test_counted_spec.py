@@ -36,7 +36,7 @@ INFEASIBLE = {
         (resized("1", "1", "2"), 2000),
         (resized("1", "3", "2"), 3000),
         (resized("1", "1000m", "1.0"), 1000),
-        (resized("1", "2", None), 1000),
+        (resized("1", "2", None), 2000),
         (resized("4", "1", "1", **INFEASIBLE), 1000),
         (resized("4", "1", "2", **INFEASIBLE), 2000),
     ],
@@ -44,6 +44,19 @@ INFEASIBLE = {
 def test_a_pod_that_is_being_resized(given: Object, counted: int) -> None:
     """The largest of what is wanted, allocated and there counts, but for hopeless wishes."""
     assert PodInfo.of(given).needs.requests.cpu_milli == counted
+
+
+def test_a_resize_between_containers_needs_no_more_room() -> None:
+    def containers(first: str, second: str) -> list[Object]:
+        return [
+            {"name": name, "resources": {"requests": {"cpu": cpu}}}
+            for name, cpu in (("a", first), ("b", second))
+        ]
+
+    status = {"containerStatuses": containers("1", "3")}
+    moving = info(containers=containers("3", "1"), overhead={"cpu": "10m"}, status=status)
+
+    assert moving.needs.requests.cpu_milli == 4010
 
 
 def test_a_pod_that_has_grown_is_read_again() -> None:

@@ -6,7 +6,8 @@ from typing import Any, cast
 import attrs
 import pytest
 
-from kactors.api.errors import Conflict, NotFound, TooManyRequests
+from kactors.api.errors import Conflict, InternalError, NotFound, TooManyRequests
+from kactors.api.features import MINOR
 from kactors.api.objects import Object
 from kactors.client.errors import NotLeading, OutcomeUnknown, ShutDown, Unavailable
 from kactors.client.events import EventRecorder
@@ -71,10 +72,11 @@ class FakeLister:
         return self.pods.pod
 
 
-def runner_of(pods: FakePods) -> EffectRunner:
+def runner_of(pods: FakePods, minor: int = MINOR) -> EffectRunner:
     """Return who carries out effects on the pod."""
     client = cast("Client", pods)
-    return EffectRunner(client, cast("EventRecorder", None), cast("Lister", FakeLister(pods)))
+    known = cast("Lister", FakeLister(pods))
+    return EffectRunner(client, cast("EventRecorder", None), known, minor=minor)
 
 
 def failures(pods: FakePods, *effects: Effect) -> list[Effect]:
@@ -121,6 +123,16 @@ def test_a_binding_is_written_until_its_outcome_is_known() -> None:
             run(FakePods(UNKNOWN, end), bind, binding=True)
     with pytest.raises(TooManyRequests):
         run(FakePods(refused), bind, binding=True)
+
+
+@pytest.mark.parametrize(("minor", "attempts"), [(36, 1), (37, 4)])
+def test_a_binding_is_repeated_after_an_internal_error(minor: int, attempts: int) -> None:
+    pods = FakePods(*[InternalError("a webhook is down")] * 5)
+
+    with pytest.raises(InternalError):
+        sim.run(runner_of(pods, minor).bind, (BindPod(POD, "n"),))
+
+    assert len(pods.calls) == attempts
 
 
 def test_who_cannot_find_out_asks_on() -> None:

@@ -49,8 +49,7 @@ def test_taints_are_not_told_apart() -> None:
         "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) had untolerated taint(s). "
     )
     assert patch.message.endswith(
-        "no new claims to deallocate, preemption: 0/3 nodes are available: "
-        "3 Preemption is not helpful for scheduling."
+        "preemption: 0/3 nodes are available: 3 Preemption is not helpful for scheduling."
     )
 
 

@@ -14,8 +14,8 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.meta import key_of
-from kactors.api.objects import Object
-from kactors.api.placement import tolerates
+from kactors.api.objects import Object, field
+from kactors.api.placement import find_untolerated
 from kactors.scheduler.devices.device import Device, DeviceId, Pool, amounts_of, selected
 from kactors.scheduler.devices.inventory import Inventory
 from kactors.scheduler.errors import SchedulerError
@@ -55,7 +55,7 @@ class _Wanted:
     name: str
     parent: str
     spec: Object
-    selectors: tuple[Object, ...]
+    selectors: tuple[tuple[str, str], ...]
     count: int
     everything: tuple[Device, ...] | None
 
@@ -110,6 +110,8 @@ class Allocator:
         wanted = [
             [self._read(claim, request) for request in _device_requests(claim)] for claim in claims
         ]
+        for claim, alternatives in zip(claims, wanted, strict=True):
+            _check_count(claim, alternatives)
         rules = [claim["spec"]["devices"].get("constraints") or () for claim in claims]
         allocations: list[list[Chosen]] = [[] for _ in claims]
         return allocations if self._claim(wanted, rules, allocations, 0) else None
@@ -133,7 +135,12 @@ class Allocator:
                 f"claim {key_of(claim)}, request {name}: could not retrieve device class "
                 f'{class_name}: deviceclass.resource.k8s.io "{class_name}" not found'
             )
-        selectors = (*(device_class["spec"].get("selectors") or ()), *(spec.get("selectors") or ()))
+        owners = {f"class {class_name}": device_class["spec"], f"claim {key_of(claim)}": spec}
+        selectors = tuple(
+            (f"{owner}: selector #{index}", field(selector, "cel", "expression", default=""))
+            for owner, part in owners.items()
+            for index, selector in enumerate(part.get("selectors") or ())
+        )
         everything = None
         count = spec.get("count") or 1
         if spec.get("allocationMode") == "All":
@@ -143,7 +150,11 @@ class Allocator:
                         f"claim {key_of(claim)}, request {name}: asks for all devices, but "
                         f"resource pool {pool.driver}/{pool.name} is currently being updated"
                     )
-            everything = tuple(device for _, device in self._devices if selected(device, selectors))
+            everything = tuple(
+                device
+                for _, device in self._devices
+                if selected(device, selectors) and _is_large_enough(device, spec)
+            )
             count = len(everything)
         return _Wanted(
             name=spec["name"] if alternative else name,
@@ -217,8 +228,8 @@ class Allocator:
                 )
             if self._take(wanted, pool, device, allocation, rules) is None:
                 continue
-            next_place = position if device.capacity is not None else position + 1
-            if self._devices_of(wanted, missing - 1, next_place, allocation, rules, then):
+            # Even a shared device is given to one request only once.
+            if self._devices_of(wanted, missing - 1, position + 1, allocation, rules, then):
                 return True
             self._release_device(pool, allocation.pop())
             if alike:
@@ -237,6 +248,8 @@ class Allocator:
         admin = bool(wanted.spec.get("adminAccess"))
         tolerations = wanted.spec.get("tolerations") or ()
         consumed: dict[str, int] | None = None
+        if not _is_large_enough(device, wanted.spec):
+            return None
         if admin:
             if any(other.device is device for other in allocation):
                 return None
@@ -246,16 +259,13 @@ class Allocator:
                 return None
         elif device.id in self._taken or self._inventory.in_use(device.id):
             return None
-        for taint in device.taints:
-            if taint.get("effect") != "None" and not any(
-                tolerates(toleration, taint) for toleration in tolerations
-            ):
-                return None
+        if find_untolerated(device.taints, tolerations) is not None:
+            return None
         name = f"{wanted.parent}/{wanted.name}" if wanted.parent else wanted.name
         chosen = Chosen(name, device, admin, consumed, tolerations)
         if not all(_keeps(rule, chosen, allocation) for rule in rules):
             return None
-        if device.consumes and not self._count(pool, device, 1):
+        if self._draws_on_counters(device) and not self._count(pool, device, 1):
             return None
         if not admin:
             self._taken[device.id] = self._taken.get(device.id, 0) + 1
@@ -268,14 +278,20 @@ class Allocator:
 
     def _release_device(self, pool: Pool, chosen: Chosen) -> None:
         device = chosen.device
-        if device.consumes:
-            self._count(pool, device, -1)
         if not chosen.admin:
             self._taken[device.id] -= 1
             if not self._taken[device.id]:
                 del self._taken[device.id]
+        if self._draws_on_counters(device):
+            self._count(pool, device, -1)
         for key, amount in (chosen.consumed or {}).items():
             self._consumed[device.id][key] -= amount
+
+    def _draws_on_counters(self, device: Device) -> bool:
+        """Return whether a device consumes counters, which it does once for all its users."""
+        return bool(device.consumes) and not (
+            device.id in self._taken or self._inventory.in_use(device.id)
+        )
 
     def _count(self, pool: Pool, device: Device, sign: int) -> bool:
         """Consume or release shared counters; return False if they are insufficient."""
@@ -296,7 +312,7 @@ class Allocator:
 
     def _share(self, wanted: _Wanted, device: Device) -> dict[str, int] | None:
         """Return the capacity that a request consumes of a shared device; None if too much."""
-        asked = amounts_of((wanted.spec.get("capacity") or {}).get("requests") or {})
+        asked = amounts_of(field(wanted.spec, "capacity", "requests", default={}))
         used = self._consumed.get(device.id)
         if used is None:
             used = self._inventory.consumed(device.id)
@@ -307,12 +323,35 @@ class Allocator:
             if amount is None or used.get(name, 0) + amount > there:
                 return None
             taken[name] = amount
-        return None if any(name not in taken for name in asked) else taken
+        return taken
 
 
 def _device_requests(claim: Object) -> Sequence[Object]:
     requests: Sequence[Object] = (claim["spec"].get("devices") or {}).get("requests") or ()
     return requests
+
+
+def _check_count(claim: Object, requests: Sequence[Sequence[_Wanted]]) -> None:
+    """Raise `AllocationError` if even the smallest alternatives are too many for one claim."""
+    total = 0
+    for alternatives in filter(None, requests):
+        least = min(alternatives, key=lambda choice: choice.count)
+        if total + least.count > DEVICES_MAX:
+            raise AllocationError(
+                f"claim {key_of(claim)}, request {least.parent or least.name}: adding "
+                f"{least.count} devices exceeds the claim limit of {DEVICES_MAX}, with {total} "
+                "already accounted for"
+            )
+        total += least.count
+
+
+def _is_large_enough(device: Device, request: Object) -> bool:
+    """Return whether an unused device has the capacity that a request asks for."""
+    asked = field(request, "capacity", "requests")
+    if not asked:
+        return True
+    there = amounts_of(device.obj.get("capacity") or {})
+    return all(amount <= there.get(name, -1) for name, amount in amounts_of(asked).items())
 
 
 def _needs_all_devices(request: Object) -> bool:

@@ -5,11 +5,13 @@ pkg/scheduler/framework/plugins/dynamicresources/extendeddynamicresources.go.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from hashlib import sha256
 from typing import Final
 
-from kactors.api.meta import finalizers_of, name_of
+from kactors.api.meta import finalizers_of, key_of, uid_of
 from kactors.api.objects import Object, field, replaced
-from kactors.api.quantity import Quantity, format_quantity
+from kactors.api.pods import container_requests
+from kactors.api.quantity import Quantity, parse_quantity
 from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.devices.allocator import Chosen
 from kactors.scheduler.devices.device import DeviceLocation
@@ -66,9 +68,11 @@ def allocated(
         if choice.tolerations:
             result["tolerations"] = list(choice.tolerations)
         if choice.consumed is not None:
-            result["shareID"] = f"{claim['metadata'].get('uid', name_of(claim))}-{number}"
+            result["shareID"] = _share_id(claim, number)
+            capacity = choice.device.obj.get("capacity") or {}
             result["consumedCapacity"] = {
-                name: format_quantity(Quantity(amount)) for name, amount in choice.consumed.items()
+                name: str(Quantity(amount, parse_quantity(capacity[name]["value"]).format))
+                for name, amount in choice.consumed.items()
             }
         results.append(result)
     devices: Object = {"results": results}
@@ -81,6 +85,12 @@ def allocated(
     if _FINALIZER not in finalizers:
         claim = replaced(claim, [*finalizers, _FINALIZER], "metadata", "finalizers")
     return replaced(claim, allocation, "status", "allocation")
+
+
+def _share_id(claim: Object, number: int) -> str:
+    """Return a UUID for a claim's share of a device; derived, so that it uses no randomness."""
+    text = sha256(f"{key_of(claim)}/{uid_of(claim)}/{number}".encode()).hexdigest()
+    return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:32]}"
 
 
 def _config(
@@ -146,18 +156,77 @@ def extended_classes(pod: PodInfo, view: ClusterView) -> Mapping[str, str]:
     return by_name
 
 
+def extended_requests(pod: PodInfo, resource: str) -> tuple[dict[str, int], list[tuple[str, str]]]:
+    """Return the device requests for an extended resource, and the containers that use them.
+
+    An init container uses the devices of containers that start after it. What is then missing for
+    the largest one is a further request, which all init containers share.
+
+    Source: ``createRequestsAndMappings``.
+
+    Returns:
+        The number of devices by the name of the request; pairs of container and request.
+    """
+    inits = pod.counted.get("initContainers") or ()
+    lasting: list[tuple[int, str, str, int]] = []
+    passing: list[tuple[int, str, str, int]] = []
+    for index, container in enumerate((*inits, *pod.counted["containers"])):
+        amounts = container_requests(container)
+        if count := amounts.get(resource):
+            request = f"container-{index}-request-{sorted(amounts).index(resource)}"
+            lasts = index >= len(inits) or container.get("restartPolicy") == "Always"
+            (lasting if lasts else passing).append((index, container["name"], request, count))
+    counts = {request: count for _, _, request, count in lasting}
+    uses = [(name, request) for _, name, request, _ in lasting]
+    lacking: dict[str, int] = {}
+    for index, name, request, count in passing:
+        missing = count
+        for later, _, theirs, _ in lasting:
+            if later > index and missing > 0:
+                uses.append((name, theirs))
+                missing -= counts[theirs]
+        if missing > 0:
+            uses.append((name, request))
+            lacking[request] = missing
+    if not lacking:
+        return counts, uses
+    largest = max(lacking, key=lacking.__getitem__)
+    uses = [(name, largest if request in lacking else request) for name, request in uses]
+    return {**counts, largest: lacking[largest]}, uses
+
+
+def extended_claim_name(pod: PodInfo) -> str:
+    """Return the name of the claim for a pod's extended resources."""
+    # Upstream generates it; here the claim is assumed under its name before it is created.
+    return f"{pod.name}-extended-resources"
+
+
+def extended_claim_status(pod: PodInfo, resources: Iterable[str]) -> Object:
+    """Return the ``extendedResourceClaimStatus`` of a pod that gets resources as devices."""
+    mappings = [
+        {"containerName": container, "resourceName": resource, "requestName": request}
+        for resource in resources
+        for container, request in extended_requests(pod, resource)[1]
+    ]
+    return {"requestMappings": mappings, "resourceClaimName": extended_claim_name(pod)}
+
+
 def extended_claim(pod: PodInfo, classes: Mapping[str, str]) -> Object:
     """Return the claim for a pod's extended resources, one device for each unit."""
     requests = [
         {
-            "name": f"request-{number}",
+            "name": name,
             "exactly": {
                 "deviceClassName": of_class,
                 "allocationMode": "ExactCount",
-                "count": pod.needs.requests.scalars[name],
+                "count": count,
             },
         }
-        for number, (name, of_class) in enumerate(sorted(classes.items()))
+        for name, count, of_class in sorted(
+            (*request, of_class)
+            for resource, of_class in classes.items()
+            for request in extended_requests(pod, resource)[0].items()
+        )
     ]
     owner = {
         "apiVersion": "v1", "kind": "Pod", "name": pod.name, "uid": pod.uid, "controller": True,
@@ -166,7 +235,7 @@ def extended_claim(pod: PodInfo, classes: Mapping[str, str]) -> Object:
         "apiVersion": "resource.k8s.io/v1",
         "kind": "ResourceClaim",
         "metadata": {
-            "name": f"{pod.name}-extended-resources",
+            "name": extended_claim_name(pod),
             "namespace": pod.namespace,
             "annotations": {"resource.kubernetes.io/extended-resource-claim": "true"},
             "ownerReferences": [owner],

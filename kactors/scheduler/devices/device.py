@@ -144,8 +144,8 @@ class SelectorError(SchedulerError):
     """A CEL selector cannot be evaluated for a device."""
 
 
-def selected(device: Device, selectors: Iterable[Object]) -> bool:
-    """Return whether a device matches all selectors.
+def selected(device: Device, selectors: Iterable[tuple[str, str]]) -> bool:
+    """Return whether a device matches all selectors, each as its name in errors and its CEL.
 
     Few expressions meet few kinds of devices, however many devices there are, so answers are kept.
 
@@ -154,27 +154,27 @@ def selected(device: Device, selectors: Iterable[Object]) -> bool:
     Raises:
         SelectorError: an expression has no answer.
     """
-    for selector in selectors:
-        expression = (selector.get("cel") or {}).get("expression") or ""
+    for name, expression in selectors:
         key = (expression, device.kind)
         answer = _answers.get(key)
         if answer is None:
             if len(_answers) >= _KEPT_MAX:
                 _answers.clear()
-            answer = _answers[key] = _selector_matches(expression, device)
+            answer = _answers[key] = _selector_matches(name, expression, device)
         if not answer:
             return False
     return True
 
 
-def _selector_matches(expression: str, device: Device) -> bool:
+def _selector_matches(name: str, expression: str, device: Device) -> bool:
     simple = _OF_DRIVER.fullmatch(expression)
     if simple is not None:
         return simple[2] == device.id[0]
     try:
         result = evaluate(expression, {"device": _variable(device)})
     except ExpressionError as problem:
-        raise SelectorError(f"CEL runtime error: {problem}") from problem
+        where = f"{name} on device {'/'.join(device.id)}"
+        raise SelectorError(f"{where}: CEL runtime error: {problem}") from problem
     if not isinstance(result, bool):
         raise SelectorError(
             f"the selector {expression!r} gives {result!r}: it must be true or false"

@@ -208,7 +208,7 @@ class Framework:
             status = plugin.filter(state, pod, node)
             if status is not None:
                 if not status.rejected:
-                    raise CycleError(f"Filter {plugin.name} of {pod.key}: {status.message}")
+                    raise CycleError(f'running "{plugin.name}" filter plugin: {status.message}')
                 return status.named(plugin.name)
         return None
 

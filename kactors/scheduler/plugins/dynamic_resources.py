@@ -9,6 +9,7 @@ from typing import Any, Final
 import attrs
 import msgpack
 
+from kactors.api.features import enabled
 from kactors.api.meta import is_being_deleted, name_of, namespace_of
 from kactors.api.objects import Object, field, without
 from kactors.api.placement import NodeSelector
@@ -18,13 +19,16 @@ from kactors.scheduler.devices.claims import (
     allocated,
     claim_names,
     extended_claim,
+    extended_claim_name,
+    extended_claim_status,
     extended_classes,
+    extended_requests,
     is_reserved_for,
     reserved,
 )
 from kactors.scheduler.devices.device import SelectorError
 from kactors.scheduler.devices.inventory import Inventory
-from kactors.scheduler.effects import Effect, WriteObject
+from kactors.scheduler.effects import Effect, PatchPodStatus, PodName, WriteObject
 from kactors.scheduler.framework.cluster_event import (
     Action,
     ClusterEvent,
@@ -46,10 +50,15 @@ from kactors.scheduler.framework.plugin import (
     Status,
 )
 from kactors.scheduler.node_info import NodeInfo
-from kactors.scheduler.pod_info import PodInfo
+from kactors.scheduler.pod_info import PodInfo, not_owner
 
 _SKIP = Status(Code.SKIP)
 _KIND: Final = "ResourceClaim"
+_FINAL: Final = Code.UNSCHEDULABLE_AND_UNRESOLVABLE
+_OPTIONAL_FIELDS: Final = (
+    ". consider using CEL optional chaining (.? followed by orValue()) or guarding the check with "
+    "has() for optional fields"
+)
 
 
 @attrs.define(eq=False)
@@ -63,6 +72,7 @@ class DeviceClaims:
         kind: the content of claims and classes, which is equal for pods with the same requirements.
         claims: the waiting claims and that for extended resources, by which of these it is for.
         writes: claims as they must be written before the pod is bound.
+        pod_status: the write that names the claim for extended resources, if there is one.
         unavailable: claims in `ready` that some node does not reach.
     """
 
@@ -73,11 +83,17 @@ class DeviceClaims:
     kind: bytes = b""
     claims: dict[tuple[str, ...], tuple[Object, ...]] = attrs.field(factory=dict)
     writes: tuple[WriteObject, ...] = ()
+    pod_status: tuple[PatchPodStatus, ...] = ()
     unavailable: dict[str, None] = attrs.field(factory=dict)
 
     def clone(self) -> "DeviceClaims":
         """Return this object, which does not depend on the pods on nodes."""
         return self
+
+    def missing_on(self, node: NodeInfo) -> tuple[str, ...]:
+        """Return the extended resources that a node has only as devices, if at all."""
+        there = node.known.allocatable.scalars
+        return tuple(name for name in self.extended if not there.get(name))
 
 
 class DynamicResources(
@@ -92,15 +108,14 @@ class DynamicResources(
     name = "DynamicResources"
     needs_state = True
 
-    ELSEWHERE: Final = Status(
-        Code.UNSCHEDULABLE, ("resourceclaim not available on the node",), name
-    )
-    NONE_LEFT: Final = Status(Code.UNSCHEDULABLE, ("cannot allocate all claims",), name)
-    NOTHING_TO_DO: Final = Status(Code.UNSCHEDULABLE, ("no new claims to deallocate",), name)
+    # Preemption does not help: its trial removes pods from nodes, not claims from devices.
+    ELSEWHERE: Final = Status(_FINAL, ("resourceclaim not available on the node",), name)
+    NONE_LEFT: Final = Status(_FINAL, ("cannot allocate all claims",), name)
 
     def __init__(self, handle: Handle) -> None:
         self.inventory = Inventory(handle.view)
         self._handle = handle
+        self._newest_messages = enabled("SchedulerDeviceMessages", handle.minor)
 
     def class_of(self, name: str) -> Object | None:
         """Return a device class."""
@@ -117,7 +132,7 @@ class DynamicResources(
 
     def _claims_of(self, pod: PodInfo) -> list[Object] | Status:
         claims = []
-        for of_pod, name in claim_names(pod):
+        for _, name in claim_names(pod):
             claim = self._handle.view.get(_KIND, pod.namespace, name) if name else None
             if name is None:
                 text = f'pod "{pod.key}": ResourceClaim not created yet'
@@ -130,8 +145,7 @@ class DynamicResources(
             else:
                 claims.append(claim)
                 continue
-            del of_pod
-            return Status(Code.UNSCHEDULABLE_AND_UNRESOLVABLE, (text,), self.name)
+            return Status(_FINAL, (text,), self.name)
         return claims
 
     def pre_filter(
@@ -144,6 +158,9 @@ class DynamicResources(
         claims = self._claims_of(pod)
         if isinstance(claims, Status):
             return claims
+        earlier = self._handle.view.get(_KIND, pod.namespace, extended_claim_name(pod))
+        if extended and earlier is not None and not not_owner(pod.pod, earlier):
+            claims, extended = [*claims, earlier], {}  # left by an attempt whose binding failed
         if not claims and not extended:
             return _SKIP
         self.inventory.refresh()
@@ -158,7 +175,7 @@ class DynamicResources(
                 full = len(users) >= RESERVED_MAX and not is_reserved_for(claim, pod)
                 text = "resourceclaim in use" if full else ""
             if text:
-                return Status(Code.UNSCHEDULABLE_AND_UNRESOLVABLE, (text,), self.name)
+                return Status(_FINAL, (text,), self.name)
         selectors = (field(claim, "status", "allocation", "nodeSelector") for claim in ready)
         places = tuple(
             None if selector is None else NodeSelector.from_object(selector)
@@ -167,7 +184,7 @@ class DynamicResources(
         asked: Any = [claim["spec"] for claim in waiting]
         for name, of_class in extended.items():
             selectors = (self.class_of(of_class) or {"spec": {}})["spec"].get("selectors")
-            asked.append([pod.needs.requests.scalars[name], selectors])
+            asked.append([extended_requests(pod, name)[0], selectors])
         kind = msgpack.packb(asked) if asked else b""
         device_claims = DeviceClaims(tuple(ready), places, tuple(waiting), extended, kind)
         state.write(self.name, device_claims)
@@ -202,10 +219,7 @@ class DynamicResources(
     ) -> tuple[Sequence[Object], list[list[Chosen]]] | Status:
         """Return the unallocated claims with their new devices on a node, or a rejection."""
         facts = node.known
-        missing: tuple[str, ...] = ()
-        if device_claims.extended:
-            there = facts.allocatable.scalars
-            missing = tuple(name for name in device_claims.extended if not there.get(name))
+        missing = device_claims.missing_on(node) if device_claims.extended else ()
         if not device_claims.waiting and not missing:
             return (), []
         claims = device_claims.claims.get(missing)
@@ -241,7 +255,8 @@ class DynamicResources(
             devices = search.allocate(claims)
         except (AllocationError, SelectorError) as problem:
             # Something is wrong with a claim or a class: another node would not help.
-            return Status(Code.ERROR, (str(problem),), self.name)
+            hint = self._newest_messages and "no such key" in str(problem)
+            return Status(Code.ERROR, (f"{problem}{_OPTIONAL_FIELDS if hint else ''}",), self.name)
         return self.NONE_LEFT if devices is None else devices
 
     def post_filter(
@@ -261,7 +276,8 @@ class DynamicResources(
                 write = WriteObject("resourceclaims", _KIND, freed, "status")
                 text = "deallocation of ResourceClaim completed"
                 return PostFilterResult(None, (write,), text)
-        return self.NOTHING_TO_DO
+        reasons = () if self._newest_messages else ("no new claims to deallocate",)
+        return Status(Code.UNSCHEDULABLE, reasons, self.name)
 
     # -- keeping the devices ---------------------------------------------------------------
 
@@ -287,6 +303,12 @@ class DynamicResources(
                 self._handle.view.assume(_KIND, ready)
                 writes.append(WriteObject("resourceclaims", _KIND, ready, "status"))
         device_claims.writes = tuple(writes)
+        if there is not None and (missing := device_claims.missing_on(there)):
+            name, status = (
+                PodName(pod.namespace, pod.name, pod.uid),
+                extended_claim_status(pod, missing),
+            )
+            device_claims.pod_status = (PatchPodStatus(name, "", "", extended_claim=status),)
         return None
 
     def unreserve(self, state: CycleState, _pod: PodInfo, _node: str, /) -> None:
@@ -298,7 +320,8 @@ class DynamicResources(
     def pre_bind(self, state: CycleState, _pod: PodInfo, _node: str, /) -> Sequence[Effect]:
         """Write the allocated claims before the pod is bound."""
         device_claims = state.find(self.name, DeviceClaims)
-        return () if device_claims is None else device_claims.writes
+        # The pod's status comes first, so that it is there if a later attempt finds the claim.
+        return () if device_claims is None else (*device_claims.pod_status, *device_claims.writes)
 
     # -- hints -----------------------------------------------------------------------------
 

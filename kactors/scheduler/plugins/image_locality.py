@@ -17,7 +17,7 @@ from kactors.scheduler.pod_info import PodInfo
 MIB: Final = 1024 * 1024
 
 
-#: Bytes; less is not worth considering, more (for each container) is all the same.
+#: Bytes; less is not worth considering, more (for each container or image volume) is all the same.
 SMALLEST: Final = 23 * MIB
 LARGEST: Final = 1000 * MIB
 
@@ -46,7 +46,7 @@ class ImageLocality(ScorePlugin):
             for name in pod.needs.images
             if name in images
         )
-        return priority(size, pod.needs.containers)
+        return priority(size, pod.needs.image_sources)
 
 
 def spread_size(size: int, nodes_with_image: int, nodes: int) -> int:
@@ -57,8 +57,8 @@ def spread_size(size: int, nodes_with_image: int, nodes: int) -> int:
     return int(size * (nodes_with_image / nodes))
 
 
-def priority(size: int, containers: int) -> int:
+def priority(size: int, image_sources: int) -> int:
     """Return the score for a total image size."""
-    largest = LARGEST * containers
+    largest = LARGEST * image_sources
     size = max(SMALLEST, min(size, largest))
     return MAX_NODE_SCORE * (size - SMALLEST) // (largest - SMALLEST)

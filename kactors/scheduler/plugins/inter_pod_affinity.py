@@ -321,12 +321,15 @@ class InterPodAffinity(PreFilterPlugin, FilterPlugin, PreScorePlugin, ScorePlugi
         if any(version is not None and not version.has_place for version in (was, is_now)):
             return Hint.SKIP
         near, apart = pod.needs.affinity, pod.needs.anti_affinity
+        # One pod must match all terms of affinity, but each term of anti-affinity counts alone.
+        avoided = [term for term in apart if was is not None and self.means(term, was)]
         if is_now is not None:
             comes = self._means_all(near, is_now) and not self._means_all(near, was)
-            goes = self._means_all(apart, was) and not self._means_all(apart, is_now)
+            goes = not all(self.means(term, is_now) for term in avoided)
             return Hint.QUEUE if comes or goes else Hint.SKIP
-        kept_away = was is not None and self._means_all(was.needs.anti_affinity, pod)
-        return Hint.QUEUE if kept_away or self._means_all(apart, was) else Hint.SKIP
+        theirs = () if was is None else was.needs.anti_affinity
+        kept_away = any(self.means(term, pod) for term in theirs)
+        return Hint.QUEUE if kept_away or avoided else Hint.SKIP
 
     def _means_all(self, terms: Sequence[AffinityTerm], pod: PodInfo | None) -> bool:
         """Return whether there are terms, and all of them select a pod."""

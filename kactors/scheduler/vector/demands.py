@@ -57,7 +57,7 @@ def passes(
     """
     status = plugin.filter(state, pod, nodes[row])
     if status is not None and not status.rejected:
-        raise CycleError(f"Filter {plugin.name} of {pod.key}: {status.message}")
+        raise CycleError(f'running "{plugin.name}" filter plugin: {status.message}')
     return status is None
 
 

@@ -340,6 +340,6 @@ class Signature:
         for image in images:
             # The same steps as in `spread_size`, so that the results are the same.
             sizes += (self._columns.image(image) * (known[image] / count)).astype(np.int64)
-        largest = LARGEST * needs.containers
+        largest = LARGEST * needs.image_sources
         scores: Ints = 100 * (sizes.clip(SMALLEST, largest) - SMALLEST) // (largest - SMALLEST)
         return weight * scores

@@ -6,7 +6,7 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.scheduler.devices.allocator import Chosen
-from kactors.scheduler.devices.claims import allocated
+from kactors.scheduler.devices.claims import allocated, extended_claim, extended_requests
 from kactors.scheduler.devices.device import Device, DeviceLocation
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.plugin import NodeStatuses
@@ -110,6 +110,11 @@ def memory(amount: str) -> Object:
     return {"capacity": {"requests": {"memory": amount}}}
 
 
+def whole(amount: str) -> Object:
+    """Return a device with memory that cannot be shared."""
+    return {"name": "0", "capacity": {"memory": {"value": amount}}}
+
+
 def counted(name: str, amount: int) -> Object:
     """Return a device that takes some of a shared counter."""
     return {
@@ -121,8 +126,12 @@ def counted(name: str, amount: int) -> Object:
 COUNTERS = {"sharedCounters": [{"name": "s", "counters": {"n": {"value": "4"}}}]}
 
 INCOMPLETE = (
-    "Filter DynamicResources of default/pod: claim default/c, request r: asks for all devices, but "
-    f"resource pool {DRIVER}/a is currently being updated"
+    'running "DynamicResources" filter plugin: claim default/c, request r: asks for all devices, '
+    f"but resource pool {DRIVER}/a is currently being updated"
+)
+TOO_MANY = (
+    'running "DynamicResources" filter plugin: claim default/c, request r: adding 33 devices '
+    "exceeds the claim limit of 32, with 0 already accounted for"
 )
 GOING = wish()
 GOING["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
@@ -259,12 +268,29 @@ ROWS: list[tuple[str, list[Object], Any]] = [
         ],
         NEITHER,
     ),
-    ("shared with the default", [wish("c", request(count=10)), offer("a", SHARED)], ON_A),
+    ("shared with the default", [wish("c", *map(request, "0123456789")), offer("a", SHARED)], ON_A),
     (
         "shared with more than the default",
-        [wish("c", request(count=11)), offer("a", SHARED)],
+        [wish("c", *map(request, "0123456789a")), offer("a", SHARED)],
         NEITHER,
     ),
+    ("shared twice by one request", [wish("c", request(count=2)), offer("a", SHARED)], NEITHER),
+    (
+        "a capacity of a device that is not shared",
+        [wish("c", request(**memory("2Gi"))), offer("a", whole("1Gi")), offer("b", whole("4Gi"))],
+        ON_B,
+    ),
+    (
+        "counters of a device that is shared by two",
+        [wish("c", request("x"), request("y")), offer("a", counted("0", 4) | SHARED, **COUNTERS)],
+        ON_A,
+    ),
+    (
+        "more than a claim may have",
+        [wish("c", request(count=33))],
+        TOO_MANY,
+    ),
+    ("a choice within that limit", [wish("c", first({"count": 40}, {})), offer("a", ONE)], ON_A),
     (
         "a capacity that is not there",
         [wish("c", request(capacity={"requests": {"x": "1"}})), offer("a", SHARED)],
@@ -322,7 +348,11 @@ def test_a_selector_without_an_answer_ends_the_attempt() -> None:
     """Though other nodes may have a device for which it has one, as upstream."""
     objects = [wish("c", request(expression=f"{SIZE} > 1")), offer("a", {"name": "0"})]
     told = answers("DynamicResources", world(*objects, offer("b", TWO)), needs("c"))
-    assert "CEL runtime error: no such key: size" in told
+    assert told == (
+        f'running "DynamicResources" filter plugin: claim default/c: selector #0 on device {DRIVER}'
+        "/a/0: CEL runtime error: no such key: size. consider using CEL optional chaining (.? "
+        "followed by orValue()) or guarding the check with has() for optional fields"
+    )
 
 
 @pytest.mark.parametrize(
@@ -359,6 +389,31 @@ def test_extended_resources_that_are_devices(requests: dict[str, str], expected:
     around = world(offer("a", ONE, TWO))
 
     assert answers("DynamicResources", around, info(requests=requests)) == expected
+
+
+def test_init_containers_use_the_devices_of_later_containers() -> None:
+    """The requests and their users are those that kube-scheduler 1.37.3 has written."""
+
+    def using(name: str, count: int) -> Object:
+        return {"name": name, "resources": {"requests": {"example.com/gpu": str(count)}}}
+
+    pod = info(initContainers=[using("i", 4)], containers=[using("x", 1), using("y", 2)])
+    of_i, of_x, of_y = (f"container-{index}-request-0" for index in range(3))
+
+    assert extended_requests(pod, "example.com/gpu") == (
+        {of_i: 1, of_x: 1, of_y: 2},
+        [("x", of_x), ("y", of_y), ("i", of_x), ("i", of_y), ("i", of_i)],
+    )
+
+
+def test_the_claim_of_a_failed_binding_is_used_again() -> None:
+    """Its device is the only one, so the pod would otherwise wait for ever."""
+    pod = info(requests=GPU)
+    earlier = taken(extended_claim(pod, {"example.com/gpu": "gpu"}), "a", "0")
+
+    told = answers("DynamicResources", world(offer("a", ONE), earlier), pod)
+
+    assert told == {"a": "", "b": ELSEWHERE}
 
 
 def test_a_claim_that_is_still_to_be_made() -> None:

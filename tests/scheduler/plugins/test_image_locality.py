@@ -24,13 +24,13 @@ def volume(reference: str) -> Object:
         ("web:1", [], 48),
         ("web", [], 0),
         ("huge", [], 100),
-        ("web:1", [volume("data")], 79),
-        ("other:1", [volume("data")], 28),
+        ("web:1", [volume("data")], 39),
+        ("other:1", [volume("data")], 14),
         ("web:1", [{"name": "other", "emptyDir": {}}], 48),
     ],
 )
 def test_the_size_of_what_is_there(image: str, volumes: list[Object], expected: int) -> None:
-    """Containers and image volumes count; more than 1000 MiB for each container is all the same."""
+    """Containers and image volumes count; more than 1000 MiB for each of them is all the same."""
     around = Surroundings()
     around.add_nodes(node("n", images=IMAGES))
     handle = Handle(

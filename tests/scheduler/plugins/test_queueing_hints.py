@@ -288,6 +288,7 @@ def test_declared_features() -> None:
 NEAR = {"affinity": affinity("podAffinity", ("service=securityscan,value2", "region"))}
 APART = {"affinity": affinity("podAntiAffinity", ("service=securityscan,value2", "region"))}
 TWICE = {"affinity": affinity("podAffinity", ("aaa", "hostname"), ("bbb", "hostname"))}
+APART_TWICE = {"affinity": affinity("podAntiAffinity", ("aaa", "hostname"), ("bbb", "hostname"))}
 
 
 def test_pods_that_are_wanted_near_or_not() -> None:
@@ -317,6 +318,9 @@ def test_pods_that_are_wanted_near_or_not() -> None:
         (other("aaa=a", nominated="fake-node"), None, apart, SKIP),
         (told, None, apart, QUEUE),
         (loose, None, apart, SKIP),
+        (a, None, pod(**APART_TWICE), QUEUE),
+        (a, scan, pod(**APART_TWICE), QUEUE),
+        (other(**APART_TWICE), None, pod(labels="aaa=a"), QUEUE),
     ]
     check("InterPodAffinity", (R.ASSIGNED_POD, A.UPDATE_POD_LABEL), rows)
 
