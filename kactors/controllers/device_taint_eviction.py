@@ -30,7 +30,7 @@ from kactors.client.events import NORMAL
 from kactors.client.indexer import Lister
 from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.pods import SECOND, node_of
-from kactors.controllers.resourceclaim import CLAIMS, claim_names
+from kactors.controllers.resourceclaim import CLAIMS, used_claims
 from kactors.controllers.taint_eviction import add_condition_and_delete
 
 _BY_POOL: Final = "pool"
@@ -101,8 +101,8 @@ def pod_evicted_at(
     if not node_of(pod):
         return None
     ends = []
-    for _, name in claim_names(pod):
-        claim = find_claim(name) if name else None
+    for name in used_claims(pod):
+        claim = find_claim(name)
         users = field(claim or {}, "status", "reservedFor", default=())
         if claim is None or uid_of(pod) not in {user["uid"] for user in users}:
             continue
@@ -155,6 +155,7 @@ class DeviceTaintEvictionController(ObjectController):
             indexes={_BY_POOL: _index_by_pool},
         ).indexer
         self._evicted: Counter[str] = Counter()
+        self._deleted: dict[str, str] = {}
         self.rules: Lister | None = None
         if self.has_feature("DRADeviceTaintRules"):
             self.rules = self.observes(_RULES, self._rule_and_users).lister
@@ -192,6 +193,10 @@ class DeviceTaintEvictionController(ObjectController):
         pod = self.pods.get_by_key(key)
         if pod is None or is_being_deleted(pod):
             self._waiting.pop(key, None)
+            self._deleted.pop(key, None)
+            return None
+        # The pod's new condition arrives before its deletion, and must not count it again.
+        if self._deleted.get(key) == uid_of(pod):
             return None
         rules = [
             rule
@@ -220,6 +225,7 @@ class DeviceTaintEvictionController(ObjectController):
                 self.client, pod, "DeletionByDeviceTaintManager", why, self.now_ns()
             )
             self._evicted.update(map(uid_of, rules))
+            self._deleted[key] = uid_of(pod)
         self._waiting.pop(key, None)
         return None
 
@@ -297,7 +303,7 @@ class DeviceTaintEvictionController(ObjectController):
 
 
 def _keys_if_using_claims(pod: Object) -> tuple[str, ...]:
-    return (key_of(pod),) if node_of(pod) and field(pod, "spec", "resourceClaims") else ()
+    return (key_of(pod),) if node_of(pod) and used_claims(pod) else ()
 
 
 def _users(claim: Object) -> list[str]:

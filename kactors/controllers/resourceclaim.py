@@ -9,13 +9,13 @@ from typing import ClassVar, Final
 from kactors.api.errors import NotFound
 from kactors.api.meta import (
     annotations_of,
-    controller_ref,
     finalizers_of,
     is_being_deleted,
     key_of,
     name_of,
     namespace_of,
     owner_of_controller,
+    owner_reference,
     uid_of,
 )
 from kactors.api.objects import Object, deep_copy, field, replaced
@@ -38,7 +38,7 @@ def claim_of(pod: Object, name: str, template: Object) -> Object:
         "generateName": f"{name_of(pod)}-{name}-",
         "namespace": namespace_of(pod),
         "annotations": {**(field(wanted, "metadata", "annotations") or {}), CLAIM_NAME: name},
-        "ownerReferences": [controller_ref(pod)],
+        "ownerReferences": [{**owner_reference(pod), "controller": True}],
     }
     if labels := field(wanted, "metadata", "labels"):
         metadata["labels"] = dict(labels)
@@ -80,12 +80,8 @@ class ResourceClaimController(ObjectController):
         self.templates = self.observes("resourceclaimtemplates", lambda _: ()).lister
 
     def _keys_of_pod(self, pod: Object) -> list[str]:
-        if not field(pod, "spec", "resourceClaims"):
-            return []
-        return [
-            _PODS + key_of(pod),
-            *(f"{namespace_of(pod)}/{name}" for _, name in claim_names(pod)),
-        ]
+        keys = [f"{namespace_of(pod)}/{name}" for name in used_claims(pod)]
+        return [_PODS + key_of(pod), *keys] if field(pod, "spec", "resourceClaims") else keys
 
     def _keys_of_claim(self, claim: Object) -> list[str]:
         owner = owner_of_controller(claim)
@@ -109,7 +105,7 @@ class ResourceClaimController(ObjectController):
     async def _make(self, key: str, pod: Object) -> float | None:
         """Create missing claims, and write their names to the pod's status; source: ``syncPod``."""
         generated = dict(claim_names(pod))
-        for pod_claim in pod["spec"]["resourceClaims"]:
+        for pod_claim in pod["spec"].get("resourceClaims") or ():
             name, template_name = pod_claim["name"], pod_claim.get("resourceClaimTemplateName")
             if template_name is None or not self._is_missing(pod, generated.get(name)):
                 continue
@@ -219,3 +215,9 @@ def claim_names(pod: Object) -> Iterator[tuple[str, str]]:
     for claim in field(pod, "spec", "resourceClaims", default=()):
         if name := claim.get("resourceClaimName"):
             yield claim["name"], name
+
+
+def used_claims(pod: Object) -> list[str]:
+    """Return the names of all ResourceClaims of a pod, including that for extended resources."""
+    extended = field(pod, "status", "extendedResourceClaimStatus", "resourceClaimName")
+    return [name for _, name in claim_names(pod) if name] + ([extended] if extended else [])

@@ -28,7 +28,7 @@ from kactors.controllers.object_controller import ObjectController
 from kactors.controllers.pods import SECOND
 
 MIGRATIONS: Final = "storageversionmigrations"
-_IN_PROGRESS: Final = "StorageVersionMigrationInProgress"
+_RUNNING: Final = ("Running", "True", "MigrationRunning", "The migration is running")
 _COMPLETED: Final = "Migration completed"
 #: The time for which a migration waits for an unknown resource, whose definition may be new.
 _PATIENCE_SECONDS: Final = 60
@@ -79,9 +79,7 @@ class StorageVersionMigrator(ObjectController):
             if definition is not None:
                 message = f"Migration {name_of(migration)} is running"
                 await self._mark_definition(definition, "True", "MigrationRunning", message)
-            await self._report(
-                migration, "Running", "True", _IN_PROGRESS, "The migration is running"
-            )
+            await self._report(migration, *_RUNNING)
         elif (resource := _resource_of(key, definition)) is not None:
             await self._migrate(migration, resource)
         else:
@@ -92,6 +90,8 @@ class StorageVersionMigrator(ObjectController):
         return None
 
     async def _migrate(self, migration: Object, resource: GroupVersionResource) -> None:
+        # Upstream takes the objects from the garbage collector's cache, and so may wait a minute
+        # for it to catch up; a list needs no such wait.
         client = self.client.resource(resource)
         listed = await client.list()
         status = {"resourceVersion": str(listed.revision), **migration["status"]}

@@ -7,7 +7,6 @@ import pytest
 from cryptography import x509
 
 from kactors.api.meta import get_condition, is_true, name_of, resource_version_of
-from kactors.api.objects import field
 from kactors.api.times import parse_time
 from kactors.client.resources import MERGE_PATCH
 from kactors.cluster import SimulatedCluster, Topology
@@ -145,26 +144,86 @@ def test_a_pod_starts_once_its_certificate_is_issued(cluster):
     run_until(cluster, lambda: is_running(cluster, "signed"), 30)
 
 
-def test_a_taint_rule_evicts_the_users_of_a_device(cluster):
+def test_a_taint_rule_evicts_the_users_of_a_shared_and_an_extended_device(cluster):
+    """The claims and the rule's condition are those that the components of 1.37.3 write."""
+
     def progress():
         rule = stored(cluster, "devicetaintrules", "x")
-        return (get_condition(rule, "EvictionInProgress") or {}).get("reason")
+        return (get_condition(rule, "EvictionInProgress") or {}).get("message")
 
+    shared = {"allowMultipleAllocations": True, "capacity": {"memory": {"value": "4Gi"}}}
+    devices = [{"name": "first", **shared}, {"name": "second"}]
+    whole = {"name": "main", "image": "web:1", "resources": {"limits": {"example.com/gpu": "1"}}}
     cluster.apply(
-        named("DeviceClass", "c.example.com"),
-        sent("ResourceSlice", ("spec.nodeName", "n1"), ("spec.devices", [{"name": "gpu"}])),
+        named(
+            "DeviceClass", "c.example.com", ("spec", {"extendedResourceName": "example.com/gpu"})
+        ),
+        sent("ResourceSlice", ("spec.nodeName", "n1"), ("spec.devices", devices)),
         sent("ResourceClaim"),
         pod("training", resourceClaims=[{"name": "gpu", "resourceClaimName": "x"}]),
     )
-    run_until(
-        cluster,
-        lambda: field(stored(cluster, "pods", "training", "default"), "spec", "nodeName"),
-        30,
+    run_until(cluster, lambda: is_running(cluster, "training"), 30)
+    cluster.apply(pod("serving", containers=[whole]))
+    run_until(cluster, lambda: is_running(cluster, "serving"), 30)
+
+    status = stored(cluster, "resourceclaims", "x", "default")["status"]
+    assert status["allocation"]["devices"]["results"][0]["consumedCapacity"] == {"memory": "4Gi"}
+    extended = stored(cluster, "pods", "serving", "default")["status"][
+        "extendedResourceClaimStatus"
+    ]
+    assert extended["requestMappings"] == [
+        {
+            "containerName": "main",
+            "resourceName": "example.com/gpu",
+            "requestName": "container-0-request-0",
+        }
+    ]
+
+    cluster.apply(
+        sent("DeviceTaintRule", ("spec.deviceSelector", {}), ("spec.taint.effect", "NoExecute"))
     )
-    selector = ("spec.deviceSelector", {"device": "gpu"})
-    cluster.apply(sent("DeviceTaintRule", selector, ("spec.taint.effect", "NoExecute")))
-    run_until(cluster, lambda: not stored(cluster, "pods", "training", "default"), 60)
-    run_until(cluster, lambda: progress() == "Completed", 30)
+    run_until(cluster, lambda: progress() == "2 pods evicted since starting the controller.", 60)
+    assert not any(is_running(cluster, name) for name in ("training", "serving"))
+
+
+def test_an_autoscaler_scales_to_zero_and_back_by_the_metric_of_an_object(cluster):
+    def state():
+        autoscaler = stored(cluster, "horizontalpodautoscalers", "x", "default")
+        replicas = stored(cluster, "deployments", "x", "default")["spec"]["replicas"]
+        return replicas, (get_condition(autoscaler, "ScaledToZero") or {}).get("reason")
+
+    def problem():
+        autoscaler = stored(cluster, "horizontalpodautoscalers", "x", "default")
+        return (get_condition(autoscaler, "ScalingActive") or {}).get("message")
+
+    def report(hits):
+        annotations = {"behaviour.kactors.dev/metric.hits": hits}
+        patch(cluster, "deployments", "x", {"metadata": {"annotations": annotations}}, "default")
+
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "x"}
+    source = {
+        "describedObject": target,
+        "metric": {"name": "hits"},
+        "target": {"type": "AverageValue", "averageValue": "10"},
+    }
+    spec = {
+        "scaleTargetRef": target,
+        "minReplicas": 0,
+        "maxReplicas": 4,
+        "metrics": [{"type": "Object", "object": source}],
+        "behavior": {"scaleDown": {"stabilizationWindowSeconds": 0}},
+    }
+    cluster.apply(sent("Deployment"), sent("HorizontalPodAutoscaler", ("spec", spec)))
+    run_until(cluster, problem, 5)
+    assert problem() == (
+        "the HPA was unable to compute the replica count: unable to get metric hits on Deployment "
+        "default/x: unable to fetch metrics from custom metrics API: the server could not find the "
+        "requested resource (get deployments.apps.custom.metrics.k8s.io x)"
+    )
+    report("0")
+    run_until(cluster, lambda: state() == (0, "ScaledToZero"), 20)
+    report("25")
+    run_until(cluster, lambda: state() == (3, "NotScaledToZero"), 20)
 
 
 def test_a_migration_stores_custom_objects_in_the_new_version(cluster):
@@ -203,3 +262,7 @@ def test_roles_and_controllers_follow_the_release(release, is_new):
         cluster.world.run_for(3)
         role = stored(cluster, "clusterroles", "system:controller:podcertificaterequestcleaner")
         assert bool(role) == bool(cluster.observer.objects("clustertrustbundles")) == is_new
+        cluster.apply(pod("lost", nodeSelector={"no": "where"}))
+        cluster.world.run_for(1)
+        refusal = get_condition(stored(cluster, "pods", "lost", "default"), "PodScheduled")
+        assert ("no new claims to deallocate" not in refusal["message"]) == is_new

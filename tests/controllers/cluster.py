@@ -9,6 +9,7 @@ from kactors.actors import Actor, Address, System
 from kactors.actors.requester import HostRequester
 from kactors.api.codec import decode, decode_patch, decode_request, encode_value
 from kactors.api.errors import Conflict
+from kactors.api.features import MINOR
 from kactors.api.meta import namespace_of
 from kactors.api.objects import Object, deep_copy, field, replaced
 from kactors.api.patch import apply_patch
@@ -151,11 +152,15 @@ class ControlPlane(FakeCluster):
         self.world.add_host(name).deploy(factory, "apiserver")
         self.addresses.append(Address(name, "apiserver"))
 
-    def run(self, *controllers: Callable[[ControllerContext], Controller]) -> None:
+    def run(
+        self, *controllers: Callable[[ControllerContext], Controller], minor: int = MINOR
+    ) -> None:
         """Start controllers."""
         for controller in controllers:
             name = getattr(controller, "__name__", f"controller-{next(self._numbers)}")
-            self.deploy(partial(controller, ControllerContext(config=self.config)), name)
+            self.deploy(
+                partial(controller, ControllerContext(config=self.config, minor=minor)), name
+            )
 
     def deploy(self, factory: Callable[[], Actor], name: str) -> None:
         """Start an actor on the host of the controllers."""

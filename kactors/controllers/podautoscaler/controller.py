@@ -330,6 +330,7 @@ class HorizontalPodAutoscalerController(ObjectController):
             present=field(scale, "status", "replicas", default=0),
             tolerances=_tolerances(autoscaler),
             now_ns=self.now_ns(),
+            swaps_message=not self.has_feature("ObjectMetricMessage"),
         )
 
     def _rivals(self, autoscaler: Object, pods: Sequence[Object]) -> list[str]:

@@ -11,7 +11,8 @@ Source: kubernetes pkg/controller/podautoscaler/metrics/client.go.
 from collections.abc import Mapping
 from typing import Final
 
-from kactors.api.errors import ApiError, MalformedQuantity
+from kactors.api.errors import ApiError, MalformedQuantity, qualified
+from kactors.api.fields import FieldSelector
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import annotations_of, labels_of, name_of, uid_of
 from kactors.api.objects import Object, field
@@ -128,15 +129,18 @@ class Metrics:
             raise MetricsError(f'{context}: no matches for kind "{reference["kind"]}"')
         client = self._reader.resource(resource.names)
         try:
-            described = await client.get(
-                reference["name"], namespace if resource.namespaced else "", revision=0
+            # A list, because the manager may list all kinds, but get only a few.
+            listed = await client.list(
+                namespace if resource.namespaced else "",
+                field_selector=FieldSelector.of("metadata.name", reference["name"]),
+                revision=0,
             )
         except (ApiError, ClientError) as problem:
             raise MetricsError(f"{context}: {problem}") from problem
-        number = _annotated_metric(described, metric)
+        number = _annotated_metric(listed.items[0], metric) if listed.items else None
         if number is None:
-            name = f"{resource.names.resource}.custom.metrics.k8s.io {name_of(described)}"
-            missing = _MISSING.format(name)
+            name = qualified(resource.names.resource, resource.names.group)
+            missing = _MISSING.format(f"{name}.custom.metrics.k8s.io {reference['name']}")
             raise MetricsError(f"{context}: {missing}")
         return number
 

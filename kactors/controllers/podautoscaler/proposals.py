@@ -38,6 +38,7 @@ class ScaleTarget:
         wanted: ``spec.replicas`` of its scale.
         present: ``status.replicas`` of its scale.
         now_ns: nanoseconds since 1970.
+        swaps_message: whether errors of object metrics have their words in the order of 1.36.
     """
 
     namespace: str
@@ -47,6 +48,7 @@ class ScaleTarget:
     present: int
     tolerances: Tolerances
     now_ns: int
+    swaps_message: bool = False
 
 
 @attrs.frozen
@@ -170,9 +172,12 @@ async def _propose_for_object(metrics: Metrics, target: ScaleTarget, part: Objec
         usage = await metrics.of_object(metric["name"], target.namespace, described)
     except MetricsError as problem:
         average = part["target"].get("averageValue") is not None
-        raise MetricsError(  # in the order in which upstream has these words
-            f"unable to get metric {metric['name']}: {described['kind']} on {target.namespace} "
-            f"{described['name']}/{problem}",
+        kind, name = described["kind"], described["name"]
+        subject = f" on {kind} {target.namespace}/{name}: "
+        if target.swaps_message:
+            subject = f": {kind} on {target.namespace} {name}/"  # kubernetes/kubernetes#139029
+        raise MetricsError(
+            f"unable to get metric {metric['name']}{subject}{problem}",
             f"failed to get {metric['name']} object metric: " if average else "",
         ) from problem
     replicas, current = _shared(target, part["target"], usage)
@@ -211,6 +216,7 @@ def _shared(target: ScaleTarget, wanted: Object, usage: int) -> tuple[int, Objec
     """Return the replicas for a value that all pods share, and its entry in the status."""
     if (average := wanted.get("averageValue")) is not None:
         proposal = average_replicas(target.present, usage, milli_value(average), target.tolerances)
+        # Without replicas the total is reported; upstream divides by zero and reports -2**63.
         return proposal.replicas, {"averageValue": _quantity_text(proposal.usage)}
     ratio = usage / milli_value(wanted["value"])
     replicas = ratio_replicas(target.wanted, ratio, target.tolerances, target.pods)

@@ -70,12 +70,12 @@ def plan(
         now_ns: nanoseconds since 1970.
         minor: the second number of the cluster's release.
     """
-    step = _Step(stateful_set, current, update, pods, now_ns)
+    step = _Step(stateful_set, current, update, pods, now_ns, minor)
     if not is_being_deleted(stateful_set):
         step.run()
     repair = tuple(fixed for pod in pods if (fixed := with_identity(pod)) is not None)
     return Plan(
-        step.status(minor),
+        step.status(),
         tuple(step.create),
         tuple(step.delete),
         repair,
@@ -86,11 +86,11 @@ def plan(
 
 class _Step:
     def __init__(self, stateful_set: Object, current: Object, update: Object,
-                 pods: Sequence[Object], now_ns: int) -> None:  # fmt: skip
+                 pods: Sequence[Object], now_ns: int, minor: int) -> None:  # fmt: skip
         self.set = stateful_set
         self.spec: Object = stateful_set["spec"]
         self.current, self.update = current, update
-        self.now_ns = now_ns
+        self.now_ns, self.minor = now_ns, minor
         self.pods = list(pods)
         self.min_ready: int = self.spec.get("minReadySeconds") or 0
         self.start = first_ordinal(stateful_set)
@@ -150,11 +150,13 @@ class _Step:
         highest_first = [
             self.by_ordinal.get(ordinal) for ordinal in range(self.end - 1, lowest - 1, -1)
         ]
-        if rolling.get("maxUnavailable") is None:
+        # The field has no default if the manifest names the type without `rollingUpdate`.
+        most = rolling.get("maxUnavailable")
+        if most is None and not enabled("MaxUnavailableStatefulSet", self.minor):
             self._replace_highest(highest_first)
             return
         replicas = [self.by_ordinal.get(ordinal) for ordinal in range(self.start, self.end)]
-        left = max(1, scaled_value(rolling["maxUnavailable"], len(replicas), round_up=False))
+        left = max(1, scaled_value(most or 1, len(replicas), round_up=False))
         left -= sum(replica is None or not self._is_healthy(replica) for replica in replicas)
         old = [pod for pod in highest_first if pod is not None and not self._is_new(pod)
                and not is_being_deleted(pod)]  # fmt: skip
@@ -204,7 +206,7 @@ class _Step:
 
     # -- the status ------------------------------------------------------------------------------
 
-    def status(self, minor: int) -> Object:
+    def status(self) -> Object:
         """Return the status; after a complete update, the current revision is the new one.
 
         Source: ``completeUpdate``.
@@ -228,7 +230,7 @@ class _Step:
             "collisionCount": old.get("collisionCount") or 0,
         }
         everywhere = updated == status["replicas"] == status["readyReplicas"]
-        completes = self._rolls or enabled("OnDeleteCompletesUpdates", minor)
+        completes = self._rolls or enabled("OnDeleteCompletesUpdates", self.minor)
         if completes and everywhere and updated == self.end - self.start:
             status["currentRevision"] = name_of(self.update)
             status["currentReplicas"] = updated

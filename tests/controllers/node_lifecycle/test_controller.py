@@ -1,5 +1,8 @@
 """Tests of what happens to nodes that fall silent, and to their pods, before an apiserver."""
 
+import pytest
+
+from kactors.api.features import MINOR
 from kactors.api.meta import get_condition, is_being_deleted
 from kactors.api.objects import Object, replaced
 from kactors.api.times import format_micro_time
@@ -8,18 +11,18 @@ from kactors.controllers.node_lifecycle.decisions import ready_status
 from kactors.controllers.taint_eviction import TaintEvictionController
 from kactors.transport.latency import Constant
 from kactors.transport.link import ANY, LinkRule
-from tests.controllers.cluster import ControlPlane
+from tests.controllers.cluster import ControlPlane, LifecycleApiServer
 from tests.controllers.objects import make, node, pod
 
 
 class Nodes:
     """A control plane with nodes that renew their Leases as long as they live."""
 
-    def __init__(self, plane: ControlPlane, *zones: str) -> None:
+    def __init__(self, plane: ControlPlane, *zones: str, minor: int = MINOR) -> None:
         self.plane = plane
         self.silent: set[str] = set()
         self.names = [f"n{number}" for number, _ in enumerate(zones)]
-        plane.run(NodeLifecycleController, TaintEvictionController)
+        plane.run(NodeLifecycleController, TaintEvictionController, minor=minor)
         for name, zone in zip(self.names, zones, strict=True):
             labels = {"topology.kubernetes.io/zone": zone}
             plane.create("nodes", node(name, labels=labels))
@@ -262,3 +265,24 @@ def test_nodes_that_are_excluded_do_not_count_for_the_state_of_their_zone() -> N
         nodes.silent |= {"n0", "n1", "n2", "n3"}
         nodes.live(120)
         assert nodes.tainted() == 4
+
+
+@pytest.mark.parametrize(("minor", "status"), [(36, "Unknown"), (37, "True")])
+def test_a_lease_is_read_again_before_its_node_counts_as_lost(minor: int, status: str) -> None:
+    """The watches stand still, while one node renews its Lease and the other does not."""
+
+    class ReadsEtcd(LifecycleApiServer):
+        async def seen(self, request: object) -> None:
+            """Answer reads without waiting for the cache."""
+
+    with ControlPlane(server=ReadsEtcd) as plane:
+        nodes = Nodes(plane, "a", "a", minor=minor)
+        nodes.live(10)
+        (server,) = plane.all
+        server.lag = 1_000_000
+        nodes.silent.add("n1")
+        nodes.live(120)
+        assert [ready_status(stored) for stored in plane.objects("nodes").values()] == [
+            status,
+            "Unknown",
+        ]

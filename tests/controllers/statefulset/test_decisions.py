@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kactors.api.features import MINOR
 from kactors.api.meta import labels_of, name_of
 from kactors.api.objects import Object, replaced
 from kactors.api.times import format_time
@@ -32,8 +33,8 @@ def stateful_set(*, image: str = "web:1", replicas: int = 3, **spec: Any) -> Obj
 class Cluster:
     """Carries out plans; pods come up and go when they are told to."""
 
-    def __init__(self, wanted: Object) -> None:
-        self.set = wanted
+    def __init__(self, wanted: Object, minor: int = MINOR) -> None:
+        self.set, self.minor = wanted, minor
         self.pods: dict[str, Object] = {}
         self.revisions: dict[str, Object] = {}
         self.log: list[str] = []
@@ -45,7 +46,9 @@ class Cluster:
         update = new_revision(self.set, 1)
         update = self.revisions.setdefault(name_of(update), update)
         current = self.revisions.get(self.set["status"].get("currentRevision", ""), update)
-        made = plan(self.set, current, update, list(self.pods.values()), at(self.seconds))
+        made = plan(
+            self.set, current, update, list(self.pods.values()), at(self.seconds), self.minor
+        )
         for ordinal, revision in made.create:
             new = new_pod(self.set, revision, ordinal)
             name = name_of(new)
@@ -255,3 +258,14 @@ def test_a_pod_that_has_lost_its_name_label_gets_it_back() -> None:
         "apps.kubernetes.io/pod-index": "0",
         "statefulset.kubernetes.io/pod-name": "db-0",
     }
+
+
+@pytest.mark.parametrize(("minor", "deleted"), [(36, ["-2"]), (37, ["-2", "-1", "-0"])])
+def test_unready_old_pods_of_a_parallel_set_are_replaced_at_once(minor: int, deleted: list) -> None:
+    """Even without `rollingUpdate`, as kube-controller-manager 1.37.3 does it."""
+    spec = {"podManagementPolicy": "Parallel", "updateStrategy": {"type": "RollingUpdate"}}
+    cluster = Cluster(stateful_set(**spec), minor)
+    cluster.step()
+    cluster.set = replaced(cluster.set, template("web:2"), "spec", "template")
+    cluster.step()
+    assert cluster.log[3:] == deleted

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import pytest
 
+from kactors.api.features import MINOR
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object, replaced
 from kactors.controllers.history import HASH_LABEL, new_revision
@@ -22,7 +23,14 @@ PHASES: Final = {"p": "Pending", "f": "Failed", "s": "Succeeded"}
 NOW: Final = 100.0
 
 
-def look(pods: str, *, parallel: bool = False, update: Object | None = None, **spec: Any) -> Plan:
+def look(
+    pods: str,
+    *,
+    parallel: bool = False,
+    update: Object | None = None,
+    minor: int = MINOR,
+    **spec: Any,
+) -> Plan:
     """Return the next step of a set that has these pods."""
     spec.setdefault("replicas", len(pods))
     strategy: Object = {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}
@@ -46,7 +54,7 @@ def look(pods: str, *, parallel: bool = False, update: Object | None = None, **s
         if state == "t":
             one = replaced(one, "2023-11-14T22:13:20Z", "metadata", "deletionTimestamp")
         made.append(one)
-    return plan(wanted, before, newest, made, at(NOW))
+    return plan(wanted, before, newest, made, at(NOW), minor)
 
 
 def actions(pods: str, **more: Any) -> str:
@@ -109,7 +117,8 @@ def test_an_update_in_order(pods: str, partition: int, expected: str) -> None:
     ],
 )  # fmt: skip
 def test_an_update_in_parallel_goes_one_by_one_too(pods: str, replicas: int, expected: str) -> None:
-    assert actions(pods, replicas=replicas, parallel=True) == expected
+    """In 1.36, which has no `maxUnavailable`."""
+    assert actions(pods, replicas=replicas, parallel=True, minor=36) == expected
 
 
 @pytest.mark.parametrize(
