@@ -53,6 +53,8 @@ class MongoDB(StandIn):
                 return self.scram(request["payload"].decode(), login)
             case "buildinfo":
                 return {"version": "4.4.3-5"}
+            case "find" | "aggregate":
+                return {"cursor": {"id": bson.Int64(0), "ns": "admin.none", "firstBatch": []}}
             case "replsetgetconfig":
                 return {"config": self.newest_config()}
             case "replsetreconfig":
