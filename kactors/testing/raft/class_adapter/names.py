@@ -112,9 +112,9 @@ def _has_handlers(members: Mapping[str, str]) -> bool:
     return "vote" in kinds and "append" in kinds
 
 
-def has_shape(candidate: Any) -> bool:
+def has_shape(found: Any) -> bool:
     """Return whether a class has methods for ticks, messages and commands."""
-    return isinstance(candidate, type) and not missing_methods(candidate)
+    return isinstance(found, type) and not missing_methods(found)
 
 
 def field(value: Any, names: Names, default: Any = _MISSING) -> Any:
