@@ -112,6 +112,8 @@ class StorageVersionMigrator(ObjectController):
                     migration, f"{left}. migration encountered unhandled error: {problem}"
                 )
                 return
+        progress = f"{_RUNNING[-1]}, {len(listed.items)} objects verified migrated"
+        migration = {**migration, "status": self._status_with(migration, *_RUNNING[:-1], progress)}
         await self._report(
             migration, "Succeeded", "True", "StorageVersionMigrationSucceeded", _COMPLETED
         )
