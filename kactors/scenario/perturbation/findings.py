@@ -33,6 +33,8 @@ _LOG_RECENT_S: Final = 5.0
 _LOG_START_S: Final = 3.0
 #: The place of a call in a stack trace of Go.
 _GO_FRAME: Final = re.compile(r"\t\S+\.go:\d+")
+#: The time and the place in lines of logfmt, behind which a report would cut off the message.
+_LOG_PREFIX: Final = re.compile(r'\b(?:ts|time|caller|source)=(?:"[^"]*"|\S+) (?=.*\bmsg=)')
 _LOG_FIELDS: Final = ("level", "log.level", "msg", "message", "error")
 #: Lines with the level of errors, in the formats of zap, logfmt and klog.
 _ERROR: Final = re.compile(r"^error: |\bERROR\b|level=error|^E\d{4} ")
@@ -170,7 +172,7 @@ def readable(log: Sequence[Line]) -> list[Line]:
                 parts = [str(entry[key]) for key in _LOG_FIELDS if key in entry]
                 text = ": ".join(parts) if parts[1:] else text
         if " " in text and not text[0].isspace():
-            lines.append((round(at_s, 3), text))
+            lines.append((round(at_s, 3), _LOG_PREFIX.sub("", text)))
     return lines
 
 

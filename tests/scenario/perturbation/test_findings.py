@@ -1,6 +1,6 @@
 """The evidence of a finding has the lines of the log and the history that explain it."""
 
-from kactors.scenario.perturbation.findings import _around, _history, _panic
+from kactors.scenario.perturbation.findings import _around, _history, _panic, readable
 from kactors.scenario.perturbation.observation import ObjectEvent, Observed
 
 
@@ -18,6 +18,12 @@ def test_after_a_restart_the_log_shows_the_work_and_unusual_lines_instead_of_the
         "request 9c1 for h is done",
         "claim is not ready, try 1",
     ]
+
+
+def test_the_message_of_a_line_in_logfmt_comes_early() -> None:
+    line = 'ts=2026-01-01T00:01:03Z level=info caller=pkg/operator.go:11 msg="sync" time=3 key=db'
+
+    assert readable([(1.0, line)]) == [(1.0, 'level=info msg="sync" time=3 key=db')]
 
 
 def test_a_panic_is_shown_with_the_places_of_its_calls() -> None:
