@@ -262,9 +262,9 @@ class Planner:
             ranks = (rank, first_rank) if reversal.is_replacement else (first_rank, rank)
             write = reversal.deletion.write
             assert write is not None, reversal
-            start = self._write_trigger(write)
+            trigger = self._write_trigger(write)
             times = (reversal.again_s, reversal.reaction_s)
-            for plan in self._old_cache_plans(f"before {write}", ranks, start, *times):
+            for plan in self._old_cache_plans(f"before {write}", ranks, trigger, *times):
                 yield attrs.evolve(plan, between=(reversal.deletion,))
 
     def _old_cache_plans(

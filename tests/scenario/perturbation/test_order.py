@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import attrs
+import pytest
 
 from kactors.scenario import Delete, Scenario
 from kactors.scenario.perturbation import perturb
@@ -114,3 +115,14 @@ def test_endpoints_follow_a_pod_at_once(deploy: Path) -> None:
 
     for resource in ("endpoints", "endpointslices"):
         assert 0 < changed_ns[resource] - changed_ns["pods"] < 50_000_000
+
+
+@pytest.mark.parametrize("finalizers", [[], ["example.com/data"]])
+@pytest.mark.usefixtures("deploy")
+def test_a_missed_deletion_comes_early_only_without_a_finalizer(finalizers: list[str]) -> None:
+    samples = Samples("python manager.py", ("deploy",))
+    (creation,), (sample,) = samples.workloads(), samples.installation.samples
+    stored = {**sample, "metadata": {**sample["metadata"], "finalizers": finalizers}}
+    (recreate,) = creation.further(Observed((), (), (stored,), 0, reads_caches=True, log=()))
+
+    assert recreate.undoes == bool(finalizers)
