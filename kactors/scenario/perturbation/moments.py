@@ -8,7 +8,7 @@ from enum import IntEnum
 import attrs
 
 from kactors.scenario.perturbation.observation import ObjectEvent, Observed, Written
-from kactors.scenario.runner.end_state import HOLD_DATA
+from kactors.scenario.runner.end_state import CLAIMS, HOLD_DATA
 
 
 class Rank(IntEnum):
@@ -46,10 +46,11 @@ class Moment:
         if following is None or self.repeated:
             return Rank.UNLIKELY if self.repeated else Rank.POSSIBLE
         if event.effect == following.effect == "created":
-            # One check often guards several objects with similar names.
+            # One check often guards several objects with similar names, or all volumes of a member.
             common = _words_of(event.family) & _words_of(following.family) - self.usual_words
             kind = {event.resource.removesuffix("s")}
-            likeliest = event.resource == following.resource and bool(common - kind)
+            related = event.resource == CLAIMS or bool(common - kind)
+            likeliest = event.resource == following.resource and related
         elif event.effect == "deleted":
             # A deletion removes what is checked; but a finalizer repeats its work until the end.
             likeliest = not self.dismantling

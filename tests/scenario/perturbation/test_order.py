@@ -61,6 +61,12 @@ def test_two_crashes_of_a_workload_come_first_and_none_after_an_annotation() -> 
     assert crashes(likeliest(*annotated, *changed)) == ["secrets/b", "secrets/c"]
 
 
+def test_a_crash_between_two_volume_claims_comes_first() -> None:
+    titles = ["services/db", "persistentvolumeclaims/db", "persistentvolumeclaims/db-wal"]
+
+    assert crashes(likeliest(*(write(2, "created", title) for title in titles))) == titles[1:2]
+
+
 def test_missing_a_change_with_its_reversal_comes_later() -> None:
     assert [plan.pattern for plan in likeliest()] == ["unseen"]
     assert likeliest(undoes=True) == []
