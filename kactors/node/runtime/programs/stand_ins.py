@@ -96,7 +96,13 @@ def _tls_context() -> ssl.SSLContext:
     """Return a context with a self-signed certificate, for clients that do not verify it."""
     key = Ed25519PrivateKey.from_private_bytes(bytes(32))
     name = x509.Name.from_rfc4514_string("CN=stand-in")
-    times = (datetime(year, 1, 1, tzinfo=UTC) for year in (2000, 2100))
-    certificate = x509.CertificateBuilder(name, name, key.public_key(), 1, *times).sign(key, None)
+    certificate = x509.CertificateBuilder(
+        issuer_name=name,
+        subject_name=name,
+        public_key=key.public_key(),
+        serial_number=1,
+        not_valid_before=datetime(2000, 1, 1, tzinfo=UTC),
+        not_valid_after=datetime(2100, 1, 1, tzinfo=UTC),
+    ).sign(key, None)
     secret = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     return repeatable_server_context(secret + certificate.public_bytes(Encoding.PEM))
