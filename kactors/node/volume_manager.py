@@ -1,7 +1,8 @@
 """The volume manager: mounts the volumes of pods, and updates their files.
 
-Objects are read from an apiserver's cache, and cached for a minute for all pods of the node. New
-content replaces the old one as a whole, so a container never sees a mixture of both.
+Objects are read from an apiserver's cache, and cached for a minute for all pods of the node; a new
+pod reads them again. New content replaces the old one as a whole, so a container never sees a
+mixture of both.
 
 Source: kubernetes pkg/kubelet/util/manager/cache_based_manager.go,
 pkg/kubelet/token/token_manager.go.
@@ -38,6 +39,8 @@ from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.random import Random
 
 _CACHE_MAX: Final = 4096
+#: Nearly every pod mounts this ConfigMap, so reading it again would cost a request for each.
+_ROOT_CA: Final = "kube-root-ca.crt"
 
 
 @attrs.frozen
@@ -96,8 +99,9 @@ class VolumeManager:
             VolumeNotReady: an object does not exist, or no apiserver answers.
         """
         namespace, uid = namespace_of(pod), uid_of(pod)
+        is_new = uid not in self._volumes
         for reference in references_of(pod):
-            await self.read(namespace, reference)
+            await self.read(namespace, reference, again=is_new and reference.name != _ROOT_CA)
         for wanted in tokens_of(pod):
             await self._refresh_token(pod, wanted)
         certificates: dict[str, dict[str, bytes]] = {}
@@ -178,21 +182,25 @@ class VolumeManager:
     async def read_environment(self, pod: Object, container: Object) -> None:
         """Read the objects for a container's environment, for `known`. Raises: `VolumeNotReady`."""
         for reference in environment_references(container):
-            await self.read(namespace_of(pod), reference)
+            await self.read(namespace_of(pod), reference, again=True)
 
     def known(self, namespace: str, reference: Reference) -> Object | None:
         """Return an object from the cache; ``None`` if it did not exist."""
         return self._cache[namespace, reference].obj
 
-    async def read(self, namespace: str, reference: Reference) -> None:
+    async def read(self, namespace: str, reference: Reference, *, again: bool = False) -> None:
         """Read an object into the cache, unless it is there and less than a minute old.
+
+        Args:
+            again: whether to read it in any case.
 
         Raises:
             VolumeNotReady: no apiserver has responded, and no earlier value is known.
         """
         cached = self._cache.get((namespace, reference))
         now = current_time()
-        if cached and cached.obj is not None and now - cached.read_at < self._keep_seconds:
+        keep_seconds = 0 if again else self._keep_seconds
+        if cached and cached.obj is not None and now - cached.read_at < keep_seconds:
             return
         try:
             obj = await self._get_or_none(namespace, reference)

@@ -313,6 +313,26 @@ def test_a_mounted_configmap_is_brought_up_to_date() -> None:
             runtime.read_file(main.id, "/etc/conf/b")
 
 
+@pytest.mark.parametrize("as_file", [False, True])
+def test_a_new_pod_gets_the_present_configmap_and_not_that_of_its_neighbour(as_file: bool) -> None:
+    spec: Object = {"containers": [container(envFrom=[{"configMapRef": {"name": "conf"}}])]}
+    if as_file:
+        spec = {
+            "containers": [container(volumeMounts=[{"name": "v", "mountPath": "/conf"}])],
+            "volumes": [{"name": "v", "configMap": {"name": "conf"}}],
+        }
+    with NodeCluster() as cluster:
+        for name in ("old", "new"):
+            cluster.put(config_map(a=name))
+            cluster.run_pod(name, behaviour=QUICK, **spec)
+            cluster.until_ready(name)
+        runtime, newest = cluster.life().runtime, cluster.containers()[-1].id
+        if as_file:
+            assert runtime.read_file(newest, "/conf/a") == b"new"
+        else:
+            assert runtime.environment(newest)["a"] == "new"
+
+
 def test_the_files_of_an_optional_configmap_go_with_it() -> None:
     with NodeCluster() as cluster:
         cluster.put(config_map(a="1"))
