@@ -265,7 +265,8 @@ class _Campaign:
         if workload.since_s < inf:
             self.on_note(f"{scenario.name}: {writes} writes, {len(prepared.plans)} plans")
         # An operator that is stuck even without faults would pass every run without a word.
-        if error := lasting_error(trial.observed):
+        error = lasting_error(trial.observed)
+        if error and not any(warning.endswith(error) for warning in self.warnings):
             self.warnings.append(
                 f"{scenario.name}: {self.stage.name} repeats an error even without faults, so its "
                 f"later work may be untested: {error}"

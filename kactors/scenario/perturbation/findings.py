@@ -71,7 +71,7 @@ class Found:
         perturbed: the first of them.
         outcome: the outcome of the smallest run that fails in the same way.
         count: the number of equal findings.
-        cpu_s: the CPU time of the campaign until the first of them had failed.
+        cpu_s: the CPU time until the first of them had failed, without that of executables.
     """
 
     perturbed: Perturbed
@@ -188,7 +188,7 @@ def lasting_error(observed: Observed) -> str:
     if len(errors) < _REPEATS_MIN:
         return ""
     half = _ERROR_MAX // 2  # the cause is usually at the end
-    last = errors[-1]
+    last = " ".join(errors[-1].split())
     return last if len(last) <= _ERROR_MAX else f"{last[:half]} ... {last[-half:]}"
 
 

@@ -174,12 +174,10 @@ class Samples:
         kind = self.installation.resource_of(sample)
         target: dict[str, Any] = {"kind": kind, "namespace": namespace_of(sample)}
         again = (Delete(name_of(sample), at_s=times[0], **target), Apply(sample, at_s=times[1]))
-        stored = next((obj for obj in seen.custom if _identity(obj) == _identity(sample)), sample)
-        recreate = self._workload(sample, "recreate", "is deleted and created again", again, gap_s)
-        # Only without a finalizer can an operator miss the deletion, and meet the earlier parts.
-        yield attrs.evolve(recreate, undoes=bool(stored["metadata"].get("finalizers")))
+        yield self._workload(sample, "recreate", "is deleted and created again", again, gap_s)
         if self.earlier:
             yield self._workload(sample, _UPGRADE, "outlives an upgrade", (), gap_s)
+        stored = next((obj for obj in seen.custom if _identity(obj) == _identity(sample)), sample)
         for change in _most_varied_first(changes_of(stored), sample):
             pointer = "".join(f"/{_escape_pointer(key)}" for key in change.path)
             steps = [

@@ -1,14 +1,15 @@
 """The likeliest plans of all workloads come first."""
 
+import json
 from collections.abc import Sequence
 from pathlib import Path
 
 import attrs
-import pytest
 
 from kactors.scenario import Delete, Scenario
 from kactors.scenario.perturbation import perturb
 from kactors.scenario.perturbation.component import Component
+from kactors.scenario.perturbation.findings import lasting_error
 from kactors.scenario.perturbation.observation import Effect, ObjectEvent, Observed, Written
 from kactors.scenario.perturbation.plans import Perturbed, Planner
 from kactors.scenario.perturbation.samples import Samples
@@ -123,12 +124,9 @@ def test_endpoints_follow_a_pod_at_once(deploy: Path) -> None:
         assert 0 < changed_ns[resource] - changed_ns["pods"] < 50_000_000
 
 
-@pytest.mark.parametrize("finalizers", [[], ["example.com/data"]])
-@pytest.mark.usefixtures("deploy")
-def test_a_missed_deletion_comes_early_only_without_a_finalizer(finalizers: list[str]) -> None:
-    samples = Samples("python manager.py", ("deploy",))
-    (creation,), (sample,) = samples.workloads(), samples.installation.samples
-    stored = {**sample, "metadata": {**sample["metadata"], "finalizers": finalizers}}
-    (recreate,) = creation.further(Observed((), (), (stored,), 0, reads_caches=True, log=()))
+def test_a_lasting_error_is_one_line() -> None:
+    """Errors in JSON often contain the output of a command."""
+    line = json.dumps({"level": "error", "msg": "exec failed", "error": "sh: a\nsh: b\n"})
+    seen = Observed((), (), (), 0, reads_caches=True, log=tuple((n, line) for n in range(1, 20)))
 
-    assert recreate.undoes == bool(finalizers)
+    assert lasting_error(seen) == "error: exec failed: sh: a sh: b"
