@@ -5,7 +5,8 @@ each node gets: a score, or ``yes``, ``no``, or ``never`` for what preemption ca
 
 Source: ``_test.go`` files in kubernetes pkg/scheduler/framework/plugins, Apache License 2.0; each
 row names its test. Rows about alpha features, features switched off, and objects that validation
-refuses are left out.
+refuses are left out. The score with an image volume is computed by the rule of
+https://github.com/kubernetes/kubernetes/pull/138951, which corrects that of 1.36.
 """
 
 import json
