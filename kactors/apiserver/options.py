@@ -173,7 +173,6 @@ class WriteOptions:
         field_validation: how to treat unknown fields: Ignore, Warn or Strict.
         field_manager: the name of the field manager; empty if unset.
         force: whether a server-side apply takes over fields of other managers.
-        only_if_corrupt: whether to delete an object that cannot be decoded, and no other.
         sent: the options as admission webhooks receive them, without a kind.
     """
 
@@ -247,6 +246,7 @@ class DeleteOptions:
         orphan_dependents: the deprecated ``orphanDependents``; None if unset.
         dry_run: whether to validate the request without deleting anything.
         sent: the options as admission webhooks receive them, without a kind.
+        only_if_corrupt: whether to delete an object that cannot be decoded, and no other.
     """
 
     grace_s: int | None = None
