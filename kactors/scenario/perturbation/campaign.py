@@ -264,19 +264,28 @@ class _Campaign:
         writes = sum(write.at_s >= workload.since_s for write, _ in trial.observed.writes)
         if workload.since_s < inf:
             self.on_note(f"{scenario.name}: {writes} writes, {len(prepared.plans)} plans")
-        # An operator that is stuck even without faults would pass every run without a word.
-        error = lasting_error(trial.observed)
-        if error and not any(warning.endswith(error) for warning in self.warnings):
-            self.warnings.append(
-                f"{scenario.name}: {self.stage.name} repeats an error even without faults, so its "
-                f"later work may be untested: {error}"
-            )
-            self.on_note(self.warnings[-1])
+        self._warn(scenario.name, trial)
         if trial.observed.streams_lists and not (trial.observed.reads_caches or self.prepared):
             self.on_note(f"note: {self.stage.name} {_NO_OLD_CACHES}")
         self.prepared.append(prepared)
         self.waiting += workload.further(trial.observed)
         return prepared
+
+    def _warn(self, workload_name: str, trial: Trial) -> None:
+        """Say once what is wrong in a run without faults; no comparison with it can show that."""
+        texts = []
+        if error := lasting_error(trial.observed):
+            texts.append(
+                f"{self.stage.name} repeats an error even without faults, so its later work may "
+                f"be untested: {error}"
+            )
+        if (end := trial.ends[0]) and end.omissions.repeated:
+            needless = "; ".join(map(" ".join, sorted(end.omissions.repeated)))
+            texts.append(f"even without faults, {needless}")
+        for text in texts:
+            if not any(warning.endswith(text) for warning in self.warnings):
+                self.warnings.append(f"{workload_name}: {text}")
+                self.on_note(self.warnings[-1])
 
     def _without_faults(
         self, workload: Workload, *, replicas: bool

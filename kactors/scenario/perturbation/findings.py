@@ -99,7 +99,7 @@ class Perturbation:
         untried: the number of plans for which no time was left.
         workloads: the names of the scenarios that were perturbed.
         skipped: the scenarios that were not, each with the reason.
-        warnings: the errors that the component never overcomes, even without faults.
+        warnings: the lasting errors and the needless work of the component even without faults.
     """
 
     component: str

@@ -5,6 +5,7 @@
 * ``goes-on``: after the finalizer, it makes the Secret again if that has gone with its owner.
 * ``elect``: it works only while it holds a Lease.
 * ``generated``: it makes a Secret with a generated name, unless it finds one.
+* ``uncached``: with ``goes-on``, it does so even when it is fast.
 * ``timer``: it makes a last ConfigMap after a minute, or at once after a restart.
 * ``slow-start``: it needs ten seconds to start.
 * ``replaces``: it deletes its Secret, and makes a new one, when ``spec.storage`` is another.
@@ -82,7 +83,9 @@ def reconcile(database: Any) -> None:
             call("DELETE", f"{CORE}/secrets/{name}")
         change = {"resourceVersion": metadata["resourceVersion"], "finalizers": None}
         call("PATCH", f"{DATABASES}/{name}", {"metadata": change})
-        if "goes-on" in sys.argv and time.monotonic() - began_s > 1:  # until then it is cached
+        is_cached = time.monotonic() - began_s <= 1 and "uncached" not in sys.argv
+        if "goes-on" in sys.argv and not is_cached:
+            time.sleep(0.5 if "uncached" in sys.argv else 0)  # for the garbage collector
             ensure("secrets", name, metadata=owned)
         return
     is_new = "finalizers" not in metadata

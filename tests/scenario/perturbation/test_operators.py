@@ -72,6 +72,17 @@ def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
     assert "Secret db was made again after the last finalizer" in failure["text"]
 
 
+@pytest.mark.usefixtures("deploy")
+def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() -> None:
+    _, result = perturbed("goes-on uncached", "--pattern=leaders", "--workload=recreate")
+
+    (warning,) = result["warnings"]
+    assert warning == (
+        "db-recreate: even without faults, Secret db was made again after the last finalizer "
+        "of its owner had been removed"
+    )
+
+
 @pytest.mark.slow
 @pytest.mark.usefixtures("deploy")
 def test_the_late_write_of_a_former_leader_makes_a_duplicate() -> None:
