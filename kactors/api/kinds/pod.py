@@ -51,7 +51,7 @@ class PodStrategy(Strategy):
 
     @property
     def _defaults_resources_late(self) -> bool:
-        """Whether the pod's own resources are completed after admission has set its containers'.
+        """Whether pod-level resources get their defaults after admission instead of before it.
 
         See https://github.com/kubernetes/kubernetes/issues/136120.
         """
