@@ -28,6 +28,7 @@ class SimHost(HostState):
 
     Attributes:
         tasks: the running tasks in the order of their creation.
+        limits_met: the sentences of `report_limit`, in the order of their first report.
     """
 
     def __init__(self, kernel: Kernel, name: str, zone: str, clock: Clock, disk: Disk) -> None:
@@ -35,6 +36,7 @@ class SimHost(HostState):
         super().__init__(name, zone, disk)
         self.clock = clock
         self.tasks: dict[Task, None] = {}
+        self.limits_met: dict[str, None] = {}
         self._held: list[Task] = []
         self._ties: dict[str, int] = {}
         self.reseed()
@@ -78,6 +80,13 @@ class SimHost(HostState):
             raise error
         if task is self.kernel.awaited:
             self.kernel.halt()
+
+    def report_limit(self, text: str) -> None:
+        """Record that something on this host met a limit of the simulation, which may hide a bug.
+
+        The result of the run shows each distinct sentence once, as a warning.
+        """
+        self.limits_met[text] = None
 
     def next_tie_key(self, name: str) -> int:
         """Return the ordering key for the next task with this name.

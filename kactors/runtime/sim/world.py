@@ -57,6 +57,11 @@ class Simulation:
         """The true time in seconds since the start of the simulation."""
         return self.kernel.now_ns / NANOSECONDS
 
+    @property
+    def limits_met(self) -> list[str]:
+        """The limits of the simulation that any host has met; see `SimHost.report_limit`."""
+        return list({text: None for host in self.hosts.values() for text in host.limits_met})
+
     def add_host(
         self,
         name: str,
