@@ -1,0 +1,1 @@
+"""Published bugs of Raft libraries, as a corpus of their own."""
