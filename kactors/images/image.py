@@ -25,6 +25,8 @@ class Image:
         size: the number of bytes that a node pulls.
         port: the value of ``$(PORT)`` for commands of this machine, if the pod declares no port.
         stand_in: the class that answers for its containers, which then stay simulated.
+        file_capabilities: the masks of the capabilities that executables require, by path.
+        lease: keeps `root` in the cache of unpacked images for as long as this object exists.
     """
 
     names: tuple[str, ...] = attrs.field(converter=tuple[str, ...])
@@ -40,6 +42,8 @@ class Image:
     size: int = 0
     port: int = 0
     stand_in: type[StandIn] | None = None
+    file_capabilities: Mapping[str, int] = attrs.field(factory=dict)
+    lease: object = attrs.field(default=None, eq=False, repr=False)
 
 
 class Images:

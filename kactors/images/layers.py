@@ -14,6 +14,7 @@ import os
 import posixpath
 import shutil
 import stat
+import struct
 import tarfile
 import zlib
 from collections.abc import Iterator
@@ -30,6 +31,12 @@ _CHUNK: Final = 1 << 20
 #: Containers have these user and group numbers; the kernel shows any other as the last but one.
 _NUMBERS: Final = range(65_536)
 _NOBODY: Final = 65_534
+_CAPABILITIES: Final = "SCHILY.xattr.security.capability"
+#: ``struct vfs_cap_data``: flags, and the low and high half of the permitted capabilities.
+_CAPABILITY_DATA: Final = struct.Struct("<II4xI")
+_EFFECTIVE: Final = 1
+#: Like containerd, times that Linux cannot store become 0.
+_TIMES: Final = range(2**63 // 10**9)
 
 
 @contextmanager
@@ -88,6 +95,7 @@ class Unpacker:
         self._folders: dict[Path, tarfile.TarInfo] = {}
         self._written: set[Path] = set()  # by the present layer, with their parents
         self._parents: dict[str, Path] = {}  # resolved, until something is deleted
+        self._capabilities: dict[Path, int] = {}
 
     def apply(self, file: IO[bytes], digest: str) -> None:
         """Apply one layer, whose uncompressed bytes must have a digest.
@@ -114,6 +122,17 @@ class Unpacker:
         for folder, _, _ in os.walk(self._root, topdown=False):
             self._set_metadata(Path(folder), self._folders.get(Path(folder), plain))
 
+    def file_capabilities(self) -> dict[str, int]:
+        """Return the masks of the capabilities without which Linux refuses to execute files.
+
+        They are not set on the files: Linux would give such programs random addresses.
+        """
+        return {
+            f"/{path.relative_to(self._root)}": mask
+            for path, mask in self._capabilities.items()
+            if mask and os.path.lexists(path)
+        }
+
     def _apply_member(self, layer: tarfile.TarFile, member: tarfile.TarInfo) -> None:
         folder, name = posixpath.split(posixpath.normpath(f"/{member.name.lstrip('/')}"))
         if not name:
@@ -122,7 +141,12 @@ class Unpacker:
             return
         if f"/{_DELETED}" in folder:  # the bookkeeping of AUFS
             return
-        parent = self._parent(folder)
+        try:
+            parent = self._parent(folder)
+        except (FileExistsError, NotADirectoryError):
+            if name.startswith(_DELETED):  # a file has replaced the folder with all that was in it
+                return
+            raise
         if name == _OPAQUE:
             self._delete_lower(parent)
         elif name.startswith(_DELETED):
@@ -145,6 +169,7 @@ class Unpacker:
 
     def _create_entry(self, layer: tarfile.TarFile, member: tarfile.TarInfo, path: Path) -> None:
         self._written.add(path)
+        self._capabilities.pop(path, None)
         if member.isdir():
             if not _is_folder(path):
                 self._delete_path(path)
@@ -167,6 +192,8 @@ class Unpacker:
         elif member.isreg() and (content := layer.extractfile(member)):
             with path.open("xb") as file:
                 shutil.copyfileobj(content, file, _CHUNK)
+            if _CAPABILITIES in member.pax_headers:
+                self._capabilities[path] = _required_capabilities(member.pax_headers[_CAPABILITIES])
         else:  # a device: containers get a /dev of their own
             return
         self._set_metadata(path, member)
@@ -179,7 +206,8 @@ class Unpacker:
                 os.chown(path, user, group, follow_symlinks=False)
         if not member.issym():
             path.chmod(member.mode & 0o7777)
-        os.utime(path, (int(member.mtime),) * 2, follow_symlinks=False)
+        modified = int(member.mtime) if int(member.mtime) in _TIMES else 0
+        os.utime(path, (modified, modified), follow_symlinks=False)
 
     def _delete_path(self, path: Path) -> None:
         if not os.path.lexists(path):
@@ -199,6 +227,13 @@ class Unpacker:
                 self._delete_path(path)
             elif _is_folder(path):
                 self._delete_lower(path)
+
+
+def _required_capabilities(attribute: str) -> int:
+    """Return the mask of a ``security.capability`` attribute, if it has the effective flag."""
+    data = attribute.encode(errors="surrogateescape").ljust(_CAPABILITY_DATA.size, b"\0")
+    flags, low, high = _CAPABILITY_DATA.unpack_from(data)
+    return int(high << 32 | low) if flags & _EFFECTIVE else 0
 
 
 def _is_folder(path: Path) -> bool:

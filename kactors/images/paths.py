@@ -1,7 +1,9 @@
-"""Paths in a root file system, resolved as a process with that root would."""
+"""Paths in a root file system, resolved as a process with that root would, and their removal."""
 
 import errno
 import os
+import shutil
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -35,3 +37,15 @@ def inside(root: Path, path: str) -> Path:
                 resolved.clear()
             pending += target.split("/")[::-1]
     return root.joinpath(*resolved)
+
+
+def remove_tree(folder: Path) -> None:
+    """Delete a folder, if it exists, even if the modes of folders in it forbid that."""
+    with suppress(OSError):
+        folder.chmod(0o700)
+    for parent, names, _ in os.walk(folder):
+        for path in (Path(parent, name) for name in names):
+            with suppress(OSError):
+                if not path.is_symlink():
+                    path.chmod(0o700)
+    shutil.rmtree(folder, ignore_errors=True)
