@@ -198,14 +198,17 @@ class ProgramThread:
         parent = self._greenlet.parent
         assert parent is not None, "a greenlet that runs was switched to from another one"
         self._deaf = deaf
-        self._asked = 0
+        before_ns = process.host.clock.monotonic_ns()
         parent.switch(seconds)
         if process.dead:
             raise GreenletExit
+        # Threads that hand work to each other until a deadline wait often, but for no time at all.
+        if process.host.clock.monotonic_ns() != before_ns:
+            self._asked = 0
         process.handle_signals(self)
 
     def ask_time(self) -> None:
-        """Count a clock reading; after many without a wait, advance the time a little."""
+        """Count a clock reading; after many at one instant, advance the time a little."""
         self._asked += 1
         if self._asked >= _ASKED_MAX and not self.process.dead:
             self.sleep(_ASKED_MAX * _ASK_SECONDS)

@@ -68,13 +68,17 @@ class Wire(_Pair):
     Args:
         endpoint: this side of the simulated connection.
         descriptor: the file descriptor of the program's socket; a new one unless given.
+
+    Attributes:
+        connecting: whether the program has called `connect`, and no call has returned its result.
     """
 
     def __init__(self, process: Process, endpoint: Endpoint, descriptor: int | None = None) -> None:
         super().__init__(process, descriptor)
         self.endpoint = endpoint
         self._out, self._in = b"", b""
-        self._ended = self._gone = False
+        self._ended = self._gone = self.connecting = False
+        self._filler_bytes = 0
         endpoint.changed = process.wires.changed
         process.owns(endpoint)
 
@@ -87,6 +91,13 @@ class Wire(_Pair):
         remote = peer_address(endpoint)
         return local, remote
 
+    def block_writes(self) -> None:
+        """Fill the socket's buffer, so that it polls as writable only once `connect` has ended."""
+        with suppress(BlockingIOError):
+            while True:
+                # Not `os.write`, whose replacement for programs wakes the threads that poll.
+                self._filler_bytes += os.writev(self.descriptor, [bytes(_BYTES)])
+
     def pump(self) -> None:
         """Move bytes in both directions, as far as there is room."""
         self.send()
@@ -95,6 +106,10 @@ class Wire(_Pair):
     def send(self) -> None:
         """Send what the program has written, as far as there is room."""
         endpoint = self.endpoint
+        while self._filler_bytes:
+            if not endpoint.opened and endpoint.error is None:
+                return
+            self._filler_bytes -= len(self.inner.recv(self._filler_bytes))
         while not self._gone and endpoint.error is None:
             if not self._out:
                 try:

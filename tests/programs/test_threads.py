@@ -245,3 +245,44 @@ def test_a_thread_whose_connection_is_refused_during_a_pause_wakes_afterwards(
     world.run_for(1.0)
 
     assert errors == [errno.ECONNREFUSED] * 3
+
+
+@pytest.mark.parametrize(
+    ("port", "error", "later"), [(7, 0, errno.EISCONN), (8, errno.ECONNREFUSED, errno.EINPROGRESS)]
+)
+def test_connect_without_blocking_is_called_again_for_its_result(world, port, error, later):
+    """As in kafka-python. The socket is writable only when there is a result."""
+    results = []
+
+    def serve():
+        with socket.create_server(("", 7)):
+            time.sleep(10)
+
+    def connect():
+        time.sleep(1)
+        with socket.socket() as client:
+            client.setblocking(False)
+            results.extend(client.connect_ex(("b", port)) for _ in range(2))
+            results.extend(bool(select.select([], [client], [], wait)[1]) for wait in (0, 5))
+            results.append(client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
+            results.extend(client.connect_ex(("b", port)) for _ in range(2))
+
+    world.hosts["b"].run_program(serve)
+    program = world.hosts["a"].run_program(connect)
+    world.run_for(3)
+
+    ended(program)
+    assert results == [errno.EINPROGRESS, errno.EALREADY, False, True, error, error, later]
+
+
+def test_time_passes_while_threads_hand_work_to_each_other_until_a_deadline(world):
+    def main():
+        deadline = time.monotonic() + 0.0005
+        with ThreadPoolExecutor(1) as pool:
+            while min(time.monotonic() for _ in range(20)) < deadline:
+                pool.submit(int).result()
+
+    program = world.hosts["a"].run_program(main)
+    world.run_for(1)
+
+    ended(program)
