@@ -38,6 +38,19 @@ _PER_NODE: Final = frozenset({"nodes", "leases", "csinodes"})
 _PER_POD: Final = frozenset(
     {"pods", "events", "endpoints", "endpointslices", "replicasets", "serviceaccounts"}
 )
+#: What the answer does without a metric, which older releases and filtered scrapes lack.
+_WITHOUT: Final = {
+    names.CACHE_RETURNED: "the objects that lists return from the watch cache are guessed or left "
+    "out (1.23 introduced it; in 1.37 it is apiserver_storage_list_returned_objects_total)",
+    names.CACHE_READ: "the objects that lists scan in the watch cache are left out",
+    names.ETCD_RETURNED: "the objects that lists return from etcd are guessed or left out",
+    names.ETCD_READ: "the objects that lists scan in etcd are left out",
+    names.EVENTS: "the work for watch events is left out",
+    names.EVENT_BYTES: "watch events are taken to be small",
+    names.OBJECTS: "only the dump's pods and nodes are counted as objects",
+    names.OPEN_REQUESTS: "the memory for watches and for informers that list at once is left out",
+    names.CPU: "the calculated CPU time is not compared with the measured one",
+}
 _WRITES: Final = {
     "POST": "create", "CREATE": "create", "PUT": "update", "UPDATE": "update", "PATCH": "patch",
     "APPLY": "patch", "DELETE": "delete", "DELETECOLLECTION": "delete",
@@ -178,6 +191,11 @@ def measured_demand(dump: Dump, masters: int, metrics: Metrics) -> Demand:
     notes = (
         f"rates are averages over {metrics.seconds:,.0f} s, and equal on all API servers",
         "metrics do not name clients: all lists and watches are taken to grow with the agents",
+        *(
+            f"the metrics lack {metric}, so {consequence}"
+            for metric, consequence in _WITHOUT.items()
+            if not metrics.has(metric)
+        ),
     )
     return Demand(
         nodes,

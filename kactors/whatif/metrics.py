@@ -33,12 +33,32 @@ _COUNTERS: Final = frozenset(
     {REQUESTS, EVENTS, EVENT_BYTES, CACHE_READ, CACHE_RETURNED, ETCD_READ, ETCD_RETURNED, CPU}
 )
 _GAUGES: Final = frozenset({OBJECTS, OPEN_REQUESTS, _AVAILABLE, _CORES, _STARTED})
-#: Names of earlier releases and of later ones.
+#: Names of earlier releases and of later ones. A release may export both, with other labels.
 _ALIASES: Final = {
     "apiserver_request_count": REQUESTS,
     "apiserver_longrunning_gauge": OPEN_REQUESTS,
     "etcd_object_counts": OBJECTS,
     "apiserver_resource_objects": OBJECTS,
+}
+#: From 1.37 on, lists from the watch cache have the names of those from etcd, with this label.
+_WATCH_CACHE: Final = "watchcache"
+_OF_WATCH_CACHE: Final = {ETCD_READ: CACHE_READ, ETCD_RETURNED: CACHE_RETURNED}
+#: Before 1.34 the watch cache names a resource by its prefix in etcd.
+_PREFIXES: Final = {
+    "minions": "nodes",
+    "services/specs": "services",
+    "controllers": "replicationcontrollers",
+    "ingress": "ingresses",
+    "podsecuritypolicy": "podsecuritypolicies",
+}
+#: Costs depend on these names, which other groups use too, as in ``pods.metrics.k8s.io``.
+_GROUPS: Final = {
+    "pods": ("",),
+    "nodes": ("",),
+    "services": ("",),
+    "namespaces": ("",),
+    "events": ("", "events.k8s.io"),
+    "leases": ("", "coordination.k8s.io"),
 }
 _NAME: Final = re.compile(r"\s*([A-Za-z_:][\w:]*)")
 _KUBECTL: Final = "kubectl get --raw /metrics > metrics.txt"
@@ -48,7 +68,7 @@ class Series(NamedTuple):
     """The labels of a metric that costs depend on; empty where it has none.
 
     Attributes:
-        resource: the plural name, without a group.
+        resource: the plural name; with its group only if a built-in resource has the same name.
         verb: in capitals, such as ``LIST`` or ``POST``.
         scope: ``cluster``, ``namespace`` or ``resource``.
     """
@@ -78,6 +98,10 @@ class Metrics:
         return (
             (key, value) for key, value in self.values.items() if key.metric == metric and value
         )
+
+    def has(self, metric: str) -> bool:
+        """Return whether the files have a metric, even if its values are zero."""
+        return any(series.metric == metric for series in self.values)
 
     def by_resource(self, metric: str) -> defaultdict[str, float]:
         """Return the sums of a metric's series by resource."""
@@ -137,7 +161,8 @@ def _total_requests(values: Mapping[Series, float]) -> float:
 
 def _read_metrics_file(file: Path) -> _Scrape:
     text = plain_text(file.read_bytes(), str(file)).decode(errors="replace")
-    samples: dict[tuple[Series, str, object], float] = {}
+    samples: dict[tuple[Series, str, str, object], float] = {}
+    names: dict[tuple[str, str], str] = {}  # the one name that counts, by metric and server
     servers: set[str] = set()
     scraped_s: float | None = None
     for number, line in enumerate(text.splitlines(), 1):
@@ -146,18 +171,22 @@ def _read_metrics_file(file: Path) -> _Scrape:
         if metric not in _COUNTERS and metric not in _GAUGES:
             continue
         labels, value, timestamp = _parse_sample(line, f"{file}:{number}")
+        if labels.get("storage") == _WATCH_CACHE:
+            metric = _OF_WATCH_CACHE.get(metric, metric)
         server, series = labels.get("instance", ""), _series(metric, labels)
         if metric == REQUESTS:
             servers.add(server)
             scraped_s = timestamp or scraped_s
-        # A release may give the number of objects under two names; -1 means that it is unknown.
-        identity = () if metric == OBJECTS else tuple(sorted(labels.items()))
-        samples[series, server, identity] = max(0.0, value)
+        if name == metric or (metric, server) not in names:
+            names[metric, server] = name
+        # A number of objects is -1 if it is unknown.
+        samples[series, server, name, tuple(sorted(labels.items()))] = max(0.0, value)
     if not servers:
         raise WhatIfError(f"{file} has no {REQUESTS}: write the file with '{_KUBECTL}'")
     values: dict[Series, float] = {}
-    for (series, server, _), value in samples.items():
-        if server in servers:  # other programs have process metrics, too
+    for (series, server, name, _), value in samples.items():
+        # Other programs have process metrics, too.
+        if server in servers and name == names[series.metric, server]:
             values[series] = values.get(series, 0.0) + value / len(servers)
     if scraped_s is not None and Series(_STARTED) in values:
         return _Scrape(values, scraped_s - values[Series(_STARTED)])
@@ -184,10 +213,24 @@ def _parse_sample(line: str, location: str) -> tuple[dict[str, str], float, floa
 
 def _series(metric: str, labels: Mapping[str, str]) -> Series:
     """Return the series of a sample; releases name a resource in different ways."""
-    named = labels.get("resource") or labels.get("resource_prefix") or ""
-    if not named and (kind := labels.get("kind", "").lower()):
-        named = kind if kind == "endpoints" else f"{kind}es" if kind.endswith("s") else f"{kind}s"
-    resource, _, group = named.strip("/").rpartition("/")[2].partition(".")
-    resource = "nodes" if resource == "minions" else resource  # their prefix in etcd
+    group = labels.get("group", "")
+    if prefix := labels.get("resource_prefix", "").strip("/"):
+        folder, _, resource = _PREFIXES.get(prefix, prefix).rpartition("/")
+        group = folder if "." in folder else group
+    else:
+        named = labels.get("resource") or _plural(labels.get("kind", "").lower())
+        resource, _, suffix = named.partition(".")
+        group = group or suffix
+    if group not in _GROUPS.get(resource, (group,)):
+        resource = f"{resource}.{group}"
     verb, scope, code = (labels.get(name, "") for name in ("verb", "scope", "code"))
-    return Series(metric, resource, labels.get("group") or group, verb.upper(), scope, code)
+    return Series(metric, resource, group, verb.upper(), scope, code)
+
+
+def _plural(kind: str) -> str:
+    """Return the resource of a kind, by which watch events are counted before 1.34."""
+    if kind in {"", "endpoints"}:
+        return kind
+    if re.search(r"[^aeiou]y$", kind):
+        return f"{kind[:-1]}ies"
+    return f"{kind}es" if kind.endswith(("s", "x", "ch", "sh")) else f"{kind}s"
