@@ -6,6 +6,7 @@ the oldest release there.
 """
 
 import re
+from collections.abc import Iterable
 from copy import copy
 from functools import cache
 from typing import Final
@@ -21,6 +22,7 @@ from kactors.api.resource import Resource
 OLDEST_MINOR: Final = 16
 DEFAULT_RELEASE: Final = f"1.{MINOR}"
 _FIRST_WITH_WARNINGS: Final = 19
+_DEPRECATED_SINCE: Final = re.compile(r"deprecated (?:in|since) v1\.([0-9]{1,3})")
 
 #: The release that introduced a stable version, or one resource of it, if that was after 1.16.
 _STABLE_SINCE: Final = {
@@ -90,7 +92,7 @@ def internal_registry(minor: int) -> Registry:
 
     warns = minor >= _FIRST_WITH_WARNINGS
     removed = [
-        attrs.evolve(version.resource, deprecated=version.warning)
+        attrs.evolve(version.resource, deprecated=version.warning_in(minor))
         if warns and minor >= version.deprecated
         else version.resource
         for version in REMOVED_VERSIONS
@@ -123,6 +125,21 @@ def public_registry(minor: int) -> Registry:
 def _stable_since(resource: Resource) -> int:
     version = resource.api_version
     return _STABLE_SINCE.get(f"{version} {resource.plural}") or _STABLE_SINCE.get(version, 0)
+
+
+def warnings_in(minor: int, warnings: Iterable[str]) -> tuple[str, ...]:
+    """Return the warnings that a release would send, of those that today's rules give.
+
+    Example:
+        >>> warnings_in(32, ["v1 Endpoints is deprecated in v1.33+", "unknown field"])
+        ('unknown field',)
+    """
+
+    def is_sent(warning: str) -> bool:
+        match = _DEPRECATED_SINCE.search(warning)
+        return minor >= max(_FIRST_WITH_WARNINGS, int(match[1]) if match else 0)
+
+    return tuple(filter(is_sent, warnings))
 
 
 def find_removed(api_version: str, kind: str) -> tuple[Resource, str] | None:

@@ -17,6 +17,17 @@ from kactors.api.registry import REGISTRY
 from kactors.api.resource import Conversion, Resource
 from kactors.api.strategy import Strategy
 
+_FLOW_CONTROL: Final = "flowcontrol.apiserver.k8s.io"
+#: Up to the release given, the warning for a version names another replacement than today's
+#: version, which did not exist yet, or none.
+_EARLIER_ADVICE: Final = {
+    "autoscaling/v2beta1": (22, "autoscaling/v2beta2"),
+    "events.k8s.io/v1beta1": (24, ""),
+    f"{_FLOW_CONTROL}/v1beta1": (25, f"{_FLOW_CONTROL}/v1beta2"),
+    f"{_FLOW_CONTROL}/v1beta2": (28, f"{_FLOW_CONTROL}/v1beta3"),
+    "node.k8s.io/v1beta1": (24, ""),
+}
+
 
 @attrs.frozen
 class RemovedVersion:
@@ -25,7 +36,7 @@ class RemovedVersion:
     Attributes:
         resource: the resource in that version.
         introduced, deprecated, removed: minor numbers of Kubernetes releases.
-        replacement: the version to use instead; empty if there is none.
+        replacement: the version to use instead today; empty if there is none.
     """
 
     resource: Resource
@@ -36,13 +47,19 @@ class RemovedVersion:
 
     @property
     def warning(self) -> str:
-        """Upstream's warning for clients of the version."""
-        kind = self.resource.kind
+        """Upstream's warning for clients of the version, in the last release that served it."""
+        return self.warning_in(self.removed - 1)
+
+    def warning_in(self, minor: int) -> str:
+        """Return upstream's warning for clients of the version in a release."""
+        kind, api_version = self.resource.kind, self.resource.api_version
         text = (
-            f"{self.resource.api_version} {kind} is deprecated in v1.{self.deprecated}+, "
+            f"{api_version} {kind} is deprecated in v1.{self.deprecated}+, "
             f"unavailable in v1.{self.removed}+"
         )
-        return f"{text}; use {self.replacement} {kind}" if self.replacement else text
+        last, earlier = _EARLIER_ADVICE.get(api_version, (0, ""))
+        advice = earlier if minor <= last else self.replacement
+        return f"{text}; use {advice} {kind}" if advice else text
 
 
 def _version(
@@ -117,7 +134,6 @@ def _beta(group: str, plurals: str, releases: tuple[int, int, int]) -> list[Remo
     return [_version(f"{group}/v1beta1", f"{name}.{group}", releases) for name in plurals.split()]
 
 
-_FLOW_CONTROL: Final = "flowcontrol.apiserver.k8s.io"
 _ADMISSION: Final = "admissionregistration.k8s.io/v1beta1"
 _INGRESS: Final = (beta.ingress_to_stable, beta.ingress_from_stable)
 _ACCESS_REVIEW: Final = (beta.access_review_to_stable, beta.access_review_from_stable)

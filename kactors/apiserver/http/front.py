@@ -21,6 +21,7 @@ from kactors.api.errors import (
 )
 from kactors.api.features import enabled
 from kactors.api.meta import name_of
+from kactors.api.releases import warnings_in
 from kactors.api.requests import ApiRequest, ApiResponse, ApiWatch, Origin
 from kactors.api.resource import Resource
 from kactors.api.times import parse_duration
@@ -261,8 +262,9 @@ class HttpFront(Actor):
         answer = await self._request_apiserver(asked, seconds)
         if verb in _WRITES and _BEHAVIOUR in answer.body:
             warnings += [text for _, text in annotation_problems(decode(answer.body))]
-        if warnings:
-            answer = evolve(answer, warnings=(*warnings, *answer.warnings))
+        if warnings or answer.warnings:
+            sent = warnings_in(self.config.minor, answer.warnings)
+            answer = evolve(answer, warnings=(*warnings, *sent))
         # The apiserver splits a long list to bound its messages, but this client asked for no
         # pages.
         if verb == "list" and answer.continue_token and not _PAGED.intersection(query):

@@ -217,3 +217,28 @@ def test_a_removed_version_is_refused_with_the_releases_that_have_it():
 def test_an_unknown_release_is_refused(release):
     with pytest.raises(InvalidTopology, match=r"kubernetes is .*: give "):
         Topology(kubernetes=release)
+
+
+def test_a_warning_names_only_a_replacement_that_its_release_serves():
+    advice = {}
+    for minor in range(OLDEST_MINOR, MINOR):
+        resources = public_registry(minor).served()
+        served = {"", *(f"{resource.api_version} {resource.kind}" for resource in resources)}
+        for resource in resources:
+            replacement = resource.deprecated.partition("; use ")[2]
+            assert replacement in served
+            advice[minor, resource.kind, resource.version] = replacement.partition("/")[2]
+    assert advice[24, "FlowSchema", "v1beta1"] == "v1beta2 FlowSchema"
+    assert advice[28, "FlowSchema", "v1beta2"] == "v1beta3 FlowSchema"
+    assert advice[22, "HorizontalPodAutoscaler", "v2beta1"] == "v2beta2 HorizontalPodAutoscaler"
+    assert advice[23, "HorizontalPodAutoscaler", "v2beta1"] == "v2 HorizontalPodAutoscaler"
+    assert advice[24, "RuntimeClass", "v1beta1"] == advice[24, "Event", "v1beta1"] == ""
+
+
+@pytest.mark.parametrize(("minor", "warns"), [(32, False), (33, True)])
+def test_endpoints_are_deprecated_from_1_33_on(minor, warns):
+    async def story(http, _api):
+        answer = await http.send("GET", "/api/v1/namespaces/default/endpoints")
+        assert (answer.status, b"warning" in dict(answer.headers)) == (200, warns)
+
+    play(story, minor=minor)
