@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 import attrs
 
+from kactors.actors import Actor
 from kactors.actors.supervision import above, at_least
 from kactors.api.errors import MalformedQuantity
 from kactors.api.features import enabled
@@ -72,6 +73,7 @@ from kactors.node.kubelet import Kubelet
 from kactors.node.machine import NodeMachine
 from kactors.node.network import NodeNetwork
 from kactors.node.proxy.dataplane import NETWORK_ACTOR
+from kactors.node.runtime.pod_networks import Accept
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.scheduler import Scheduler, SchedulerContext
 
@@ -324,9 +326,15 @@ def network(blueprint: Blueprint, name: str, machine: NodeMachine) -> ActorPlan:
     programs = {COREDNS: coredns(replicas), INGRESS_IMAGE: ingress_program(replicas)}
     policies = blueprint.client_of(admin_user("system:network-policies"))
     dns = dns_ip(blueprint.topology) if blueprint.topology.dns_servers else ""
+
+    def server(actor: Actor) -> Accept:
+        from kactors.cluster.kubelet_front import simulated_server  # few runs speak HTTP
+
+        return simulated_server(blueprint, name, machine.node_ips, actor)
+
     return ActorPlan(
         NETWORK_ACTOR,
-        lambda: NodeNetwork(name, machine, blueprint.underlay, programs, policies, dns),
+        lambda: NodeNetwork(name, machine, blueprint.underlay, programs, policies, dns, server),
     )
 
 

@@ -26,6 +26,7 @@ from kactors.transport.envelope import Address
 from kactors.transport.streams.tls import repeatable_server_context
 
 HTTP_FRONT = "kube-apiserver-http"
+_NAME_MAX: Final = 64  # of a certificate's common name
 
 
 def http_front(
@@ -117,18 +118,24 @@ def account_files(token: str, user: User, signing: SigningAuthority) -> Iterator
 
 
 def serving_context(
-    signing: SigningAuthority, seed: int, ips: Iterable[str] = ()
+    signing: SigningAuthority,
+    seed: int,
+    ips: Iterable[str] = (),
+    *,
+    name: str = "kube-apiserver",
+    dns_names: Iterable[str] = SERVICE_NAMES,
 ) -> ssl.SSLContext:
-    """Return the TLS context of the apiservers of a simulated cluster.
+    """Return the TLS context of a server of a simulated cluster, by default of its apiservers.
 
     Args:
-        ips: the cluster IPs of the Service ``kubernetes``, at which pods connect.
+        ips: the addresses at which pods connect, such as those of the Service ``kubernetes``.
+        name: the common name of the certificate.
     """
-    key = key_from_seed("apiserver", seed)
-    names = [*map(x509.DNSName, SERVICE_NAMES), *(x509.IPAddress(ip_address(ip)) for ip in ips)]
+    key = key_from_seed(name.removeprefix("kube-"), seed)
+    names = [*map(x509.DNSName, dns_names), *(x509.IPAddress(ip_address(ip)) for ip in ips)]
     request = (
         x509.CertificateSigningRequestBuilder()
-        .subject_name(x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "kube-apiserver")]))
+        .subject_name(x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name[:_NAME_MAX])]))
         .add_extension(x509.SubjectAlternativeName(names), critical=False)
         .sign(key, None)
     )

@@ -35,6 +35,10 @@ class ContainerNotStarted(NodeError):
         self.reason = reason
 
 
+class ProbeErrored(NodeError):
+    """A probe could not be executed, such as a missing command; it neither passes nor fails."""
+
+
 class SandboxFailed(NodeError):
     """The runtime could not create a sandbox; this is retried."""
 

@@ -39,7 +39,7 @@ from kactors.node.pods.containers import (
     is_sidecar,
     past_containers,
 )
-from kactors.node.pods.probes import PROBE_FIELDS
+from kactors.node.pods.probes import probe_of
 from kactors.node.pods.resize import RESIZE_CONDITIONS
 from kactors.node.pods.status import (
     STATUSES,
@@ -98,6 +98,7 @@ class PodWorker:
             self.wake,
             self._record_unhealthy_event,
             node.began,
+            self._record_probe_error,
         )
         self._mounts = PodMounts(node)
         self._news = False
@@ -444,10 +445,14 @@ class PodWorker:
         return status
 
     def _record_unhealthy_event(self, container: str, kind: ProbeKind) -> None:
-        status, probe = self._runtime_state().latest.get(container), PROBE_FIELDS[kind]
-        spec: Object = self._container_spec(container).get(probe) or {}
+        status = self._runtime_state().latest.get(container)
+        spec = probe_of(self._container_spec(container), kind) or {}
         why = "" if status is None else self._node.runtime.why_unhealthy(status.id, spec)
         message = f"{kind.value.capitalize()} probe failed: {why}"
+        self._node.tell(self.pod, WARNING, "Unhealthy", message)
+
+    def _record_probe_error(self, kind: ProbeKind, reason: str) -> None:
+        message = f"{kind.value.capitalize()} probe errored and resulted in unknown state: {reason}"
         self._node.tell(self.pod, WARNING, "Unhealthy", message)
 
 

@@ -15,8 +15,9 @@ import attrs
 from kactors.api.meta import is_true
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
+from kactors.node.errors import ProbeErrored
 from kactors.node.pods.containers import PodRuntime
-from kactors.node.pods.probes import PROBE_FIELDS, ProbeResult, ProbeTracker, is_started
+from kactors.node.pods.probes import PROBE_FIELDS, ProbeResult, ProbeTracker, is_started, probe_of
 from kactors.node.runtime.cri import ContainerRuntime, ContainerStatus, ProbeKind
 from kactors.runtime import Host, current_time, sleep
 from kactors.runtime.clock import NANOSECONDS
@@ -83,6 +84,7 @@ class Prober:
         changed: called when a result has changed.
         unhealthy: called after each failure with the container and the kind of the probe.
         began: the start time of the kubelet, on the monotonic clock.
+        errored: called with the kind of a probe that could not be executed, and the reason.
 
     Attributes:
         counts: the results so far, by the name of the container and the kind of the probe.
@@ -96,6 +98,7 @@ class Prober:
         changed: Callable[[], None],
         unhealthy: Callable[[str, ProbeKind], None],
         began: float = -inf,
+        errored: Callable[[ProbeKind, str], None] = lambda _kind, _reason: None,
     ) -> None:
         self._runtime = runtime
         self._host = host
@@ -103,6 +106,7 @@ class Prober:
         self._changed = changed
         self._unhealthy = unhealthy
         self._began = began
+        self._errored = errored
         self._trackers: dict[Key, ProbeTracker] = {}
         self._latest: dict[Key, ProbeTracker] = {}  # by the container's name, not its id
         self.counts: dict[Key, ProbeCount] = {}
@@ -133,9 +137,10 @@ class Prober:
         for status in running.values():
             container = specs.get(status.name, {})
             for kind, name in PROBE_FIELDS.items():
-                spec = container.get(name)
                 key = (status.id, kind)
-                if spec is None or key in self._trackers:
+                if name not in container or key in self._trackers:
+                    continue
+                if (spec := probe_of(container, kind)) is None:
                     continue
                 if self._only_readiness and kind is not ProbeKind.READINESS:
                     continue
@@ -217,7 +222,12 @@ class Prober:
         while self._trackers.get(key) is tracker:
             if kind is ProbeKind.STARTUP or is_started(container, container_id, self.results):
                 asked = current_time()
-                success = await self._runtime.probe(container_id, kind, tracker.spec)
+                try:
+                    success = await self._runtime.probe(container_id, kind, tracker.spec)
+                except ProbeErrored as error:  # upstream discards such a result
+                    self._errored(kind, str(error))
+                    await sleep(tracker.period)
+                    continue
                 if self._trackers.get(key) is not tracker:
                     return
                 count = self.counts.setdefault((container["name"], kind), ProbeCount())

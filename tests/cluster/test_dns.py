@@ -1,6 +1,7 @@
 """The objects of a cluster's DNS."""
 
 from kactors.api.registry import REGISTRY
+from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.addresses import DNS_IP
 from kactors.cluster.dns import dns_manifests
 from kactors.node.dns.server import COREDNS
@@ -20,3 +21,18 @@ def test_dns_is_as_kubeadm_has_it() -> None:
     assert deployment["spec"]["replicas"] == 3
     assert service["spec"]["selector"] == template["metadata"]["labels"]
     assert template["spec"]["containers"][0]["image"].startswith(COREDNS + ":")
+
+
+def test_the_servers_answer_if_their_image_has_a_digest() -> None:
+    image = f"{COREDNS}:v1.12.1@sha256:{'0' * 64}"
+    patch = {"spec": {"template": {"spec": {"containers": [{"name": "coredns", "image": image}]}}}}
+    with SimulatedCluster(Topology.of(1, 1)) as cluster:
+        cluster.wait_until_ready()
+        cluster.call(
+            lambda client: client.resource("deployments").patch("coredns", patch, "kube-system")
+        )
+        cluster.world.run_for(90)
+        pods = cluster.observer.objects("pods", "kube-system")
+        assert {pod["spec"]["containers"][0]["image"] for pod in pods} == {image}
+        stack = cluster.world.network.tcp.stack("n1")
+        assert stack.router.lookup(stack, "kube-dns.kube-system.svc.cluster.local") == [DNS_IP]

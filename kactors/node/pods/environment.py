@@ -6,7 +6,7 @@ third_party/forked/golang/expansion/expand.go.
 
 import re
 from base64 import b64decode
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 from kactors.api.meta import namespace_of
@@ -14,7 +14,7 @@ from kactors.api.objects import Object
 from kactors.api.pods import all_containers
 from kactors.node.errors import ConfigMissing
 from kactors.node.pods.env_file import MalformedLine, variable_in
-from kactors.node.pods.volumes import Reference, pod_field, resource_field
+from kactors.node.pods.volumes import Reference, default_limits, pod_field, resource_field
 
 Find = Callable[[Reference], Object | None]
 ReadFile = Callable[[str, str], bytes]
@@ -112,7 +112,7 @@ def _value_from(
         selector = source["resourceFieldRef"]
         name = selector.get("containerName") or container["name"]
         about = next((spec for spec in all_containers(pod) if spec["name"] == name), container)
-        return resource_field(about, selector, allocatable)
+        return resource_field(about, selector, default_limits(pod, allocatable))
     selected = _source(source, _KEY)
     if selected is None:
         return None
@@ -172,3 +172,23 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
         return "$" if match[1] is None else variables.get(match[1], match[0])
 
     return _REFERENCE.sub(variable_value, text)
+
+
+def command_line(
+    container: Object,
+    variables: Mapping[str, str],
+    entrypoint: Sequence[str],
+    default_args: Sequence[str],
+) -> list[str]:
+    """Return the words that a container executes, from its spec and its image.
+
+    ``ENTRYPOINT [""]`` clears that of a base image. Source: containerd
+    internal/cri/opts/spec_opts.go (WithProcessArgs).
+    """
+    command, args = (
+        [expand(word, variables) for word in container.get(key) or ()]
+        for key in ("command", "args")
+    )
+    if command:
+        return [*command, *args]
+    return [*(() if [*entrypoint] == [""] else entrypoint), *(args or default_args)]

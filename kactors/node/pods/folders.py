@@ -7,7 +7,7 @@ import os
 import shutil
 import stat
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -15,6 +15,8 @@ from typing import Final
 import attrs
 
 from kactors.api.objects import Object, field
+from kactors.api.pods import all_containers, total_quantities
+from kactors.api.quantity import value
 from kactors.node.errors import ContainerNotStarted
 from kactors.node.pods.containers import every_container
 from kactors.node.pods.security import user_of
@@ -24,6 +26,8 @@ _LINKS_MAX: Final = 40
 _REASON: Final = "CreateContainerConfigError"
 _GROUP_WRITES: Final = 0o660
 _GROUP_ENTERS: Final = 0o2770
+_PROVISIONED_BY: Final = "pv.kubernetes.io/provisioned-by"
+_ONE_NODE: Final = frozenset({"ReadWriteOnce", "ReadWriteOncePod"})
 
 
 #: For each hostPath type, its check and the error message.
@@ -131,32 +135,113 @@ def check_host_path(path: Path, source: Object) -> None:
     """Raise an error if a ``hostPath`` does not have the required type. Raises: `OSError`."""
     kind = source.get("type") or ""
     if kind == "DirectoryOrCreate" and not path.exists():
-        path.mkdir(parents=True)
+        make_folders(path)
     if kind == "FileOrCreate" and not path.exists():
         path.touch()
+        path.chmod(_DEFAULT)
     check = _CHECKS.get(kind.removesuffix("OrCreate"))
     if check is not None and not (path.exists() and check[0](path.stat().st_mode)):
         raise OSError(f"hostPath type check failed: {source['path']} is not {check[1]}")
 
 
-def give_to_group(folder: Path, group: int) -> None:
-    """Change the group of a volume's files to ``fsGroup``, unless that is done already."""
-    if folder.stat().st_gid == group and folder.stat().st_mode & stat.S_ISGID:
+def make_folders(path: Path) -> None:
+    """Make a folder and its parents, if they are missing, with the mode 0755 whatever the umask."""
+    if not path.exists():
+        make_folders(path.parent)
+        path.mkdir()
+        path.chmod(_DIRECTORY)
+
+
+def make_mount_points(volume: Path, points: Iterable[str]) -> None:
+    """Make folders in a volume that the cluster writes; containers mount it read-only.
+
+    As upstream, they are folders even for mounts of single files, which then fail.
+    """
+    for point in points:
+        top = volume / point.partition("/")[0]
+        if top.is_symlink():
+            top.unlink()
+        make_folders(volume / point)
+
+
+def memory_volume_size(pod: Object, volume: Object) -> int:
+    """Return the bytes of an ``emptyDir`` in memory: at most the pod's limit; 0 for no limit.
+
+    Source: kubernetes pkg/volume/emptydir/empty_dir.go (calculateEmptyDirMemorySize).
+    """
+    sizes = [value(volume["emptyDir"].get("sizeLimit") or "0")]
+    path = ("resources", "limits", "memory")
+    if field(pod["spec"], *path) or all(field(spec, *path) for spec in all_containers(pod)):
+        sizes.append(total_quantities(pod, "limits")["memory"].nanos // 10**9)
+    return min((size for size in sizes if size > 0), default=0)
+
+
+def is_nfs(volume: Object, persistent: Object) -> bool:
+    """Return whether a volume is on NFS; see `follows_group` for the arguments.
+
+    The simulated driver also writes ``nfs`` into volumes whose provisioner is no valid name of a
+    CSI driver, such as those of the default class. These stand for disks.
+    """
+    annotations = field(persistent, "metadata", "annotations") or {}
+    return "nfs" in (persistent.get("spec") or volume) and _PROVISIONED_BY not in annotations
+
+
+def follows_group(volume: Object, persistent: Object) -> bool:
+    """Return whether ``fsGroup`` changes the files of a volume that containers write.
+
+    A driver is taken to have the default ``fsGroupPolicy``, which leaves out volumes that
+    several nodes share.
+
+    Args:
+        volume: the volume's entry in the pod's spec.
+        persistent: its PersistentVolume; empty if it has none.
+    """
+    source = persistent.get("spec") or volume
+    if "hostPath" in source or "image" in source or is_nfs(volume, persistent):
+        return False
+    if (
+        persistent
+        and "local" not in source
+        and _ONE_NODE.isdisjoint(source.get("accessModes") or ())
+    ):
+        return False
+    return not field(volume, "persistentVolumeClaim", "readOnly")
+
+
+def changes_group_always(pod: Object, volume: Object) -> bool:
+    """Return whether ``fsGroup`` is applied at each mount, even if the volume's root has it."""
+    policy = field(pod, "spec", "securityContext", "fsGroupChangePolicy")
+    return policy != "OnRootMismatch" and "emptyDir" not in volume
+
+
+def give_to_group(folder: Path, group: int, always: bool) -> None:
+    """Give all files of a volume to ``fsGroup``, and let that group read and write them.
+
+    Args:
+        always: whether to do so even if the volume's root has that group and its permissions.
+    """
+    top = folder.stat()
+    if not always and top.st_gid == group and top.st_mode & _GROUP_ENTERS == _GROUP_ENTERS:
         return
-    for directory, _, files in os.walk(folder, topdown=False):
-        for name in files:
-            path = Path(directory, name)
-            if not path.is_symlink():
-                os.chown(path, -1, group)
-                path.chmod(path.stat().st_mode | _GROUP_WRITES)
-        os.chown(directory, -1, group)
-        Path(directory).chmod(Path(directory).stat().st_mode | _GROUP_ENTERS)
+    for directory, names, files in os.walk(folder, topdown=False):
+        for path in (Path(directory, name) for name in (*names, *files)):
+            _give_file_to_group(path, group)
+    _give_file_to_group(folder.resolve(), group)  # last, so that an interrupted change is repeated
+
+
+def _give_file_to_group(path: Path, group: int) -> None:
+    with suppress(FileNotFoundError):  # another pod may be using the volume
+        mode = path.lstat().st_mode  # a change of the group removes the set-user-ID bit
+        os.lchown(path, -1, group)
+        if not stat.S_ISLNK(mode):
+            path.chmod(mode | (_GROUP_ENTERS if stat.S_ISDIR(mode) else _GROUP_WRITES))
 
 
 _DATA: Final = "..data"
 _DEFAULT: Final = 0o644
 _SECRET: Final = 0o600
 _DIRECTORY: Final = 0o755
+_CREDENTIAL_PATHS: Final = ("path", "credentialBundlePath", "keyPath", "certificateChainPath")
 
 
 #: With a group of the pod's volumes, the group may read files and enter directories.
@@ -172,12 +257,14 @@ class FileModes:
         default: the mode of most files.
         special: the modes of particular files by path.
         user, group: the owner; -1 for root.
+        credentials: the only files that belong to `user`: tokens, certificates and their keys.
     """
 
     default: int = _DEFAULT
     special: Mapping[str, int] = attrs.field(factory=dict)
     user: int = -1
     group: int = -1
+    credentials: tuple[str, ...] = ()
 
 
 def file_modes(volume: Object, user: int | None, group: int | None) -> FileModes | None:
@@ -194,20 +281,23 @@ def file_modes(volume: Object, user: int | None, group: int | None) -> FileModes
         return None
     source = volume[kind]
     special: dict[str, int] = {}
+    credentials: list[str] = []
     for part in source.get("sources") or () if kind == "projected" else (volume,):
         for name in ("configMap", "secret", "downwardAPI"):
             for item in (part.get(name) or {}).get("items") or ():
                 if item.get("mode") is not None:
                     special[item["path"]] = item["mode"]
-        token = part.get("serviceAccountToken")
-        if token and (user is not None or group is not None):
-            special[token["path"]] = _SECRET
+        for name in ("serviceAccountToken", "clusterTrustBundle", "podCertificate"):
+            credentials += filter(None, map((part.get(name) or {}).get, _CREDENTIAL_PATHS))
+    if user is not None or group is not None:
+        special |= dict.fromkeys(credentials, _SECRET)
     default = source.get("defaultMode")
     return FileModes(
         _DEFAULT if default is None else default,
         special,
         -1 if user is None or kind != "projected" else user,
         -1 if group is None else group,
+        tuple(credentials),
     )
 
 
@@ -234,19 +324,17 @@ def write_atomically(directory: Path, files: Mapping[str, bytes], modes: FileMod
                 _make_directory(fresh / parent, modes)
         path.write_bytes(data)
         mode = modes.special.get(name, modes.default)
-        if modes.group >= 0:
-            os.chown(path, modes.user, modes.group)
-            mode |= _GROUP_READS
-        elif modes.user >= 0:
-            os.chown(path, modes.user, -1)
-        path.chmod(mode)
+        user = modes.user if name in modes.credentials else -1
+        if max(user, modes.group) >= 0:
+            os.chown(path, user, modes.group)
+        path.chmod(mode | _GROUP_READS if modes.group >= 0 else mode)
     link = directory / f"{_DATA}_tmp"
     link.unlink(missing_ok=True)
     link.symlink_to(fresh.name)
     link.replace(directory / _DATA)
     wanted = {name.partition("/")[0] for name in files}
     for name in sorted(wanted):
-        if not (directory / name).is_symlink():
+        if not os.path.lexists(directory / name):  # a mount point hides a file with its name
             (directory / name).symlink_to(f"{_DATA}/{name}")
     for entry in list(directory.iterdir()):
         if entry.is_symlink() and entry.name not in {_DATA, *wanted}:

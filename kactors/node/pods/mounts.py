@@ -4,7 +4,8 @@ Source: kubernetes pkg/kubelet/kubelet_pods.go (makeMounts, resolveRecursiveRead
 pkg/kubelet/container/helpers.go (ExpandContainerVolumeMounts).
 """
 
-from collections.abc import Mapping
+import posixpath
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Final
 
@@ -14,6 +15,33 @@ from kactors.node.pods.environment import expand, names_in
 from kactors.node.runtime.cri import SubPath, VolumeDir
 
 _REASON: Final = "CreateContainerConfigError"
+
+
+def clean_path(path: str) -> str:
+    """Return the absolute form of a path in a container.
+
+    Example:
+        >>> clean_path("etc//nginx/./certs/")
+        '/etc/nginx/certs'
+    """
+    return posixpath.normpath(f"/{path.lstrip('/')}")
+
+
+def nested_mount_points(containers: Iterable[Object], volume: str) -> list[str]:
+    """Return the paths in a volume at which containers mount other volumes.
+
+    Source: kubernetes pkg/volume/util/nested_volumes.go.
+    """
+    points: dict[str, None] = {}
+    for container in containers:
+        mounts = container.get("volumeMounts") or ()
+        names = {clean_path(mount["mountPath"]): mount["name"] for mount in mounts}
+        for path in names:
+            parents = (other for other in names if path.startswith(f"{other}/"))
+            parent = max(parents, key=len, default="")
+            if names.get(parent) == volume:
+                points[path.removeprefix(f"{parent}/")] = None
+    return list(points)
 
 
 def part_of_volume(mount: Object, environment: Mapping[str, str]) -> str:

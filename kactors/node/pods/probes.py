@@ -13,6 +13,7 @@ from typing import Final
 import attrs
 
 from kactors.api.objects import Object
+from kactors.node.pods.environment import expand
 from kactors.node.runtime.cri import ProbeKind
 
 PROBE_FIELDS: Final[Mapping[ProbeKind, str]] = {
@@ -20,6 +21,22 @@ PROBE_FIELDS: Final[Mapping[ProbeKind, str]] = {
     ProbeKind.LIVENESS: "livenessProbe",
     ProbeKind.READINESS: "readinessProbe",
 }
+
+
+def probe_of(container: Object, kind: ProbeKind) -> Object | None:
+    """Return a container's probe, with ``$(NAME)`` replaced in its command; None if it has none.
+
+    As upstream, only the literal values in ``env`` count: a variable with ``valueFrom`` is empty,
+    and one of ``envFrom`` is unknown. Hooks get no such replacement.
+
+    Source: kubernetes pkg/kubelet/container/helpers.go (ExpandContainerCommandOnlyStatic).
+    """
+    probe: Object | None = container.get(PROBE_FIELDS[kind])
+    if probe is None or "exec" not in probe:
+        return probe
+    values = {entry["name"]: entry.get("value") or "" for entry in container.get("env") or ()}
+    command = [expand(word, values) for word in probe["exec"].get("command") or ()]
+    return {**probe, "exec": {"command": command}}
 
 
 class ProbeResult(Enum):

@@ -167,7 +167,7 @@ def _downward(pod: Object, item: Object, allocatable: Mapping[str, str]) -> str:
     container = next(
         (container for container in all_containers(pod) if container["name"] == wanted), {}
     )
-    return resource_field(container, selector, allocatable)
+    return resource_field(container, selector, default_limits(pod, allocatable))
 
 
 def _object_files(pod: Object, reference: Reference, source: Object, find: Find) -> Files:
@@ -224,11 +224,19 @@ def pod_field(pod: Object, path: str) -> str:
     values: Mapping[str, str]
     for name, values in zip(_MAPS, (labels_of(pod), annotations_of(pod)), strict=True):
         if path == name:
-            return "\n".join(f"{key}={json.dumps(values[key])}" for key in sorted(values))
+            lines = (
+                f"{key}={json.dumps(values[key], ensure_ascii=False)}" for key in sorted(values)
+            )
+            return "\n".join(lines)
         prefix = f"{name}['"
         if path.startswith(prefix):
             return values.get(path[len(prefix) : -2], "")
     return ""
+
+
+def default_limits(pod: Object, allocatable: Mapping[str, str]) -> Mapping[str, str]:
+    """Return the limits that the downward API gives for containers that have none of their own."""
+    return {**allocatable, **(field(pod, "spec", "resources", "limits") or {})}
 
 
 def resource_field(container: Object, selector: Object, allocatable: Mapping[str, str]) -> str:
@@ -242,7 +250,7 @@ def resource_field(container: Object, selector: Object, allocatable: Mapping[str
     kind, _, name = selector["resource"].partition(".")
     amounts = field(container, "resources", kind, default={}) or {}
     text = amounts.get(name)
-    if text is None:
+    if text is None or not milli_value(text):
         text = allocatable.get(name, "0") if kind == "limits" else "0"
     divisor = str(selector.get("divisor") or "1")
     divisor = "1" if divisor == "0" else divisor

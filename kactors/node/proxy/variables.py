@@ -52,8 +52,7 @@ def variables_for(table: ServiceTable, namespace: str) -> Mapping[str, str]:
     for service_namespace in dict.fromkeys((namespace, "default")):
         variables = service_variables(table, service_namespace)
         if service_namespace != namespace:
-            variables = {
-                name: text for name, text in variables.items() if name.startswith("KUBERNETES_")
-            }
+            own = ("KUBERNETES_SERVICE_", "KUBERNETES_PORT")  # not those of kubernetes-dashboard
+            variables = {name: text for name, text in variables.items() if name.startswith(own)}
         all_variables |= variables
     return all_variables

@@ -31,6 +31,9 @@ _HOOK_SECONDS: Final = 3600.0
 Serve = Callable[[ByteStream], Awaitable[None]]
 """Answers one connection, and closes it."""
 
+Accept = Callable[[ByteStream], None]
+"""Starts a task that answers one connection."""
+
 
 @attrs.frozen
 class _SimulatedPort:
@@ -80,6 +83,7 @@ class PodNetworks:
 
     Attributes:
         dns: the address of the DNS Service; empty if the cluster has none.
+        node_servers: the node's own servers by port, which need no task until a client connects.
     """
 
     def __init__(
@@ -89,6 +93,7 @@ class PodNetworks:
         answer: Callable[[Object, int, Terminal], Awaitable[None]],
     ) -> None:
         self.dns = ""
+        self.node_servers: dict[int, Accept] = {}
         self._host = host
         self._answers = answers
         self._answer = answer
@@ -191,6 +196,8 @@ class PodNetworks:
                 scope.cancel()
 
     def _simulated_host_port(self, port: int) -> Backlog | None:
+        if accept := self.node_servers.get(port):
+            return cast("Backlog", _SimulatedPort(lambda end: accept(SimStream(end))))
         # Only declared ports: a container without any would take every port of the node.
         for network in self._pods.values():
             declared = _declared_ports(network.pod) if network.on_host else ()
@@ -216,15 +223,23 @@ class PodNetworks:
     async def ask(
         self, sandbox: SandboxStatus, probe: Object, ports: tuple[Object, ...], seconds: float = 0
     ) -> str:
-        """Execute a probe or a hook that is not a command; see `probe_port`.
+        """Execute a probe that is not a command; see `probe_port`.
 
         Args:
-            seconds: the timeout; by default that of the probe, and an hour for a hook.
+            seconds: the timeout; by default that of the probe, or else an hour.
         """
         from kactors.node.runtime.port_probes import probe_port  # it imports the HTTP client
 
         seconds = seconds or probe.get("timeoutSeconds") or _HOOK_SECONDS
         return await probe_port(self._host.network, sandbox.ip, ports, probe, seconds)
+
+    async def call_hook(
+        self, sandbox: SandboxStatus, handler: Object, ports: tuple[Object, ...]
+    ) -> str:
+        """Execute a hook that is not a command; see `port_probes.call_hook`."""
+        from kactors.node.runtime.port_probes import call_hook  # it imports the HTTP client
+
+        return await call_hook(self._host.network, sandbox.ip, ports, handler, _HOOK_SECONDS)
 
     async def forward(self, pod: Object, port: int, terminal: Terminal) -> None:
         """See `ContainerAccess.forward`. Like containerd, it connects to the pod's localhost."""

@@ -1,7 +1,7 @@
 """HTTP, TCP and gRPC probes of real programs, in the simulated and in the live world.
 
 Source: kubernetes pkg/probe/http/http.go, pkg/probe/http/request.go, pkg/probe/tcp/tcp.go,
-pkg/probe/grpc/grpc.go.
+pkg/probe/grpc/grpc.go, pkg/kubelet/lifecycle/handlers.go.
 """
 
 import ssl
@@ -11,6 +11,7 @@ from urllib.parse import quote, urljoin, urlsplit
 
 from kactors.api.features import MINOR
 from kactors.api.objects import Object
+from kactors.node.errors import ProbeErrored
 from kactors.node.runtime.addresses import port_of_probe
 from kactors.runtime import TooSlowError, fail_after
 from kactors.transport.endpoint import join_endpoint
@@ -24,7 +25,10 @@ _REDIRECTS_MAX: Final = 10
 _HEALTH: Final = "/grpc.health.v1.Health/Check"
 _SERVING: Final = b"\x08\x01"
 _STATUSES: Final = {b"\x08\x02": "NOT_SERVING", b"\x08\x03": "SERVICE_UNKNOWN"}
-_DEFAULT_HEADERS: Final = ((b"user-agent", b"kube-probe/1.%d" % MINOR), (b"accept", b"*/*"))
+_DEFAULT_HEADERS: Final = (
+    (b"user-agent", b"kube-probe/1.%d" % MINOR), (b"accept", b"*/*"), (b"connection", b"close"),
+)  # fmt: skip
+_BAD_STATUS: Final = "HTTP probe failed with statuscode: "
 #: Characters of a probe's path that are sent as they are.
 _IN_TARGETS: Final = "/?&=%:@!$'()*+,;[]"
 
@@ -38,14 +42,17 @@ async def probe_port(
         network: the network of the node.
         ip: the address of the pod.
         ports: the ports that the container declares.
-        probe: a ``Probe``, or the handler of a hook, that is not a command.
+        probe: a ``Probe`` that is not a command.
         seconds: the timeout.
+
+    Raises:
+        ProbeErrored: the container has no port with the probe's name.
     """
     port = port_of_probe(probe, ports)
     if port is None:
         return ""
     if port < 0:
-        return "couldn't find the port of the probe"
+        raise ProbeErrored("couldn't find the port of the probe")
     request = probe.get("httpGet")
     host = (request or probe.get("tcpSocket") or {}).get("host") or ip
     endpoint = join_endpoint(host, port)
@@ -68,6 +75,27 @@ async def probe_port(
     except (StreamError, MalformedMessage) as error:
         problem = str(error)
     return problem if request is None else f"{_request_text(request, endpoint)}: {problem}"
+
+
+async def call_hook(
+    network: StreamNetwork, ip: str, ports: tuple[Object, ...], handler: Object, seconds: float
+) -> str:
+    """Execute a hook that is not a command; see `probe_port`.
+
+    Unlike a probe, it succeeds with any HTTP status, and ``tcpSocket`` always fails.
+    """
+    if "httpGet" not in handler:
+        return "invalid handler"
+    request = handler["httpGet"]
+    headers = request.get("httpHeaders") or []
+    if not any(header["name"].lower() == "user-agent" for header in headers):
+        headers = [*headers, {"name": "User-Agent", "value": f"kube-lifecycle/1.{MINOR}"}]
+    probe = {"httpGet": {**request, "httpHeaders": headers}}
+    try:
+        error = await probe_port(network, ip, ports, probe, seconds)
+    except ProbeErrored as problem:
+        return str(problem)
+    return "" if error.startswith(_BAD_STATUS) else error
 
 
 async def _grpc_health_check(network: StreamNetwork, service: str, ip: str, port: int) -> str:
@@ -114,6 +142,7 @@ async def _get(
         for header in request.get("httpHeaders") or ()
     ]
     headers += [header for header in _DEFAULT_HEADERS if header[0] not in dict(headers)]
+    headers = [(name, text) for name, text in headers if text or name not in {b"accept", b"host"}]
     endpoint = join_endpoint(host, port)
     path = quote((request.get("path") or "").removeprefix("/"), _IN_TARGETS)
     url = urlsplit(f"{(request.get('scheme') or 'HTTP').lower()}://{endpoint}/{path}")
@@ -128,7 +157,7 @@ async def _get(
         location = dict(answer.headers).get(b"location", b"").decode("latin-1")
         if answer.status not in _MOVED or not location:
             good = answer.status in _GOOD
-            return "" if good else f"HTTP probe failed with statuscode: {answer.status}"
+            return "" if good else f"{_BAD_STATUS}{answer.status}"
         try:
             url = urlsplit(urljoin(url.geturl(), quote(location, _IN_TARGETS)))
             port = url.port or (443 if url.scheme == "https" else 80)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.cluster.live.network.kubelet_server import attributes_of
+from kactors.cluster.kubelet_front import attributes_of
 from kactors.transport.http.messages import Request
 
 

@@ -359,6 +359,55 @@ async def ephemeral_container(user):
     return await user.log("debug")
 
 
+# -- mounts --------------------------------------------------------------------------------
+
+
+@expect("map secret secret", "0 400", "1000 600")
+async def nested_volumes(user):
+    await user.create("ConfigMap", data={"a": "map", "tls": "hidden"})
+    await user.create("Secret", stringData={"b": "secret"})
+    sources = [{"secret": {"name": user.name}}, {"serviceAccountToken": {"path": "token"}}]
+    volumes = [
+        {"name": "conf", "configMap": {"name": user.name}},
+        {"name": "tls", "secret": {"secretName": user.name}},
+        {"name": "own", "projected": {"sources": sources, "defaultMode": 0o400}},
+    ]
+    paths = [*mounts(tls="/conf//tls/", conf="/conf", own="/own"), *mounts(tls="/own/x/y")]
+    script = """echo $(cat /conf/a) $(cat /conf/tls/b) $(cat /own/x/y/b)
+        stat -L -c '%u %a' /own/b /own/token"""
+    return await user.output(
+        sh(script, volumeMounts=paths), volumes=volumes, securityContext={"runAsUser": 1000}
+    )
+
+
+@expect("65536", "full", "32768", "1777")
+async def shared_memory(user):
+    script = """size() { expr $(stat -f -c %b $1) '*' $(stat -f -c %S $1) / 1024; }
+        size /dev/shm; dd if=/dev/zero of=/dev/shm/a bs=1M count=70 2>&- || echo full; rm /dev/shm/a
+        size /memory; stat -c %a /memory"""
+    volumes = [{"name": "memory", "emptyDir": {"medium": "Memory", "sizeLimit": "32Mi"}}]
+    container = sh(script, volumeMounts=mounts(memory="/memory"))
+    return await user.output(container, volumes=volumes)
+
+
+@expect("nameserver 10.96.0.10", "1", "written", "busy")
+async def names_under_a_volume(user):
+    script = """grep server /etc/resolv.conf; grep -c $HOSTNAME /etc/hosts
+        echo >> /etc/hosts && echo written; rm /etc/hosts 2>&- || echo busy"""
+    context = {"readOnlyRootFilesystem": True}
+    container = sh(script, volumeMounts=mounts(scratch="/etc"), securityContext=context)
+    return await user.output(container, volumes=[SCRATCH])
+
+
+@expect(True)
+async def variables_in_probes(user):
+    name = {"name": "B", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}
+    script = """test '$(A) $(B) $(C)' = 'shop  $''(C)'"""
+    probe = {"exec": {"command": ["sh", "-c", script]}, "periodSeconds": 1, "timeoutSeconds": 30}
+    await user.start(sh(IDLE, env=[{"name": "A", "value": "shop"}, name], readinessProbe=probe))
+    return [is_true(await user.until(lambda pod: is_true(pod, "Ready")), "Ready")]
+
+
 # -- from outside --------------------------------------------------------------------------
 
 

@@ -15,7 +15,7 @@ from tests.node.programs.table import EXPECTED, observe
 from tests.node.programs.user import PLAIN, write_images
 from tests.programs.native.accounts import ACCOUNTS, NOBODY, run_as
 
-OF_USERS = ("users", "security-context")
+OF_USERS = ("users", "security-context", "nested-volumes")
 
 
 def in_virtual_time(images, rows):

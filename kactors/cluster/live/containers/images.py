@@ -27,7 +27,8 @@ class ImageTable:
             ImagesMalformed: the file cannot be read.
         """
         images = self.read()
-        return images.get(image) or images.get(without_tag(image))
+        tagged = image.partition("@")[0]
+        return images.get(image) or images.get(tagged) or images.get(without_tag(image))
 
     def read(self) -> Mapping[str, Image]:
         """Return all images. Raises: `ImagesMalformed`."""

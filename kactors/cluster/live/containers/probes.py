@@ -5,31 +5,28 @@ pkg/probe/exec/exec.go.
 """
 
 import signal
-import ssl
 from collections.abc import Sequence
-from typing import Final
 
 import trio  # noqa: TID251 - live-only module
 
 from kactors.api.objects import Object
 from kactors.cluster.live.containers.process import Command, signal_group
 from kactors.cluster.live.containers.services import port_of
+from kactors.node.errors import ProbeErrored
 from kactors.node.runtime.addresses import port_of_probe
-from kactors.runtime import TooSlowError
+from kactors.node.runtime.port_probes import call_hook, probe_port
 from kactors.runtime.live import LiveHost
-from kactors.transport.grpc.client import GrpcClient
-from kactors.transport.grpc.status import GrpcError
-from kactors.transport.http.client import HttpClient
-from kactors.transport.http.messages import MalformedMessage
-from kactors.transport.streams import StreamError, network_of
-
-_GOOD: Final = range(200, 400)
-_HEALTH: Final = "/grpc.health.v1.Health/Check"
-_SERVING: Final = b"\x08\x01"
+from kactors.transport.streams import network_of
 
 
 async def run_probe(
-    host: LiveHost, command: Command, ip: str, ports: Sequence[Object], probe: Object
+    host: LiveHost,
+    command: Command,
+    ip: str,
+    ports: Sequence[Object],
+    probe: Object,
+    *,
+    is_hook: bool = False,
 ) -> bool:
     """Execute a probe for a process; return whether it succeeds in time.
 
@@ -39,58 +36,29 @@ async def run_probe(
         ip: the loopback address of the pod.
         ports: the ports that the container declares.
         probe: a ``Probe``, or the handler of a hook.
+
+    Raises:
+        ProbeErrored: the command or the port of a probe does not exist.
     """
     seconds = float(probe.get("timeoutSeconds") or 1)
-    with trio.move_on_after(seconds):
-        if "exec" in probe:
-            return await _command_succeeds(command, probe["exec"].get("command") or ())
-        port = port_of_probe(probe, tuple(ports))
-        if port is None or port < 0:
-            return port is None
-        try:
-            if "httpGet" in probe:
-                return await _http_get_succeeds(host, probe["httpGet"], ip, port_of(port), seconds)
-            stream = await network_of(host).connect(ip, port_of(port))
+    if "exec" in probe:
+        with trio.move_on_after(seconds):
             try:
-                if "grpc" not in probe:
-                    return True
-                service = (probe["grpc"].get("service") or "").encode()
-                wanted = b"\x0a" + bytes([len(service)]) + service if service else b""
-                async with GrpcClient.connected(stream) as client:
-                    return await client.call(_HEALTH, wanted) == _SERVING
-            finally:
-                await stream.aclose()
-        except (StreamError, GrpcError, MalformedMessage, TooSlowError):
-            return False
-    return False
-
-
-async def _http_get_succeeds(
-    host: LiveHost, wanted: Object, ip: str, port: int, seconds: float
-) -> bool:
-    tls = None
-    if wanted.get("scheme") == "HTTPS":  # as upstream, no certificate is checked
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.check_hostname = False
-        tls.verify_mode = ssl.CERT_NONE
-    headers = [
-        (header["name"].encode(), header["value"].encode())
-        for header in wanted.get("httpHeaders") or ()
-    ]
-    client = HttpClient(network_of(host), ip, port, tls=tls)
-    try:
-        target = wanted.get("path") or "/"
-        answer = await client.request("GET", target, headers=headers, timeout=seconds)
-        return answer.status in _GOOD
-    finally:
-        await client.aclose()
+                return await _command_succeeds(command, probe["exec"].get("command") or ())
+            except (OSError, ValueError) as problem:
+                if not is_hook:
+                    raise ProbeErrored(str(problem)) from problem
+        return False
+    port = port_of_probe(probe, tuple(ports))
+    if port is not None and port >= 0:  # a process listens only at its pod's loopback address
+        kind = next(kind for kind in ("httpGet", "tcpSocket", "grpc") if kind in probe)
+        probe = {kind: {**probe[kind], "host": ip, "port": port_of(port)}}
+    send = call_hook if is_hook else probe_port
+    return not await send(network_of(host), ip, tuple(ports), probe, seconds)
 
 
 async def _command_succeeds(command: Command, words: Sequence[str]) -> bool:
-    try:
-        process = await Command(words, command.environment, command.directory).start()
-    except (OSError, ValueError):
-        return False
+    process = await Command(words, command.environment, command.directory).start()
     try:
         async with trio.open_nursery() as nursery:
             for stream in (process.stdout, process.stderr):

@@ -47,7 +47,7 @@ from kactors.cluster.live.identities import kubeconfig
 from kactors.cluster.plan import ActorPlan, HostPlan
 from kactors.node.errors import ImagePullError, NoSuchContainer, SandboxFailed
 from kactors.node.machine import MakeRuntime
-from kactors.node.pods.environment import expand
+from kactors.node.pods.environment import command_line, expand
 from kactors.node.pods.folders import read_inside
 from kactors.node.proxy.table import ServiceTable
 from kactors.node.proxy.variables import service_variables
@@ -430,7 +430,9 @@ class ProcessRuntime(SimulatedRuntime):
             return True
         seen = process.mounts.translate_command(handler)
         patient = {**seen, "timeoutSeconds": _HOOK_SECONDS}
-        return await run_probe(self._host, process.command, process.ip, process.ports, patient)
+        return await run_probe(
+            self._host, process.command, process.ip, process.ports, patient, is_hook=True
+        )
 
     def resize_container(self, container_id: str, container: Object, pod: Object) -> None:
         """See `ContainerRuntime.resize_container`."""
@@ -445,9 +447,8 @@ def _command_line(
     container: Object, image: Image, variables: Mapping[str, str], mounts: Mounts
 ) -> tuple[str, ...]:
     """Return the command line of a container: its own, or that of the image."""
-    command = container.get("command") or image.command
-    args = container.get("args") or (() if container.get("command") else image.args)
-    return tuple(mounts.translate(expand(word, variables)) for word in (*command, *args))
+    own = ([expand(word, variables) for word in words] for words in (image.command, image.args))
+    return tuple(map(mounts.translate, command_line(container, variables, *own)))
 
 
 def processes(data: DataDirectory, images: Path) -> Callable[[str], MakeRuntime]:

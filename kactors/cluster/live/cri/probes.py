@@ -14,7 +14,8 @@ from kactors.api.objects import Object
 from kactors.cluster.live.cri.client import CriClient
 from kactors.cluster.live.cri.table import ContainerTable
 from kactors.cluster.live.cri.volumes import PodVolumes
-from kactors.node.runtime.port_probes import probe_port
+from kactors.node.errors import ProbeErrored
+from kactors.node.runtime.port_probes import call_hook, probe_port
 from kactors.runtime.live import LiveHost
 from kactors.transport.grpc import GrpcError, StatusCode
 from kactors.transport.streams import network_of
@@ -36,7 +37,14 @@ class Prober:
     client: CriClient
 
     async def ask(
-        self, container_id: str, ip: str, ports: tuple[Object, ...], probe: Object, seconds: float
+        self,
+        container_id: str,
+        ip: str,
+        ports: tuple[Object, ...],
+        probe: Object,
+        seconds: float,
+        *,
+        is_hook: bool = False,
     ) -> str:
         """Execute a probe; return its error, or an empty text if it succeeds.
 
@@ -44,12 +52,16 @@ class Prober:
             ports: the ports that the container declares.
             probe: a ``Probe``, or the handler of a hook.
             seconds: the timeout.
+
+        Raises:
+            ProbeErrored: the command or the port of a probe does not exist.
         """
         if "exec" in probe:
             return await self._run_exec_probe(
                 container_id, probe["exec"].get("command") or (), seconds
             )
-        return await probe_port(network_of(self.host), ip, ports, probe, seconds)
+        send = call_hook if is_hook else probe_port
+        return await send(network_of(self.host), ip, ports, probe, seconds)
 
     async def _run_exec_probe(
         self, container_id: str, command: Sequence[str], seconds: float
@@ -62,7 +74,7 @@ class Prober:
         except GrpcError as problem:
             if problem.code is StatusCode.DEADLINE_EXCEEDED or "timed out" in str(problem):
                 return f'command timed out: "{seconds:g}s"'
-            return str(problem)
+            raise ProbeErrored(str(problem)) from problem
         if answer.exit_code == 0:
             return ""
         output = (answer.stdout + answer.stderr)[:_OUTPUT_MAX].decode(errors="replace")
@@ -104,15 +116,22 @@ class ContainerHealth:
         if "sleep" in handler:
             await trio.sleep(float(handler["sleep"].get("seconds") or 0))
             return True
-        return not await self._run_probe(container_id, handler, _HOOK_SECONDS)
+        try:
+            return not await self._run_probe(container_id, handler, _HOOK_SECONDS, is_hook=True)
+        except ProbeErrored:
+            return False
 
-    async def _run_probe(self, container_id: str, probe: Object, seconds: float) -> str:
+    async def _run_probe(
+        self, container_id: str, probe: Object, seconds: float, *, is_hook: bool = False
+    ) -> str:
         container = self.table.containers.get(container_id)
         sandbox = None if container is None else self.table.sandboxes.get(container.sandbox_id)
         if container is None or not container.running or sandbox is None:
             return "the container does not run"
         ports = self.volumes.ports_of(container.pod_uid, container.name)
-        return await self.prober.ask(container_id, sandbox.ip, ports, probe, seconds)
+        return await self.prober.ask(
+            container_id, sandbox.ip, ports, probe, seconds, is_hook=is_hook
+        )
 
 
 def _probe_key(probe: Object) -> str:

@@ -14,23 +14,26 @@ import attrs
 
 from kactors.api.meta import name_of, uid_of
 from kactors.api.objects import Object, field
-from kactors.api.quantity import value
 from kactors.cluster.live.cri.block_devices import BlockDevices, is_block, path_on_node
 from kactors.cluster.live.cri.node_filesystem import CommandFailed, NodeFilesystem
 from kactors.node.errors import ContainerNotStarted, SandboxFailed
 from kactors.node.pods.containers import every_container
 from kactors.node.pods.folders import (
+    changes_group_always,
     check_host_path,
     common_user,
     file_modes,
+    follows_group,
     give_to_group,
+    make_mount_points,
+    memory_volume_size,
     read_inside,
     resolve_part,
     size_of,
     volume_group,
     write_atomically,
 )
-from kactors.node.pods.mounts import part_of_volume, recursive_read_only
+from kactors.node.pods.mounts import nested_mount_points, part_of_volume, recursive_read_only
 from kactors.node.pods.volumes import is_written_by_cluster
 from kactors.node.runtime.cri import VolumeDir
 
@@ -113,13 +116,13 @@ class PodVolumes:
             seen_path.chmod(_OPEN)
         empty = volume.get("emptyDir")
         if new and empty is not None and empty.get("medium") == "Memory":
-            await self._mount_tmpfs(path, empty.get("sizeLimit"))
+            await self._mount_tmpfs(path, memory_volume_size(pod, volume))
         group = volume_group(pod)
-        if group is not None:
-            give_to_group(self.filesystem.seen(path), group)
+        if group is not None and follows_group(volume, source):
+            give_to_group(self.filesystem.seen(path), group, changes_group_always(pod, volume))
 
-    async def _mount_tmpfs(self, path: str, limit: str | None) -> None:
-        options = f"mode={_OPEN:o}" + (f",size={value(limit)}" if limit else "")
+    async def _mount_tmpfs(self, path: str, size: int) -> None:
+        options = "mode=1777" + (f",size={size}" if size else "")
         await self.filesystem.run("mount", "-t", "tmpfs", "-o", options, "tmpfs", path)
 
     def path(self, uid: str, volume: Object) -> str:
@@ -188,6 +191,9 @@ class PodVolumes:
                 text = f'cannot find volume "{mount["name"]}" {purpose}'
                 raise ContainerNotStarted("CreateContainerConfigError", text)
             path = self.path(uid_of(pod), volume)
+            if is_written_by_cluster(volume):
+                points = nested_mount_points(every_container(pod), volume["name"])
+                make_mount_points(self.filesystem.seen(path), points)
             part = part_of_volume(mount, environment)
             if part:
                 # Resolved here, because a link in the volume could lead the runtime to any file of

@@ -228,7 +228,8 @@ class ProgramContainer:
     def _record_exit(self) -> None:
         ended_ns = self.log.close()
         code, error = self.first.exit_code, self.first.start_error
-        message = self.volumes.message(self.status.name, _MESSAGE_BYTES).decode(errors="replace")
+        written = self.volumes.files.message(self.status.name, _MESSAGE_BYTES)
+        message = written.decode(errors="replace")
         if error:
             message = _START_ERROR.format(error)
         elif code and self.spec.get("terminationMessagePolicy") == "FallbackToLogsOnError":

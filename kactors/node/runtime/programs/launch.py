@@ -16,14 +16,14 @@ from kactors.api.objects import Object, field
 from kactors.images import Image
 from kactors.images.paths import inside
 from kactors.node.errors import ContainerNotStarted
-from kactors.node.pods.environment import expand
+from kactors.node.pods.environment import command_line
 from kactors.node.pods.security import check_user, extra_groups, security_context
 from kactors.programs.native.disk import Launch
 
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _NOT_CREATED: Final = "CreateContainerError"
 #: The capabilities in the order of their numbers.
-_CAPABILITIES: Final = (
+CAPABILITIES: Final = (
     "CHOWN", "DAC_OVERRIDE", "DAC_READ_SEARCH", "FOWNER", "FSETID", "KILL", "SETGID", "SETUID",
     "SETPCAP", "LINUX_IMMUTABLE", "NET_BIND_SERVICE", "NET_BROADCAST", "NET_ADMIN", "NET_RAW",
     "IPC_LOCK", "IPC_OWNER", "SYS_MODULE", "SYS_RAWIO", "SYS_CHROOT", "SYS_PTRACE", "SYS_PACCT",
@@ -36,6 +36,7 @@ _DEFAULT_CAPABILITIES: Final = (
     "NET_BIND_SERVICE", "NET_RAW", "SYS_CHROOT", "MKNOD", "AUDIT_WRITE", "SETFCAP",
 )  # fmt: skip
 _LAST_NUMBER: Final = 65_535
+_HOSTNAME_MAX: Final = 64
 _FIRST_REALTIME, _LAST_REALTIME = 34, 64
 
 
@@ -61,20 +62,21 @@ def launch_of(
     Raises:
         ContainerNotStarted: the container has no command, or must not or cannot have its user.
     """
+    if len(hostname) > _HOSTNAME_MAX:
+        raise ContainerNotStarted(
+            _NOT_CREATED,
+            f"failed to construct FQDN from pod hostname and cluster domain, FQDN {hostname} is "
+            f"too long ({_HOSTNAME_MAX} characters is the max, {len(hostname)} requested)",
+        )
     named, _, _ = image.user.partition(":")
     check_user(pod, container, *((int(named), "") if named.isdecimal() else (None, named)))
     account, group, groups = _identity(pod, container, image)
     environment = {"PATH": _PATH, "HOSTNAME": hostname, **image.environment, **variables}
-    environment.setdefault("HOME", account.home)
+    environment["HOME"] = environment.get("HOME") or account.home
     if container.get("tty"):
         environment.setdefault("TERM", "xterm")
-    command, args = (
-        [expand(word, variables) for word in container.get(key) or ()]
-        for key in ("command", "args")
-    )
-    if not command:
-        command, args = list(image.entrypoint), args or list(image.command)
-    if not command and not args:
+    words = command_line(container, variables, image.entrypoint, image.command)
+    if not words:
         raise ContainerNotStarted(
             _NOT_CREATED,
             f'failed to generate container "{container["name"]}" spec: '
@@ -82,7 +84,7 @@ def launch_of(
         )
     context = security_context(pod, container)
     launch = Launch(
-        words=(*command, *args),
+        words=tuple(words),
         environment=environment,
         directory=container.get("workingDir") or image.directory or "/",
         user=account.uid,
@@ -109,6 +111,10 @@ def _check(launch: Launch, container: Object) -> None:
     for subject, text in texts.items():
         if "\0" in text:
             raise ContainerNotStarted(_NOT_CREATED, f"invalid {subject}: contains a nul byte")
+    if not (container.get("workingDir") or "/").startswith("/"):
+        raise ContainerNotStarted(
+            "RunContainerError", "OCI runtime create failed: Cwd must be an absolute path"
+        )
     if (highest := max(launch.user, *launch.groups)) > _LAST_NUMBER:
         raise ContainerNotStarted(
             _NOT_CREATED,
@@ -135,10 +141,10 @@ def _capabilities(context: Object) -> int:
         {name.upper() for name in field(context, "capabilities", key, default=()) or ()}
         for key in ("add", "drop")
     )
-    names = set(_CAPABILITIES if "ALL" in added else _DEFAULT_CAPABILITIES)
+    names = set(CAPABILITIES if "ALL" in added else _DEFAULT_CAPABILITIES)
     names = (added if "ALL" in dropped else names | added) - dropped
     everything = context.get("privileged")
-    return sum(1 << bit for bit, name in enumerate(_CAPABILITIES) if everything or name in names)
+    return sum(1 << bit for bit, name in enumerate(CAPABILITIES) if everything or name in names)
 
 
 def _identity(
@@ -152,7 +158,11 @@ def _identity(
     listed = [line for line in _table(image, "etc/group", 4) if line[2].isdecimal()]
     group = context.get("runAsGroup", account.gid)
     merges = field(pod, "spec", "securityContext", "supplementalGroupsPolicy") != "Strict"
-    own = [int(gid) for _, _, gid, members in listed if account.name in members.split(",")]
+    own = [
+        int(gid)
+        for name, _, gid, members in listed
+        if account.name in members.split(",") and name != account.name
+    ]
     return account, group, tuple(sorted({group, *extra_groups(pod), *(own if merges else ())}))
 
 

@@ -1,6 +1,6 @@
 """The root file system of a container, and the commands that run on this machine's files."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -8,7 +8,6 @@ import attrs
 
 from kactors.api.objects import Object, field
 from kactors.images import Image
-from kactors.images.paths import inside
 from kactors.node.errors import ContainerNotStarted
 from kactors.node.pods.environment import expand
 from kactors.programs.errors import ProgramError
@@ -32,7 +31,8 @@ def make_root(
     Args:
         container: its entry in the pod's spec.
         mounts: its volumes, in any order.
-        files: contents by absolute path, such as that of ``/etc/hosts``.
+        files: contents by absolute path, such as that of ``/etc/hosts``, for a command of this
+            machine; an image has them among its mounts.
 
     Raises:
         ContainerNotStarted: a mount is impossible, or this machine lacks the command.
@@ -42,9 +42,8 @@ def make_root(
     try:
         if not image.root:
             return _on_machine(host, sandbox, image, container, launch, shown, files)
-        shown += _volumes_of_image(image, shown) if read_only else ()
         root = Path(image.root)
-        return HostFolder(host, sandbox, root, _sorted(shown), files, read_only=read_only), launch
+        return HostFolder(host, sandbox, root, _sorted(shown), read_only=read_only), launch
     except OSError as problem:
         text = f'error mounting to rootfs at "{problem.filename}": {problem.strerror}'
         raise ContainerNotStarted("RunContainerError", text) from problem
@@ -55,15 +54,6 @@ def make_root(
 def _sorted(mounts: Iterable[Mount]) -> list[Mount]:
     """Return mounts with parents first."""
     return sorted(mounts, key=lambda mount: mount.path.count("/"))
-
-
-def _volumes_of_image(image: Image, mounts: list[Mount]) -> Iterator[Mount]:
-    """Yield writable folders for the paths of ``VOLUME`` at which the pod mounts nothing."""
-    taken = {mount.path for mount in mounts}
-    for path in dict.fromkeys(f"/{path.strip('/')}" for path in image.volumes):
-        if path not in taken and path != "/":
-            content = inside(Path(image.root), path)
-            yield Mount(path, content if content.is_dir() else None)
 
 
 def _on_machine(

@@ -27,7 +27,9 @@ from kactors.node.runtime.cri import (
 from kactors.node.runtime.programs.access import ID_PREFIX, ProgramAccess
 from kactors.node.runtime.programs.container import ProgramContainer
 from kactors.node.runtime.programs.launch import launch_of, stop_signal_of
+from kactors.node.runtime.programs.limits import watch_limits
 from kactors.node.runtime.programs.log import ProgramLog
+from kactors.node.runtime.programs.probes import run_hook, run_probe
 from kactors.node.runtime.programs.root import make_root
 from kactors.node.runtime.programs.stand_ins import RunningStandIns, as_server, response_of, serve
 from kactors.node.runtime.programs.volumes import NodeDisk, PodFolders
@@ -35,11 +37,8 @@ from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.programs.native.container import ContainerProcess
 from kactors.programs.native.disk import Sandbox
 from kactors.programs.native.mounts import Volume
-from kactors.runtime import move_on_after, sleep
+from kactors.runtime import sleep
 
-#: Source: ``maxReadLength`` of kubernetes pkg/probe/exec/exec.go.
-_PROBE_OUTPUT_MAX: Final = 10 * 1024
-_HOOK_SECONDS: Final = 3600.0
 _BAD_REQUEST: Final = 400
 #: For containers that start before kube-proxy has read the Services.
 _API_VARIABLES: Final = {
@@ -212,6 +211,7 @@ class ProgramRuntime(SimulatedRuntime):
         program.start(memory_limit_of(pod, container) or 0, target)
         self._programs[program.status.id] = self._pods[uid].containers[program.status.id] = program
         self.disk.logs.setdefault(uid, {})[program.status.id] = program.log
+        watch_limits(program, pod, image, self._known, self._contents.get(uid, {}))
         self.starts += 1
         self.writes = self.writes or _limits_storage(pod)  # measuring reads whole folders
         if self.on_start is not None:
@@ -239,12 +239,9 @@ class ProgramRuntime(SimulatedRuntime):
         if sandbox.id not in own.namespaces:
             shares = bool(pod["spec"].get("shareProcessNamespace"))
             own.namespaces[sandbox.id] = Sandbox(self._host, hostname, init=shares)
-        mounts = [
-            own.folders.limits_mount(container),
-            own.folders.message_mount(container),
-            *own.folders.mounts(container, variables),
-        ]
         files = {f"/{path}": text.encode() for path, text in names.items()}
+        mounts = own.folders.files.mounts(container, image, files)
+        mounts += own.folders.mounts(container, variables)
         folder, launch = make_root(
             self._host, own.namespaces[sandbox.id], image, container, launch, mounts, files
         )
@@ -298,7 +295,7 @@ class ProgramRuntime(SimulatedRuntime):
         """See `ContainerRuntime.resize_container`."""
         if program := self._programs.get(container_id):
             program.limit_memory(memory_limit_of(pod, container) or 0)
-            program.volumes.limits_mount(container)
+            program.volumes.files.write_limits(container)
         else:
             super().resize_container(container_id, container, pod)
 
@@ -389,7 +386,7 @@ class ProgramRuntime(SimulatedRuntime):
         if program is None:
             healthy = await super().probe(container_id, kind, probe)
             return healthy and await self._probe_stand_in(container_id, probe)
-        error = await self._ask(program, probe, float(probe.get("timeoutSeconds") or 1))
+        error = await run_probe(program, probe, self.networks, self._sandbox_of(program))
         if container_id in self._programs:
             self._probe_errors[container_id] = error
         return not error
@@ -429,37 +426,10 @@ class ProgramRuntime(SimulatedRuntime):
         program = self._programs.get(container_id)
         if program is None:
             return await super().run_hook(container_id, handler)
-        if "sleep" in handler:
-            await sleep(float(handler["sleep"].get("seconds") or 0))
-            return True
-        return not await self._ask(program, handler, _HOOK_SECONDS)
+        return await run_hook(program, handler, self.networks, self._sandbox_of(program))
 
-    async def _ask(self, program: ProgramContainer, probe: Object, seconds: float) -> str:
-        """Execute a probe or a hook; return its error, or an empty text if it succeeds."""
-        if not program.is_alive:
-            return "the container does not run"
-        if "exec" not in probe:
-            sandbox = self._sandboxes[program.status.sandbox_id].status
-            return await self.networks.ask(sandbox, probe, ports_of(program.spec), seconds)
-        output = bytearray()
-
-        def keep(data: bytes, _is_error: bool) -> None:
-            """Collect the output, up to a limit."""
-            output.extend(data[: _PROBE_OUTPUT_MAX - len(output)])
-
-        command = program.execute(probe["exec"].get("command") or ("",), keep)
-        try:
-            with move_on_after(seconds):
-                await command.ended.wait()
-        finally:
-            if timed_out := not command.ended.is_set():
-                command.kill()
-        if timed_out:
-            return f'command timed out: "{seconds:g}s"'
-        if not command.exit_code:
-            return ""
-        message = command.start_error or output.decode(errors="replace")
-        return message or f"command terminated with exit code {command.exit_code}"
+    def _sandbox_of(self, program: ProgramContainer) -> SandboxStatus:
+        return self._sandboxes[program.status.sandbox_id].status
 
 
 def _limits_storage(pod: Object) -> bool:

@@ -5,6 +5,7 @@ the folders of its pods are on the node's disk: they outlive a reboot, but not t
 disk. An ``emptyDir`` in memory ends with a reboot, too.
 """
 
+import os
 import shutil
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
@@ -16,15 +17,16 @@ import attrs
 
 from kactors.api.meta import name_of
 from kactors.api.objects import Object, field
-from kactors.api.quantity import milli_value, value
+from kactors.api.quantity import value
 from kactors.images import Images
 from kactors.images.paths import inside
 from kactors.node.errors import ContainerNotStarted
 from kactors.node.pods import folders
-from kactors.node.pods.mounts import part_of_volume
+from kactors.node.pods.containers import every_container
+from kactors.node.pods.mounts import clean_path, nested_mount_points, part_of_volume
 from kactors.node.pods.volumes import is_written_by_cluster
-from kactors.node.runtime.behaviour import memory_limit_of
 from kactors.node.runtime.cri import VolumeDir
+from kactors.node.runtime.programs.container_files import ContainerFiles
 from kactors.node.runtime.programs.log import ProgramLog
 from kactors.programs.native.container import LimitedMount
 from kactors.programs.native.keeper import keeper
@@ -34,11 +36,9 @@ _REASON: Final = "CreateContainerConfigError"
 _OPEN: Final = 0o777
 #: The folders that a node has before any pod has used a path of it.
 _NODE_FOLDERS: Final = ("dev", "etc", "proc", "run", "sys", "tmp", "var/lib", "var/log", "var/run")
-_CONTROL_FILES: Final = {
-    "cgroup.controllers": "cpu memory\n",
-    "memory.high": "max\n",
-    "memory.swap.max": "0\n",
-}
+#: Source: containerd internal/cri/server/podsandbox/helpers_linux.go (defaultShmSize).
+_SHARED_MEMORY_BYTES: Final = 64 << 20
+_SHARED_MEMORY: Final = "/dev/shm"  # noqa: S108 - in containers
 
 
 @attrs.define
@@ -93,6 +93,9 @@ class PodFolders:
         contents: the pod's mounted directories, by the names of its volumes.
         shared: the volumes that belong to no node, by a name of their storage.
         on_change: called when the cluster has changed files.
+
+    Attributes:
+        files: the files that its containers get besides volumes.
     """
 
     def __init__(
@@ -118,6 +121,7 @@ class PodFolders:
         if uid not in disk.pods:
             disk.pods[uid] = Volume(host, 0o755)
         self._own = disk.pods[uid]
+        self.files = ContainerFiles(pod, self._own)
 
     # -- for containers ------------------------------------------------------------------
 
@@ -136,6 +140,10 @@ class PodFolders:
                 continue
             try:
                 folder = self._ensure_folder(spec)
+                if is_written_by_cluster(spec):  # an ephemeral container is not in `_pod` yet
+                    containers = (*every_container(self._pod), container)
+                    if points := nested_mount_points(containers, spec["name"]):
+                        folder.change(folders.make_mount_points, points)
                 if part:
                     folder = _part_of(folder, part, mount["name"], container["name"])
             except (OSError, ValueError) as problem:  # the latter for a zero in a path
@@ -146,42 +154,32 @@ class PodFolders:
             yield Mount(path, folder.volume, folder.path, bool(read_only or fixed))
 
     def limited_mounts(self, container: Object) -> Iterator[LimitedMount]:
-        """Yield the mounts that can fail or fill up: claims, and memory with a limit."""
+        """Yield the mounts that can fail or fill up: claims, and memory with a size."""
         for mount in container.get("volumeMounts") or ():
             spec, content = self._specs[mount["name"]], self._contents[mount["name"]]
             if content.source:
                 yield LimitedMount(_mount_path_of(mount), content, _Capacity(content))
-            elif _is_in_memory(spec) and (limit := spec["emptyDir"].get("sizeLimit")):
-                yield LimitedMount(_mount_path_of(mount), content, partial(int, value(limit)))
+            elif is_in_memory(spec) and (size := folders.memory_volume_size(self._pod, spec)):
+                yield LimitedMount(_mount_path_of(mount), content, partial(int, size))
+        paths = map(_mount_path_of, container.get("volumeMounts") or ())
+        if _SHARED_MEMORY not in paths and not self._pod["spec"].get("hostIPC"):
+            yield LimitedMount(_SHARED_MEMORY, VolumeDir(), partial(int, _SHARED_MEMORY_BYTES))
 
-    def message_mount(self, container: Object) -> Mount:
-        """Return the mount of an empty file for a container's termination message."""
-        file = _Folder(self._own, f"{container['name']}.message")
-        file.change(_make_message_file)
-        path = container.get("terminationMessagePath") or "/dev/termination-log"
-        return Mount(f"/{path.lstrip('/')}", file.volume, file.path)
-
-    def limits_mount(self, container: Object) -> Mount:
-        """Write the files in which Java, Go and Node.js look for limits; return their mount."""
-        folder = _Folder(self._own, f"{container['name']}.limits")
-        memory = memory_limit_of(self._pod, container) or "max"
-        cpu = field(container, "resources", "limits", "cpu")
-        quota = "max" if cpu is None else max(1000, milli_value(cpu) * 100)
-        files = {"memory.max": f"{memory}\n", "cpu.max": f"{quota} 100000\n", **_CONTROL_FILES}
-        folder.change(_write_limits, files)
-        return Mount("/sys/fs/cgroup", folder.volume, folder.path, read_only=True)
-
-    def message(self, container: str, size: int) -> bytes:
-        """Return the last bytes of a container's termination message."""
-        with suppress(OSError), (self._own.path / f"{container}.message").open("rb") as file:
-            file.seek(max(0, file.seek(0, 2) - size))
-            return file.read()
-        return b""
+    def is_open_to_all(self, name: str) -> bool:
+        """Return whether a volume is a CSI volume whose root still has its first mode."""
+        if name not in self._folders or not field(self._contents[name].source, "spec", "csi"):
+            return False
+        about = self._folders[name].real.stat()
+        return about.st_mode & 0o7777 == _OPEN and about.st_uid == os.getuid()
 
     def read(self, name: str, path: str) -> bytes | None:
         """Return a file of a volume; None if no program has used that. Raises: `OSError`."""
         folder = self._folders.get(name)
         return None if folder is None else folders.read_inside(folder.real, path)
+
+    def size_of(self, name: str) -> int:
+        """Return the bytes in a volume that a program has mounted."""
+        return folders.size_of(self._folders[name].real)
 
     def sizes(self) -> dict[str, int]:
         """Return the bytes in the pod's ``emptyDir`` volumes that programs use, by name."""
@@ -227,10 +225,11 @@ class PodFolders:
             folder = self._shared_storage_folder(name_of(content.source), content)
         else:
             folder = own
-            folder.change(_make_folder, _is_in_memory(spec))
+            folder.change(_make_folder, is_in_memory(spec))
             _follow(folder, content)
-        if group is not None and "nfs" not in source:
-            folder.change(folders.give_to_group, group)
+        if group is not None and folders.follows_group(spec, content.source):
+            always = folders.changes_group_always(self._pod, spec)
+            folder.change(folders.give_to_group, group, always)
         return folder
 
     def _publish_files(
@@ -274,10 +273,11 @@ class _Capacity:
 
 
 def _mount_path_of(mount: Object) -> str:
-    return f"/{mount['mountPath'].strip('/')}"
+    return clean_path(mount["mountPath"])
 
 
-def _is_in_memory(spec: Object) -> bool:
+def is_in_memory(spec: Object) -> bool:
+    """Return whether a volume is an ``emptyDir`` in memory."""
     return bool(field(spec, "emptyDir", "medium") == "Memory")
 
 
@@ -311,12 +311,12 @@ def _write_changes(top: Path, before: Mapping[str, bytes], after: Mapping[str, b
                     file.write_bytes(after[name])
 
 
-def _make_folder(folder: Path, is_in_memory: bool) -> None:
-    if is_in_memory:  # it may be from the node's life before
+def _make_folder(folder: Path, in_memory: bool) -> None:
+    if in_memory:  # it may be from the node's life before
         shutil.rmtree(folder, ignore_errors=True)
     if not folder.exists():
         folder.mkdir()
-        folder.chmod(_OPEN)
+        folder.chmod(0o1000 | _OPEN if in_memory else _OPEN)
 
 
 def _set_folder_permissions(folder: Path, group: int | None) -> None:
@@ -325,27 +325,12 @@ def _set_folder_permissions(folder: Path, group: int | None) -> None:
         shutil.chown(folder, group=group)
 
 
-def _make_message_file(file: Path) -> None:
-    file.unlink(missing_ok=True)
-    file.touch()
-    file.chmod(0o666)
-
-
-def _write_limits(folder: Path, files: Mapping[str, str]) -> None:
-    folder.mkdir(exist_ok=True)
-    folder.chmod(0o755)
-    for name, text in files.items():
-        (folder / name).write_text(text)
-        (folder / name).chmod(0o644)
-
-
 def _make_node_folders(root: Path) -> None:
     for name in _NODE_FOLDERS:
-        (root / name).mkdir(parents=True)
+        folders.make_folders(root / name)
     (root / "tmp").chmod(0o1777)
 
 
 def _check_node_path(path: Path, source: Object) -> None:
     folders.check_host_path(path, source)
-    if not path.exists():  # without a type, a runtime makes a folder
-        path.mkdir(parents=True)
+    folders.make_folders(path)  # without a type, a runtime makes a folder
