@@ -6,6 +6,7 @@ import pytest
 import trustme
 
 from kactors.actors import World
+from kactors.node.errors import ProbeErrored
 from kactors.node.runtime.port_probes import probe_port
 from kactors.runtime import current_host, sleep
 from kactors.transport.grpc import GrpcError, GrpcServer, StatusCode, Unary
@@ -78,7 +79,7 @@ def get(path, port="http", **more):
         (get("/nonsense"), "the answer is no HTTP"),
         (get("/slow"), 'Get "http://server:80/slow": context deadline exceeded'),
         (get("/", 81), "dial tcp server:81: connect: connection refused"),
-        (get("/", "metrics"), "couldn't find the port"),
+        (get("/", "metrics"), "errored: couldn't find the port"),
         ({"tcpSocket": {"port": 80}}, ""),
         ({"tcpSocket": {"port": 81}}, "connection refused"),
         ({"grpc": {"port": 90}}, ""),
@@ -88,7 +89,10 @@ def get(path, port="http", **more):
 )
 def test_a_probe_has_the_result_of_upstream(probe, problem):
     async def ask(_):
-        return await probe_port(network_of(current_host()), "server", PORTS, probe, 1.0)
+        try:
+            return await probe_port(network_of(current_host()), "server", PORTS, probe, 1.0)
+        except ProbeErrored as error:
+            return f"errored: {error}"
 
     with World(seed=1) as world:
         world.add_host("server").machine.spawn(serve)

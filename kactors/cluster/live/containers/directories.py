@@ -92,6 +92,7 @@ class Mounts:
                 places[path] = volume_path / part_of_volume(mount, variables or {}).strip("/")
                 one_file = "" in contents[path].files
                 (volume_path if one_file else places[path]).mkdir(parents=True, exist_ok=True)
+        _link_nested(places, own)
         return cls(places, contents)
 
     def with_file(self, path: str | None, host_path: Path) -> "Mounts":
@@ -128,6 +129,19 @@ class Mounts:
         if not command:
             return handler
         return {**handler, "exec": {"command": [self.translate(word) for word in command]}}
+
+
+def _link_nested(places: Mapping[str, Path], own: Path) -> None:
+    """Show volumes that are mounted below one of the pod's own volumes as links in that one."""
+    for path, place in places.items():
+        parent = max(
+            (other for other in places if path.startswith(f"{other}/")), key=len, default=""
+        )
+        if parent and places[parent].is_relative_to(own):
+            link = places[parent] / path.removeprefix(f"{parent}/")
+            with suppress(FileExistsError):  # of an earlier container
+                link.parent.mkdir(parents=True, exist_ok=True)
+                link.symlink_to(place)
 
 
 def _path_in_volume(directory: Path, name: str) -> Path:

@@ -11,10 +11,11 @@ import pytest
 import trio  # noqa: TID251 - processes are live
 
 from kactors.api.objects import Object
+from kactors.cluster.live.containers.directories import Mounts
 from kactors.cluster.live.containers.images import ImageTable
 from kactors.cluster.live.containers.process import ProcessTable, end_leftover
 from kactors.cluster.live.containers.runtime import ProcessRuntime
-from kactors.node.errors import ConnectionRefused
+from kactors.node.errors import ConnectionRefused, ProbeErrored
 from kactors.node.proxy.table import ServiceTable
 from kactors.node.runtime.cri import ContainerStatus, ProbeKind, VolumeDir
 from kactors.node.runtime.shell import CommandNotFound
@@ -137,9 +138,11 @@ def test_a_server_answers_probes_and_connections_until_it_is_stopped(tmp_path: P
             ({"tcpSocket": {"port": 8081}}, False),
             ({"exec": {"command": ["sh", "-c", "test $GREETING = hello"]}}, True),
             ({"exec": {"command": ["false"]}}, False),
-            ({"exec": {"command": ["no-such-program"]}}, False),
         ]:
             assert await runtime.probe(status.id, ProbeKind.LIVENESS, probe) is good, probe
+        with pytest.raises(ProbeErrored):
+            await runtime.probe(status.id, ProbeKind.LIVENESS, {"exec": {"command": ["missing"]}})
+        assert await runtime.run_hook(status.id, {"httpGet": {"path": "/missing", "port": 8080}})
         screen = Screen([b"GET /missing HTTP/1.0\r\n\r\n"])
         await access.forward(node.pod, 8080, screen)
         assert b" 404 " in screen.shown.splitlines()[0]
@@ -244,3 +247,13 @@ def _runs(pid: int) -> bool:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
     except OSError:
         return False
+
+
+def test_a_volume_below_another_one_is_found_from_its_parent(tmp_path: Path) -> None:
+    paths = {"tls": "/conf/a/tls", "conf": "/conf"}
+    spec = {"volumeMounts": [{"name": name, "mountPath": path} for name, path in paths.items()]}
+    contents = {path: VolumeDir({"file": name.encode()}) for name, path in paths.items()}
+    for _ in ("started", "restarted"):
+        mounts = Mounts.of(pod(), spec, contents, tmp_path / "pod", tmp_path / "claims")
+        mounts.refresh()
+        assert (Path(mounts.translate("/conf")) / "a/tls/file").read_text() == "tls"
