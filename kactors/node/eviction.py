@@ -74,6 +74,7 @@ class EvictionManager:
         self._evict = evict
         self._node = node
         self._capacity = {name: value(config.capacity.get(name, "0")) for name in _UNITS}
+        runtime.node_memory = self._capacity[MEMORY]
         # Huge pages count as used, not as less capacity, on which percentages are based.
         self._huge = (
             huge_page_bytes(config) if enabled("HugepageAwareEviction", config.minor) else 0

@@ -261,3 +261,20 @@ def test_a_loop_that_waits_for_a_time_gets_there(world: World) -> None:
     program = world.hosts["a"].run_program(main)
     world.run_for(1.0)
     assert ended(program) == (0, None)
+
+
+@pytest.mark.parametrize("power", [True, False])
+def test_reading_a_file_that_has_escaped_a_power_failure_is_a_warning(world, tmp_path, power):
+    state = tmp_path / "state"
+
+    def main():
+        state.write_text(state.read_text() + "+" if state.exists() else "")
+
+    world.hosts["a"].run_program(main)
+    world.run_for(1.0)
+    world.crash("a", power=power)
+    world.hosts["a"].machine.restart()
+    world.run_for(1.0)
+
+    assert state.read_text() == "+"
+    assert ["missing fsync" in text for text in world.simulation.limits_met] == [True] * power

@@ -76,6 +76,7 @@ class SimulatedRuntime:
         access: the access to logs, commands and ports of all containers.
         networks: the addresses and ports of pods, for real programs.
         on_start: called with each container that starts, and its sandbox, if set.
+        node_memory: the bytes of the node's memory; 0 until the kubelet has set it.
         starts: the number of started containers.
         node_info: see `ContainerRuntime.node_info`.
         used_at_most: bytes of memory and disk that all containers use together, or more.
@@ -105,6 +106,7 @@ class SimulatedRuntime:
         self.on_start: Callable[[ContainerStatus, SandboxStatus], None] | None = None
         self.starts = 0
         self.node_info: Mapping[str, str] = {}
+        self.node_memory = 0
         self.used_at_most = (0, 0)
         self.writes = False
 

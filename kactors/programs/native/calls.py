@@ -19,6 +19,7 @@ _RUNS: Final = 1
 _STOPPED: Final = 2
 _BLOCKS: Final = 2
 _SPINS: Final = 3
+COMPUTES: Final = 0
 COMPUTES_FOR_EVER: Final = 1
 
 

@@ -77,8 +77,10 @@ def _run_c_compiler(sources: Sequence[str], executable: Path) -> None:
     with tempfile.TemporaryDirectory(dir=executable.parent) as build:
         output = Path(build) / "tracer"
         command = (compiler, "-o", str(output), *sources, *_OPTIONS)
-        # What is run has no text of a user in it.
-        done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603
+        # In a session of its own, because Ctrl-C would look like an error of the compiler.
+        done = subprocess.run(  # noqa: S603 - the command has no text of a user in it
+            command, capture_output=True, text=True, check=False, start_new_session=True
+        )
         if done.returncode:
             first = next((line for line in done.stderr.splitlines() if "error" in line), "")
             raise NativeUnavailable(

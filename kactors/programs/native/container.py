@@ -98,12 +98,16 @@ class ContainerOptions:
         on_output: called with what it prints, and whether that is from standard error.
         takes_input: whether its standard input stays open for `ContainerProcess.write`.
         memory_limit: the bytes of all its processes together; 0 for no limit.
+        node_memory: the bytes of its node, which bound it even without a limit; 0 if unknown.
+        title: its name in warnings, which is the same after a restart.
     """
 
     on_output: Callable[[bytes, bool], None]
     output: Output = Output.TWO_PIPES
     takes_input: bool = False
     memory_limit: int = 0
+    node_memory: int = 0
+    title: str = ""
     mounts: Sequence[LimitedMount] = ()
 
 
@@ -124,6 +128,8 @@ class ContainerProcess(NativeProcess):
         options: ContainerOptions,
     ) -> None:
         super().__init__(host, stack, name, folder)
+        self.subject = f"The container {options.title or name}"
+        self.host_memory = options.node_memory or self.host_memory
         self.started = Event()
         self.out_of_memory = False
         self._options = options
@@ -166,7 +172,7 @@ class ContainerProcess(NativeProcess):
         self._send_order(_Order.SET_MEMORY_LIMIT, size)
 
     def memory_bytes(self) -> int:
-        """Return the anonymous memory of all processes of the program, in bytes."""
+        """Return the anonymous and shared memory of all processes of the program, in bytes."""
         if self._ended or not self.started.is_set():
             return 0
         return self._supervisor.query(ToTracer.CONTAINER, _Order.MEASURE_MEMORY).b

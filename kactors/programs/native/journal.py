@@ -34,6 +34,7 @@ class Journal:
         self._steps: list[Callable[[], object]] = []
         self._folders: dict[str, None] = {}
         self._hosts: set[str] = set()
+        self._devices: dict[str, int] = {}
         self.on_close: dict[Callable[[], None], None] = {}
         self.number = self.new_folder()
         weakref.finalize(self, _abandon, self._folders, self._keeper.abandoned).atexit = False
@@ -82,6 +83,10 @@ class Journal:
         self.do(lambda: Path.mkdir(self.base / number))
         self._folders[number] = None
         return number
+
+    def device_number(self, name: str) -> int:
+        """Return a number from 1 for a device. Unlike the names of folders, it repeats."""
+        return self._devices.setdefault(name, len(self._devices) + 1)
 
     def remove_folder(self, number: str) -> None:
         """Delete a folder in `base`, with the namespaces that belong to it."""

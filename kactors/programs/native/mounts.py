@@ -80,6 +80,8 @@ class Mount:
         sub_path: the file or folder of a volume to mount; a folder is made if it is missing.
         read_only: whether writes are refused.
         size_bytes: the capacity of a folder in memory.
+        device: the folder of the `Volume` that programs see as a device of its own.
+        in_memory: whether programs see a volume as tmpfs, which disk faults spare, or as ext4.
     """
 
     path: str
@@ -87,6 +89,8 @@ class Mount:
     sub_path: str = ""
     read_only: bool = False
     size_bytes: int = 1 << 30
+    device: str = ""
+    in_memory: bool = False
 
 
 def make_folder(path: Path, mode: int = 0o755) -> None:

@@ -9,6 +9,7 @@ from functools import partial
 from itertools import islice
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from weakref import WeakKeyDictionary
 
 from kactors.programs.native.addresses import ADDRESS_SIZE, Address, pack_address, unpack_address
 from kactors.programs.native.connections import Connection
@@ -26,6 +27,7 @@ from kactors.transport.streams.sim.ports import ANY_V4, ANY_V6, EVERY, LOCAL, Bi
 
 if TYPE_CHECKING:
     from kactors.programs.native.supervisor import Supervisor
+    from kactors.runtime.sim import SimHost
     from kactors.transport.streams.sim.endpoint import Endpoint
     from kactors.transport.streams.sim.tcp_stack import TcpStack
 
@@ -33,6 +35,9 @@ _DETAILS: Final = Struct("<i5?")
 _HOPS: Final = Struct("<BB?x")
 """Follows the two addresses in ``struct datagram``."""
 _PORT_BITS: Final = 16
+_TIME_WAIT_NS: Final = 60_000_000_000
+_time_wait: WeakKeyDictionary[TcpStack, dict[tuple[int, int], int]] = WeakKeyDictionary()
+"""The time until which Linux would keep a port busy, by the host's incarnation and the port."""
 
 
 class Question(IntEnum):
@@ -63,16 +68,27 @@ class Sockets:
     """The TCP and UDP sockets of an executable, which the tracer knows by numbers.
 
     Args:
+        host: the host, or the node of a container.
         stack: the network stack of the host.
         supervisor: the tracer of the program.
         wake: called when there are events for the program.
+        report_limit: see `NativeProcess.report_limit`.
 
     Attributes:
         handlers: the functions for the tracer's messages about traffic, by their kinds. They take
             the number of a socket, a detail and data.
     """
 
-    def __init__(self, stack: TcpStack, supervisor: Supervisor, wake: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        host: SimHost,
+        stack: TcpStack,
+        supervisor: Supervisor,
+        wake: Callable[[], None],
+        report_limit: Callable[[str], None],
+    ) -> None:
+        self._host = host
+        self._report_limit = report_limit
         self._stack = stack
         self._supervisor = supervisor
         self._wake = wake
@@ -115,7 +131,7 @@ class Sockets:
         for number in tuple(self._bindings):
             self._unbind(number)
         for connection in self._connections.values():
-            connection.close(reset=not connection.taken)
+            self._close(connection, reset=not connection.taken)
         self._connections.clear()
 
     # -- ports ---------------------------------------------------------------------------
@@ -173,6 +189,8 @@ class Sockets:
                 self._groups.pop(number, frozenset()),
             )
             self._numbers[binding.receiver] = number
+        elif port and not (details.reuse_address or details.reuse_port):
+            self._check_time_wait(port)
         self._bindings[number] = binding
         return binding.port
 
@@ -308,6 +326,7 @@ class Sockets:
             self._supervisor.tell(
                 ToTracer.INCOMING, self._numbers[backlog], self._incoming, addresses
             )
+            self._connections[self._incoming].carry()
 
     def _leave_backlog(self, number: int) -> None:
         if (backlog := self._unaccepted.pop(number, None)) is not None:
@@ -343,7 +362,23 @@ class Sockets:
         self._leave_backlog(number)
         if (connection := self._connections.pop(number, None)) is not None:
             self._changed.pop(connection, None)
-            connection.close(reset=bool(resets))
+            self._close(connection, reset=bool(resets))
+
+    def _close(self, connection: Connection, *, reset: bool) -> None:
+        endpoint, is_accepted = connection.endpoint, connection.number < 0
+        if is_accepted and not (reset or endpoint.ended or endpoint.error):  # it closes first
+            ports = _time_wait.setdefault(self._stack, {})
+            ports[self._host.incarnation, endpoint.port] = self._host.kernel.now_ns + _TIME_WAIT_NS
+        connection.close(reset=reset)
+
+    def _check_time_wait(self, port: int) -> None:
+        """Warn if Linux would refuse a port to a socket without ``SO_REUSEADDR``."""
+        busy_until_ns = _time_wait.get(self._stack, {}).get((self._host.incarnation, port), 0)
+        if self._host.kernel.now_ns < busy_until_ns:
+            self._report_limit(
+                f"bound port {port} without SO_REUSEADDR just after closing connections on it; "
+                'there is no TIME_WAIT here, which hides Linux\'s "Address already in use".'
+            )
 
     # -- datagrams -----------------------------------------------------------------------
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.errors import NotSimulated
 from kactors.programs.patches.replacing import Replacement, replacements_in
+from kactors.programs.surviving_files import note_open
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
@@ -66,7 +67,10 @@ _open: Final[Any] = io.open
 
 def _simulated_open(thread: "ProgramThread", file: Any, *rest: Any, **options: Any) -> Any:
     opened = _open(thread.process.files.real(file), *rest, **options)
-    return opened if isinstance(file, int) else thread.process.files.opened(opened)
+    if isinstance(file, int):
+        return opened
+    note_open(thread.process, file, rest[0] if rest else options.get("mode", "r"))
+    return thread.process.files.opened(opened)
 
 
 def _at_real_path(original: Any) -> Callable[..., Any]:

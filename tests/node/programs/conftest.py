@@ -35,9 +35,10 @@ def needs_all_users():
 
 
 @contextmanager
-def cluster_with(images, seed=1):
+def cluster_with(images, seed=1, topology=None):
     """Yield a function that runs a story with a `User`, and has the cluster as an attribute."""
-    topology = Topology.of(1, 2, dns_replicas=0, knobs={"addons.storage_class": "standard"})
+    knobs = {"addons.storage_class": "standard"}
+    topology = topology or Topology.of(1, 2, dns_replicas=0, knobs=knobs)
     with SimulatedCluster(topology, seed=seed, images=images) as cluster:
         cluster.wait_until_ready()
         requester = HostRequester(cluster.world.hosts["admin"].system, "user")

@@ -1,26 +1,38 @@
 """Faults of nodes, disks, volumes and processes reach containers that are programs."""
 
+import os
 from itertools import pairwise
 
+import attrs
 import pytest
 
+from kactors.cluster.topology import NodePool, Topology
 from kactors.faults import (
     At,
+    BitRot,
     Bounce,
     ClockJump,
     DiskFull,
+    DiskReadError,
+    DiskSyncError,
+    DiskWriteError,
     FaultPlan,
     For,
     KillProcess,
     LoseDisk,
+    LostWrite,
+    MisdirectedWrite,
     OutOfMemory,
     Pause,
     Reboot,
+    SlowDisk,
+    StalledDisk,
     VolumeFull,
     VolumeLost,
     VolumeReadOnly,
 )
 from kactors.runtime import move_on_after, sleep
+from tests.node.programs.conftest import cluster_with
 from tests.node.programs.user import end_of, mounts, sh, status_of
 
 NOW = At(0)
@@ -75,6 +87,51 @@ def test_volumes_outlive_their_node_as_their_kind_does(tell, fault, left):
     inject(tell, fault("n1", start=NOW, end=For(5)), seconds=40)
 
     assert run(tell, "echo $(cat /*/a)") == left
+
+
+def test_each_volume_is_a_device_of_its_own(tell):
+    start(
+        tell, "for d in /claim /disk /memory /node /dev/shm; do :> $d/a; done; echo up; sleep 999"
+    )
+    kinds = {"/": "overlay", "/claim": "ext4", "/disk": "ext4", "/node": "ext4"}
+    kinds |= {"/memory": "tmpfs", "/dev/shm": "tmpfs"}
+    magic = {"overlay": "794c7630", "ext4": "ef53", "tmpfs": "1021994"}
+    table = {
+        line.split()[4]: line.split() for line in run(tell, "cat /proc/1/mountinfo").split("\n")
+    }
+    devices = set()
+
+    for path, kind in kinds.items():
+        file = "/bin" if path == "/" else f"{path}/a"
+        top, below, system = run(tell, f"stat -c %d {path} {file}; stat -fc %t {file}").split()
+        devices.add(top)
+        assert (below, system, table[path][-3]) == (top, magic[kind], kind)
+        assert table[path][2] == f"{os.major(int(top))}:{os.minor(int(top))}"
+    assert len(devices) == len(kinds)
+
+
+def test_the_effect_of_each_disk_fault_on_a_container_is_counted(tell):
+    work = "dd if=/bin/broken of=/claim/a conv=fsync,notrunc; echo >> /claim/a; cat /claim/a"
+    start(tell, f"echo up; while sleep 0.5; do ({work}) >/dev/null 2>&1; done")
+    kinds = (StalledDisk, SlowDisk, DiskFull, DiskReadError, DiskWriteError, DiskSyncError)
+
+    for kind in (*kinds, BitRot, LostWrite, MisdirectedWrite):
+        assert inject(tell, kind("n1", start=NOW, end=For(1)), seconds=1.5)(kind) == 1, kind
+
+
+def test_a_container_without_a_limit_is_killed_at_the_memory_of_its_node(images):
+    pool = NodePool(count=1, capacity={"memory": "256Mi"})
+    topology = attrs.evolve(Topology.of(1, 1, dns_replicas=0), pools=(pool,))
+
+    async def story(user):
+        await user.start(sh("dd if=/dev/zero of=/dev/null bs=400M count=1"))
+        return await user.end()
+
+    with cluster_with(images, topology=topology) as tell:
+        assert tell(story) == [137, "OOMKilled", ""]
+        (warning,) = tell.cluster.world.simulation.limits_met
+        assert warning.startswith("The container default/pod/main was OOM-killed")
+        assert "all 256 MiB of its host's memory" in warning
 
 
 def test_a_claim_follows_its_pod_to_another_node(tell):

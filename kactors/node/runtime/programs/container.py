@@ -69,6 +69,7 @@ class ProgramContainer:
         options: those of the first process; further commands have other streams.
         stop_signal: the signal that asks it to end.
         cpu_milli: its CPU usage, from the annotations of its pod: computing takes no virtual time.
+        node_memory: the bytes of memory that its node has.
         on_node: the processes of all containers of the node, oldest first.
         attached: the receivers of its further output.
         on_end: called when it has ended, unless the node has failed.
@@ -86,6 +87,7 @@ class ProgramContainer:
     log: ProgramLog
     stop_signal: int
     cpu_milli: int
+    node_memory: int
     on_end: Callable[[], None]
     on_node: dict[ContainerProcess, None]
     attached: dict[OnOutput, None] = attrs.field(factory=dict)
@@ -106,6 +108,8 @@ class ProgramContainer:
             output=Output.TERMINAL if self.spec.get("tty") else Output.ONE_PIPE,
             takes_input=bool(self.spec.get("stdin")),
             memory_limit=memory_limit,
+            node_memory=self.node_memory,
+            title=self.label.rpartition("/")[0],
             mounts=tuple(self.volumes.limited_mounts(self.spec)),
         )
         self.first = self._start_process(self.label, self.launch, self.options, target)

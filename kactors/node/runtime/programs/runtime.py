@@ -268,6 +268,7 @@ class ProgramRuntime(SimulatedRuntime):
             log=ProgramLog(self._clock.wall_ns),
             stop_signal=stop_signal_of(container, image),
             cpu_milli=fate.cpu_milli,
+            node_memory=self.node_memory,
             on_node=self._processes,
             on_end=partial(self._notify_container_ended, uid),
         )

@@ -151,7 +151,10 @@ class PodFolders:
                 raise ContainerNotStarted(_REASON, text) from problem
             read_only = mount.get("readOnly") or field(spec, "persistentVolumeClaim", "readOnly")
             fixed = "image" in spec or is_written_by_cluster(spec)
-            yield Mount(path, folder.volume, folder.path, bool(read_only or fixed))
+            shown = Mount(path, folder.volume, folder.path, bool(read_only or fixed))
+            # Paths of the node may overlap, so they stay on one device.
+            device = spec["name"] if folder.volume is self._own else ""
+            yield attrs.evolve(shown, device=device, in_memory=_is_tmpfs(spec))
 
     def limited_mounts(self, container: Object) -> Iterator[LimitedMount]:
         """Yield the mounts that can fail or fill up: claims, and memory with a size."""
@@ -279,6 +282,12 @@ def _mount_path_of(mount: Object) -> str:
 def is_in_memory(spec: Object) -> bool:
     """Return whether a volume is an ``emptyDir`` in memory."""
     return bool(field(spec, "emptyDir", "medium") == "Memory")
+
+
+def _is_tmpfs(spec: Object) -> bool:
+    """Return whether the kubelet keeps a volume in memory; a ConfigMap is on the node's disk."""
+    is_confidential = any(kind in spec for kind in ("secret", "projected", "downwardAPI"))
+    return is_confidential or field(spec, "emptyDir", "medium") == "Memory"
 
 
 def _part_of(folder: _Folder, part: str, volume: str, container: str) -> _Folder:

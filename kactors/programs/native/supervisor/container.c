@@ -29,7 +29,7 @@ void on_container_order(const struct message *m, const char *data) {
   switch (m->a) {
     case SET_MEMORY_LIMIT: set_memory_limit(m->b); break;
     case MEASURE_MEMORY: tell_now(FROM_CONTAINER, RESULT, used_memory(), NULL, 0); break;
-    case END_PROCESSES: end_all(); break;
+    case END_PROCESSES: end_children_first(); break;
     case SET_VOLUME: set_volume((int)m->b, data); break;
     case SIGNAL_ONE: tell(FROM_CONTAINER, SIGNALED, signal_one((int)m->b, data), NULL, 0); break;
     default: on_stream_order((enum container_order)m->a, m->b, data, m->size - sizeof *m);

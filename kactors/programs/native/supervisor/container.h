@@ -26,6 +26,7 @@ void on_stream_order(enum container_order order, int64_t number, const char *dat
 int watch_memory(void);
 void set_memory_limit(int64_t bytes);
 int64_t used_memory(void);
+int64_t mapped_file_bytes(void);
 
 /* volumes.c */
 void set_volume(int index, const char *settings);

@@ -25,6 +25,7 @@ struct launch {
   const char *program, *directory, *name;
   const char *folder, *sandbox, *processes, *inodes; /* relative to the keeper's folder */
   uint32_t user, group;
+  uint32_t machine;   /* the host, or the container's node */
   int first_number; /* of processes, without namespaces */
   uint64_t capabilities;
   bool no_new_privileges, mounts_proc;

@@ -11,12 +11,12 @@
 #define INODES (1 << 24)
 #define LONG_AGO ((struct timespec){1700000000, 0})
 
-struct table { uint64_t changes; uint32_t count, buckets[BUCKETS]; struct inode inodes[INODES]; };
+struct table { uint64_t changes; int64_t file_bytes; uint32_t count, buckets[BUCKETS]; struct inode inodes[INODES]; };
 
 static struct table *shared, *own;
 static dev_t *devices, base_device; /* of the host's mounts; of volumes */
 static size_t device_count;
-static uint64_t host_number;
+static uint64_t host_number, machine_number;
 static struct stat output_file;
 
 void open_inodes(const struct launch *launch, int output) {
@@ -31,6 +31,7 @@ void open_inodes(const struct launch *launch, int output) {
   madvise(shared, sizeof *shared, MADV_RANDOM); /* reading ahead would fill megabytes with zeros */
   close(file);
   host_number = strtoull(launch->folder, NULL, 10);
+  machine_number = launch->machine;
   fstat(output, &output_file);
   snprintf(path, sizeof path, "%s/devices", launch->folder);
   if ((file = open(path, O_RDONLY | O_CLOEXEC)) < 0) return;
@@ -79,14 +80,13 @@ struct inode *new_inode(const struct stat *about) {
   return inode;
 }
 
-/* Returns whether faults of the disk apply to a file. /dev/shm is on the same device as volumes, but is memory. */
+/* Returns whether faults of the disk apply to a file. Those in /dev/shm and other volumes in memory escape them. */
 bool is_durable(int file, const struct stat *about) {
   char path[PATH];
   if (!is_on_disk(about)) return false;
   struct inode *inode = inode_of(about);
   if (inode->storage == UNSEEN) {
-    read_location(file, path);
-    bool is_elsewhere = has_landlock_only ? !is_below(path, host_disk) : is_below(path, "/dev/shm");
+    bool is_elsewhere = has_landlock_only ? !read_location(file, path) || !is_below(path, host_disk) : !find_device(inode, file);
     inode->storage = is_elsewhere ? ELSEWHERE : DURABLE;
   }
   return inode->storage == DURABLE;
@@ -95,8 +95,26 @@ bool is_durable(int file, const struct stat *about) {
 /* Returns whether programs have written a file of the disk: libraries and the files of images do not rot. */
 bool is_written_file(const struct stat *about) { return is_on_disk(about) && inode_of(about)->storage == DURABLE; }
 
-/* Returns the entry that stands for all files of the host, for `sync`. */
-struct inode *whole_disk(void) { return look_up(shared, host_number << 40, 0, false); }
+/* Returns the entry that stands for all files of the host or node, for `sync`. */
+struct inode *whole_disk(void) { return look_up(shared, 1UL << 63 | machine_number, 0, false); }
+
+/* Returns the entry that stands for the file system with a file, for `syncfs`. */
+struct inode *volume_around(const struct inode *inode) {
+  return look_up(shared, inode->shown_device > ROOT_DEVICE ? 1UL << 62 | inode->shown_device : host_number << 40, 0, false);
+}
+
+/* Returns whether a sync of `target` is for this file. */
+bool is_part_of(const struct inode *inode, const struct inode *target) { return inode == target || volume_around(inode) == target || whole_disk() == target; }
+
+/* Returns the number before which all changes of a file were synced. */
+uint64_t last_sync(const struct inode *inode, bool with_ranges) {
+  uint64_t volume = volume_around(inode)->synced, all = whole_disk()->synced, later = volume > all ? volume : all;
+  if (with_ranges && inode->range_synced > later) later = inode->range_synced;
+  return inode->synced > later ? inode->synced : later;
+}
+
+/* Returns an upper bound of the size of all files that the world's programs have written. */
+int64_t *world_file_bytes(void) { return &shared->file_bytes; }
 
 /* Returns a number that orders the changes and syncs of all programs. */
 uint64_t next_change(void) { return ++shared->changes; }
@@ -111,7 +129,19 @@ void touch(const struct stat *about) {
   inode->modified = inode->changed = wall_time();
 }
 
-void patch_stat(struct process *p, uint64_t at, bool is_python_source) {
+/* Returns the device of the file that a call of the stat family has examined. */
+static dev_t shown_device(struct thread *t, struct inode *inode, const struct stat *real) {
+  struct stat about;
+  if (!is_on_disk(real)) return OTHER_DEVICE;
+  if (real->st_dev != base_device || has_landlock_only) return ROOT_DEVICE;
+  int file = inode->shown_device ? -1 : open_examined(t);
+  if (file >= 0 && !fstat(file, &about) && about.st_ino == real->st_ino) find_device(inode, file);
+  if (file >= 0) close(file);
+  return inode->shown_device ? inode->shown_device : ROOT_DEVICE;
+}
+
+void patch_stat(struct thread *t, uint64_t at, bool is_python_source) {
+  struct process *p = &processes[t->process];
   struct stat about;
   read_memory(p, at, &about, sizeof about);
   struct inode *inode = inode_of(&about);
@@ -123,8 +153,8 @@ void patch_stat(struct process *p, uint64_t at, bool is_python_source) {
   if (S_ISDIR(about.st_mode)) { about.st_size = 4096; about.st_blocks = 8; }
   if (S_ISDIR(about.st_mode) && !on_disk) about.st_nlink = 2; /* that of /proc counts the processes of the machine */
   if (has_one_user) show_owner(inode, p, &about.st_uid, &about.st_gid);
+  about.st_dev = shown_device(t, inode, &about);
   about.st_ino = inode->number;
-  about.st_dev = on_disk ? 1 : 2;
   about.st_atim = inode->accessed;
   about.st_mtim = inode->modified;
   about.st_ctim = inode->changed;
@@ -133,7 +163,8 @@ void patch_stat(struct process *p, uint64_t at, bool is_python_source) {
 
 static struct statx_timestamp as_timestamp(struct timespec time) { return (struct statx_timestamp){.tv_sec = time.tv_sec, .tv_nsec = (uint32_t)time.tv_nsec}; }
 
-void patch_statx(struct process *p, uint64_t at) {
+void patch_statx(struct thread *t, uint64_t at) {
+  struct process *p = &processes[t->process];
   struct statx about;
   read_memory(p, at, &about, sizeof about);
   struct stat identity = {.st_dev = makedev(about.stx_dev_major, about.stx_dev_minor), .st_ino = about.stx_ino};
@@ -144,8 +175,9 @@ void patch_statx(struct process *p, uint64_t at) {
   if (S_ISDIR(about.stx_mode) && !on_disk) about.stx_nlink = 2;
   if (has_one_user) show_owner(inode, p, &about.stx_uid, &about.stx_gid);
   about.stx_ino = inode->number;
-  about.stx_dev_major = 0;
-  about.stx_dev_minor = on_disk ? 1 : 2;
+  dev_t device = shown_device(t, inode, &identity);
+  about.stx_dev_major = major(device);
+  about.stx_dev_minor = minor(device);
   about.stx_atime = as_timestamp(inode->accessed);
   about.stx_mtime = as_timestamp(inode->modified);
   about.stx_ctime = as_timestamp(inode->changed);

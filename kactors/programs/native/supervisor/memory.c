@@ -1,6 +1,6 @@
 /* The memory limit of a container, which ends it at the same place in each run.
  *
- * A control group cannot do that: it counts the machine's caches, and needs privileges. Here the anonymous
+ * A control group cannot do that: it counts the machine's caches, and needs privileges. Here the anonymous and shared
  * memory of all processes is counted, page by page. It only shrinks in system calls that stop, so a thread that
  * is over the limit while it computes would also be at its next stop. Either way its last turn is discarded.
  */
@@ -12,6 +12,7 @@
 #include <time.h>
 
 #define PAGE 4096
+#define LITTLE_SHARED_KILOBYTES 512 /* not worth reading all mappings of a process */
 #define FASTEST_FAULT_NS 50 /* less than any machine needs to provide a page */
 
 static int64_t limit;       /* bytes; 0 without one */
@@ -35,7 +36,7 @@ int watch_memory(void) {
     BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_TRACE),
   };
   struct sock_fprog program = {sizeof filter / sizeof *filter, filter};
-  if (stream_settings.output != TO_FILE) prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
+  prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
   return limit ? check((int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &program), "install a seccomp filter") : 0;
 }
 
@@ -46,6 +47,34 @@ static int64_t kilobytes_in(const char *text, const char *name) {
   return line ? strtoll(line + strlen(name), NULL, 10) : 0;
 }
 
+/* Returns the kilobytes of a process in shared memory: anonymous, System V, memfd and /dev/shm. The kernel's own
+ * sum would include mapped files of the disk, which are really in memory, too. */
+static int64_t shared_kilobytes(pid_t pid) {
+  char line[PATH + 128];
+  int64_t kilobytes = 0;
+  bool counts = false;
+  snprintf(line, sizeof line, "/proc/%d/smaps", pid);
+  FILE *table = fopen(line, "re");
+  while (table && fgets(line, sizeof line, table)) {
+    char access[5];
+    if (!strncmp(line, "Pss:", 4)) kilobytes += counts ? kilobytes_in(line, "Pss:") : 0;
+    else if (sscanf(line, "%*x-%*x %4s", access) == 1)
+      counts = access[3] == 's' && !strstr(line, "/memfd:clocks") &&
+               (strstr(line, " /dev/zero") || strstr(line, " /SYSV") || strstr(line, " /memfd:") || strstr(line, " /dev/shm/"));
+  }
+  if (table) fclose(table);
+  return kilobytes;
+}
+
+/* Returns the bytes of shared memory and of files in the machine's memory that the processes have mapped. */
+int64_t mapped_file_bytes(void) {
+  char text[2048];
+  int64_t kilobytes = 0;
+  for (int i = 0; i < process_count; i++)
+    if (processes[i].up && !processes[i].lender && read_about(processes[i].pid, "smaps_rollup", text, sizeof text)) kilobytes += kilobytes_in(text, "\nPss_Shmem:");
+  return kilobytes * 1024;
+}
+
 /* Returns the bytes of all processes; pages that they share since a fork count once. Other figures of the
  * kernel are cheaper to read, but are sums over processors that lag behind. */
 int64_t used_memory(void) {
@@ -53,7 +82,8 @@ int64_t used_memory(void) {
   int64_t kilobytes = 0;
   for (int i = 0; i < process_count; i++)
     if (processes[i].up && !processes[i].lender && read_about(processes[i].pid, "smaps_rollup", text, sizeof text))
-      kilobytes += kilobytes_in(text, "\nPss_Anon:") + kilobytes_in(text, "\nSwapPss:");
+      kilobytes += kilobytes_in(text, "\nPss_Anon:") + kilobytes_in(text, "\nSwapPss:") +
+                   (kilobytes_in(text, "\nPss_Shmem:") > LITTLE_SHARED_KILOBYTES ? shared_kilobytes(processes[i].pid) : 0);
   return kilobytes * 1024;
 }
 
@@ -79,6 +109,7 @@ static int64_t count_faults(int *sum_of_numbers) {
 bool exceeds_memory(void) {
   struct timespec time;
   int sum_of_numbers = 0;
+  if (!exceeded && (exceeded = exceeds_memory_bound())) tell(FROM_CONTAINER, OUT_OF_MEMORY, 0, NULL, 0);
   if (!limit || exceeded) return exceeded;
   clock_gettime(CLOCK_MONOTONIC, &time);
   int64_t now = time.tv_sec * SECOND + time.tv_nsec;

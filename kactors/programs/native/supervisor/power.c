@@ -13,8 +13,9 @@
 
 enum fate { PENDING, LOST, DROPPED }; /* LOST by a fault of the disk, or DROPPED by a sync that has failed: no later sync saves them */
 
-struct write { uint64_t number; int64_t time; enum fate fate; bool was_revived; off_t at, size, old_length; char *before; size_t before_size; };
-struct file { struct file *next; struct inode *inode; int fd, reader, uses; struct write *writes; size_t count, room, unsaved; };
+/* `was_revived`: later writes may be on the disk before it. `astray`: where a misdirected write lands, from 1. */
+struct write { uint64_t number; int64_t time; enum fate fate; bool was_revived, is_mapped; off_t at, size, old_length, astray; char *before; size_t before_size; };
+struct file { struct file *next; struct inode *inode; int fd, reader, uses; struct write *writes; size_t count, room, unsaved; uint64_t own_range_sync; };
 struct change { uint64_t number; int64_t time; enum name_change kind; struct file *file, *folder, *target_folder, *replaced; char *name, *target; };
 
 static struct file *files;
@@ -31,7 +32,7 @@ static void *with_room(void *items, size_t count, size_t *room, size_t size) {
 
 /* -- forgetting what is on the disk ------------------------------------------------------------- */
 
-static bool covers(const struct file *file, uint64_t number) { return file && file->inode->synced > number; }
+static bool covers(const struct file *file, uint64_t number) { return file && last_sync(file->inode, true) > number; }
 
 static void release_change(struct change *change) {
   struct file *used[] = {change->file, change->folder, change->target_folder, change->replaced};
@@ -42,18 +43,18 @@ static void release_change(struct change *change) {
 
 /* Forgets the changes that were synced, or made before a time. The sync of a file covers its name, as on ext4. */
 static void forget_saved(int64_t before) {
-  uint64_t all_synced = whole_disk()->synced;
   size_t kept = 0;
   for (struct change *change = names; change < names + name_count; change++) {
-    bool synced = all_synced > change->number || covers(change->folder, change->number) || covers(change->target_folder, change->number) ||
+    bool synced = covers(change->folder, change->number) || covers(change->target_folder, change->number) ||
                   (change->kind != REMOVED && covers(change->file, change->number));
     if (synced || change->time < before) release_change(change); else names[kept++] = *change;
   }
   name_count = kept;
   for (struct file **link = &files, *file; (file = *link);) {
+    uint64_t synced = last_sync(file->inode, file->own_range_sync != file->inode->range_synced);
     kept = 0;
     for (struct write *write = file->writes; write < file->writes + file->count; write++) {
-      bool saved = write->fate == PENDING && (all_synced > write->number || covers(file, write->number) || write->time < before);
+      bool saved = write->fate == PENDING && (synced > write->number || write->time < before);
       if (saved) free(write->before); else file->writes[kept++] = *write;
     }
     file->count = kept;
@@ -77,8 +78,27 @@ static void write_back(void) {
   forget_saved(written_back_before(clocks[NOW]));
 }
 
-void note_sync(struct inode *inode) {
-  inode->synced = next_change();
+/* Saves the writes before a number to the pages of a range. The file's length is saved with any range. */
+static void save_range(struct file *file, uint64_t number, off_t begin, off_t end) {
+  bool is_before_resize = false;
+  for (size_t i = file->count; i-- > 0;) {
+    struct write *write = &file->writes[i];
+    if (write->number > number) continue;
+    is_before_resize |= !write->size;
+    bool is_in_range = (write->at + write->size - 1) / PAGE >= begin / PAGE && write->at / PAGE <= (end - 1) / PAGE;
+    if (is_in_range || is_before_resize) write->time = INT64_MIN; /* so `forget_saved` takes it for written back */
+    else write->was_revived = true;
+  }
+  file->own_range_sync = file->inode->range_synced;
+}
+
+/* Saves the changes before a number, in a range of bytes. For other programs it counts as a sync of the whole file. */
+void note_sync(struct inode *inode, uint64_t number, off_t begin, off_t end) {
+  uint64_t *synced = end == NEVER ? &inode->synced : &inode->range_synced;
+  if (end != NEVER) forget_saved(written_back_before(clocks[NOW])); /* for the ranges of other programs */
+  if (number > *synced) *synced = number;
+  for (struct file *file = files; file && end != NEVER; file = file->next)
+    if (file->inode == inode) save_range(file, number, begin, end);
   forget_saved(written_back_before(clocks[NOW]));
 }
 
@@ -94,7 +114,7 @@ bool leaves_unsynced(void) {
 void drop_writes(struct inode *inode) {
   forget_saved(written_back_before(clocks[NOW]));
   for (struct file *file = files; file; file = file->next)
-    for (size_t i = 0; i < file->count && (file->inode == inode || inode == whole_disk()); i++)
+    for (size_t i = 0; i < file->count && is_part_of(file->inode, inode); i++)
       if (file->writes[i].fate == PENDING && file->writes[i].size) { file->writes[i].fate = DROPPED; file->unsaved++; }
 }
 
@@ -116,14 +136,15 @@ static struct file *hold(int fd, struct stat *about) {
 }
 
 /* Lets a sync save again the writes that a new change overlaps: Linux writes whole pages. */
-static void revive(struct file *file, off_t begin, off_t end) {
+static void revive(struct file *file, off_t begin, off_t end, uint64_t number) {
   for (size_t i = 0; i < file->count && file->unsaved; i++) {
     struct write *write = &file->writes[i];
     off_t unit = write->fate == DROPPED ? PAGE : 1;
     if (write->fate == PENDING || (write->at + write->size - 1) / unit < begin / unit || write->at / unit > (end - 1) / unit) continue;
     write->fate = PENDING;
     write->was_revived = true;
-    write->number = next_change();
+    write->astray = 0;
+    write->number = number;
     write->time = clocks[NOW];
     file->unsaved--;
   }
@@ -131,11 +152,12 @@ static void revive(struct file *file, off_t begin, off_t end) {
 
 static struct write *keep_content(int fd, off_t at, off_t size) {
   struct stat about;
+  before_file_change(fd, at, size);
   write_back();
   struct file *file = hold(fd, &about);
   if (!file) return NULL;
   struct write write = {.number = next_change(), .time = clocks[NOW], .at = at, .old_length = about.st_size};
-  if (size > 0) revive(file, at, at + size);
+  if (size > 0) revive(file, at, at + size, write.number);
   if (size > 0 && at < about.st_size) {
     write.before_size = (size_t)(size < about.st_size - at ? size : about.st_size - at);
     if (file->reader < 0) file->reader = reopen(file->fd, O_RDONLY);
@@ -147,11 +169,25 @@ static struct write *keep_content(int fd, off_t at, off_t size) {
   return &file->writes[file->count++];
 }
 
-void note_write(int fd, off_t at, size_t size, bool lost) {
+void note_write(int fd, off_t at, size_t size, bool lost, off_t astray) {
   struct stat about;
   struct write *write = keep_content(fd, at, (off_t)size);
   if (write) write->size = (off_t)size;
-  if (write && lost) { write->fate = LOST; hold(fd, &about)->unsaved++; }
+  if (write && lost) { write->fate = LOST; write->astray = astray + 1; hold(fd, &about)->unsaved++; }
+}
+
+/* Notes a page that was written through a mapping, at some point after a change with this number and time. */
+void note_mapped_page(int fd, off_t at, const char *before, size_t size, uint64_t number, int64_t time, bool lost) {
+  struct stat about;
+  write_back();
+  struct file *file = hold(fd, &about);
+  char *content = malloc(size);
+  if (!file || !content) { free(content); return; }
+  revive(file, at, at + (off_t)size, number);
+  file->writes = with_room(file->writes, file->count, &file->room, sizeof *file->writes);
+  file->writes[file->count++] = (struct write){.number = number, .time = time, .fate = lost ? LOST : PENDING, .is_mapped = true, .at = at, .size = (off_t)size,
+                                               .old_length = about.st_size, .before = memcpy(content, before, size), .before_size = size};
+  file->unsaved += lost;
 }
 
 /* Notes a change of a file's length, or the clearing of a part; `size` bytes at `from` are lost by it. */
@@ -176,11 +212,37 @@ void note_name(enum name_change kind, const struct name *name, const struct name
 
 /* -- taking them back --------------------------------------------------------------------------- */
 
-/* Takes back a write but for its first `torn` bytes. */
-static void undo_write(int fd, const struct write *write, off_t torn) {
+/* How a power failure leaves a file. The writes before `kept` are on the disk, and give the file its length. If `scatter`
+ * is not 0, some pages also have later writes: Linux and disks write pages in any order. */
+struct outcome { size_t kept, count; uint64_t scatter; };
+
+static bool has_torn;
+
+/* Returns the index of the first write that is missing from a page. */
+static size_t first_missing(const struct outcome *outcome, off_t page) {
+  if (!outcome->scatter) return outcome->kept;
+  uint64_t chance = (outcome->scatter + (uint64_t)page) * 0x9E3779B97F4A7C15ULL | 1, kind = draw(&chance) % 8;
+  return kind < 4 ? outcome->kept : kind < 7 ? outcome->count : outcome->kept + draw(&chance) % (outcome->count - outcome->kept + 1);
+}
+
+/* Puts back the content from before a write, from the byte `torn` on, in the pages that it has not reached. */
+static void restore_pages(int fd, const struct write *write, size_t index, const struct outcome *outcome, off_t torn) {
+  struct stat about;
+  off_t end = write->at + (off_t)write->before_size;
+  if (write->is_mapped && !fstat(fd, &about) && about.st_size < end) end = about.st_size;
+  for (off_t at = write->at + torn, next; at < end; at = next) {
+    next = (at / PAGE + 1) * PAGE < end ? (at / PAGE + 1) * PAGE : end;
+    bool is_missing = write->fate != PENDING || !write->size || index >= first_missing(outcome, at / PAGE);
+    if (is_missing && pwrite(fd, write->before + (at - write->at), (size_t)(next - at), at) < 0) return;
+    has_torn |= is_missing && torn;
+  }
+}
+
+/* Takes back the growth of a file by a write, but for its first `torn` bytes. */
+static void restore_length(int fd, const struct write *write, off_t torn) {
   off_t end = write->at + write->size, length = torn && write->at + torn > write->old_length ? write->at + torn : write->old_length;
   struct stat about;
-  if ((off_t)write->before_size > torn && pwrite(fd, write->before + torn, write->before_size - (size_t)torn, write->at + torn) < 0) return;
+  has_torn |= torn && length < end;
   if (write->fate == PENDING && !write->was_revived) { if (ftruncate(fd, length)) {} return; }
   /* Later writes may be on the disk: then this one leaves zeros, and the file keeps its length. */
   if (end <= length || fstat(fd, &about)) return;
@@ -188,16 +250,32 @@ static void undo_write(int fd, const struct write *write, off_t torn) {
   else fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, length, end - length);
 }
 
+/* Puts the first sector of a misdirected write where it has landed. */
+static void land_astray(int fd, const struct write *write) {
+  char sector[SECTOR];
+  ssize_t size = pread(fd, sector, write->size < SECTOR ? (size_t)write->size : SECTOR, write->at);
+  if (size > 0 && pwrite(fd, sector, (size_t)size, write->astray - 1)) {}
+}
+
 static void undo_writes(struct file *file, uint64_t *chance, bool tears) {
-  int fd = file->count ? reopen(file->fd, O_WRONLY) : -1;
+  int fd = file->count ? reopen(file->fd, O_RDWR) : -1;
   if (fd < 0) return;
-  size_t kept = draw(chance) % (file->count + 1);
+  struct outcome outcome = {draw(chance) % (file->count + 1), file->count, 0};
+  bool is_mapped = false;
+  for (size_t i = 0; i < file->count; i++) is_mapped |= file->writes[i].is_mapped;
+  if (draw(chance) % 2) {
+    outcome.scatter = draw(chance) | 1;
+    if (is_mapped && draw(chance) % 2) outcome.kept = 0; /* pages that are found together have no order */
+  }
   /* The newest first: each write has kept the content from before it, which may be that of an earlier write. */
   for (size_t i = file->count; i-- > 0;) {
     struct write *write = &file->writes[i];
-    if (i < kept && write->fate == PENDING) continue;
-    off_t torn = i == kept && tears && write->size ? (off_t)(draw(chance) % (uint64_t)(write->size / SECTOR + 1)) * SECTOR : 0;
-    undo_write(fd, write, torn);
+    if (i < outcome.kept && write->fate == PENDING) continue;
+    bool is_torn = tears && write->size && write->fate == PENDING && (write->is_mapped ? !(draw(chance) % 4) : i == outcome.kept);
+    off_t torn = is_torn ? (off_t)(draw(chance) % (uint64_t)(write->size / SECTOR + 1)) * SECTOR : 0;
+    if (write->astray) land_astray(fd, write);
+    restore_pages(fd, write, i, &outcome, torn);
+    if (!write->is_mapped) restore_length(fd, write, torn);
   }
   close(fd);
 }
@@ -248,11 +326,13 @@ static void undo_change(struct change *change) {
   }
 }
 
-/* Takes back the last writes of each file, and the last changes of names; the seed says how many. */
-void take_back(uint64_t seed, int64_t now, bool tears) {
+/* Takes back the last writes of each file, and the last changes of names; the seed says how many.
+ * Returns whether a part of a write is left. */
+bool take_back(uint64_t seed, int64_t now, bool tears) {
   uint64_t chance = seed * 0x9E3779B97F4A7C15ULL | 1;
-  if (!files) return;
+  if (!files) return false;
   forget_saved(written_back_before(now));
   for (struct file *file = files; file; file = file->next) undo_writes(file, &chance, tears);
   for (size_t kept = draw(&chance) % (name_count + 1), i = name_count; i > kept; i--) undo_change(&names[i - 1]);
+  return has_torn;
 }

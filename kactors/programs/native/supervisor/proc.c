@@ -31,7 +31,7 @@ bool read_random(struct thread *t) {
   if (!has_random_device) return false;
   snprintf(path, sizeof path, "/proc/%d/fd/%d", t->tid, (int)t->regs.rdi);
   if (stat(path, &about) || !S_ISCHR(about.st_mode) || (about.st_rdev != makedev(1, 8) && about.st_rdev != makedev(1, 9))) return false;
-  if (t->regs.orig_rax != SYS_read) read_memory(p, t->regs.rsi, &piece, sizeof piece); /* a short read, into the first buffer */
+  if (t->regs.orig_rax != SYS_read && t->regs.orig_rax != SYS_pread64) read_memory(p, t->regs.rsi, &piece, sizeof piece); /* a short read, into the first buffer */
   answer(t, (long)fill_random(p, (uint64_t)piece.iov_base, piece.iov_len));
   return true;
 }
@@ -75,16 +75,19 @@ static void write_status(FILE *to, char *text) {
 
 /* Writes the host's mount points, from the kernel's mountinfo, without the devices, folders and options of the run. */
 static void write_mount_table(FILE *to, char *text, bool is_mountinfo) {
-  char point[PATH], access[3];
+  char point[PATH], access[3], source[32];
   int number = 1;
+  uint64_t id;
+  dev_t device;
   for (char *line; (line = strsep(&text, "\n"));) {
-    if (sscanf(line, "%*s %*s %*s %*s %4095s %2s", point, access) != 2 || !strncmp(point, "/proc/", 6)) continue;
-    const char *type = !strcmp(point, "/proc") ? "proc" : !strcmp(point, "/sys") ? "sysfs" : !strcmp(point, "/dev/pts") ? "devpts" :
-                       !strcmp(point, "/dev") || !strcmp(point, "/dev/shm") ? "tmpfs" : !strcmp(point, "/sys/fs/cgroup") ? "cgroup2" : "ext4";
-    bool is_disk = !strcmp(type, "ext4");
-    if (is_disk && !strncmp(point, "/dev/", 5)) continue;
-    if (is_mountinfo) fprintf(to, "%d 1 0:%d / %s %s,relatime - %s %s %s\n", number++, is_disk ? 1 : 2, point, access, type, is_disk ? "/dev/vda" : type, access);
-    else fprintf(to, "%s %s %s %s,relatime 0 0\n", is_disk ? "/dev/vda" : type, point, type, access);
+    if (sscanf(line, "%lu %*s %*s %*s %4095s %2s", &id, point, access) != 3 || !strncmp(point, "/proc/", 6)) continue;
+    const char *type = describe_mount(id, &device, source);
+    const char *special = !strcmp(point, "/proc") ? "proc" : !strcmp(point, "/sys") ? "sysfs" : !strcmp(point, "/dev/pts") ? "devpts" :
+                          !strcmp(point, "/dev") || !strcmp(point, "/dev/shm") ? "tmpfs" : NULL;
+    if (special && device == ROOT_DEVICE) { type = strcpy(source, special); device = OTHER_DEVICE; }
+    if (device == ROOT_DEVICE && !strncmp(point, "/dev/", 5)) continue;
+    if (is_mountinfo) fprintf(to, "%d 1 %u:%u / %s %s,relatime - %s %s %s\n", number++, major(device), minor(device), point, access, type, source, access);
+    else fprintf(to, "%s %s %s %s,relatime 0 0\n", source, point, type, access);
   }
 }
 

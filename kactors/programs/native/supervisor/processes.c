@@ -209,6 +209,27 @@ void end_all(void) {
   for (int i = process_count - 1; i >= 0; i--) bury(i, SIGKILL);
 }
 
+/* Returns a thread of a process that can make a system call for us, or NULL. */
+static struct thread *stopped_thread(int process) {
+  for (struct thread *t = threads; t < threads + thread_count; t++)
+    if (t->process == process && t->state == PARKED && t->wait != FOR_TURN && !has_report(t->tid)) return t;
+  return NULL;
+}
+
+/* Ends all processes between two turns. Each parent reaps its children first: otherwise their processor time would
+ * reach no ancestor, and be missing from what kactors reports. */
+void end_children_first(void) {
+  for (int i = process_count - 1; i > 0; i--) {
+    int parent = processes[i].parent;
+    if (!processes[i].up || parent < 0 || has_landlock_only) continue;
+    kill(processes[i].pid, SIGKILL);
+    bury(i, SIGKILL);
+    struct thread *t = stopped_thread(parent);
+    if (t) make_call(t, SYS_wait4, (uint64_t)processes[i].number, 0, WNOHANG | __WALL, 0, 0, 0);
+  }
+  end_all();
+}
+
 /* Takes the reports of processes that end because number 1 of their namespace does: it waits for them. */
 void release_namespace(void) {
   static int init = -1;

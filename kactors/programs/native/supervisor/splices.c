@@ -72,7 +72,7 @@ static void receive_into_pipe(struct thread *t, const struct side *source, const
 /* Lets the kernel make the call at once, while both sides are ready. */
 static void splice_in_kernel(struct thread *t, const struct side *target) {
   const struct user_regs_struct *asked = &t->asked;
-  if (target->type == S_IFREG && on_write(t)) return;
+  if (target->type == S_IFREG ? on_write(t) : fails_to_read(t, (int)asked->rdi)) return;
   int flags = fcntl(target->copy, F_GETFL);
   fcntl(target->copy, F_SETFL, flags | O_NONBLOCK);
   answer(t, make_call(t, SYS_splice, asked->rdi, asked->rsi, asked->rdx, asked->r10, asked->r8, asked->r9 | SPLICE_F_NONBLOCK));

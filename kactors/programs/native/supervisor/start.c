@@ -10,12 +10,16 @@
 
 bool has_one_user, has_landlock_only;
 static int output = -1;
+static off_t told_output;
 
 /* Returns how much the program has written to standard output and error. */
 int64_t output_size(void) {
   struct stat about;
-  return fstat(output, &about) ? 0 : about.st_size;
+  return told_output = fstat(output, &about) ? 0 : about.st_size;
 }
+
+/* The world has read the output of the last turn. */
+void release_output(void) { trim_output(output, told_output); }
 
 void add_word(struct words *words, char *word) {
   words->items = realloc(words->items, sizeof *words->items * (size_t)(words->count + 2));
@@ -47,6 +51,9 @@ static void read_setting(struct launch *launch, const char *key, char *value) {
   else if (!strcmp(key, "first")) first_of_all = true;
   else if (!strcmp(key, "host")) setenv("HOSTNAME", value, 1);
   else if (!strcmp(key, "address")) snprintf(own_address, sizeof own_address, "%s", value);
+  else if (!strcmp(key, "machine")) launch->machine = (uint32_t)strtoul(value, NULL, 10);
+  else if (!strcmp(key, "device")) add_device(value);
+  else if (!strcmp(key, "bounds")) set_bounds(value);
   else if (!strcmp(key, "trace")) begin_trace();
   else read_container_setting(key, value);
 }

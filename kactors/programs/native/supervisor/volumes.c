@@ -1,10 +1,11 @@
 /* Volumes of a container that are lost, read-only or full, or that have a capacity. */
 #include "container.h"
 #include "files.h"
-#include <ftw.h>
+#include <sys/mman.h>
 #include <sys/statfs.h>
 
 #define BLOCK 4096
+#define PIPE_BYTES 65536
 
 static struct volume {
   char *path;             /* of its mount in the container */
@@ -18,6 +19,7 @@ static bool any_fails;
 /* `settings` is "LOST READ_ONLY FULL CAPACITY PATH". */
 void set_volume(int index, const char *settings) {
   int path_at = 0;
+  compare_mappings();
   if (index == volume_count) {
     volumes = grown(volumes, volume_count++, sizeof *volumes);
     volumes[index] = (struct volume){0};
@@ -46,21 +48,19 @@ static struct volume *volume_of(struct thread *t, int file, struct statx *about)
   return NULL;
 }
 
-static long counted;
-
-static int count_file(const char *path, const struct stat *about, int kind, struct FTW *position) {
-  if (S_ISREG(about->st_mode) && kind == FTW_F) counted += about->st_blocks * 512;
-  return 0;
+static long count_bytes(struct thread *t, struct volume *volume) {
+  int top = open_path(t, AT_FDCWD, volume->path, O_PATH);
+  volume->at_most = bytes_below(top);
+  close(top);
+  return volume->at_most;
 }
 
-static long count_bytes(struct thread *t, struct volume *volume) {
-  char path[64];
-  int top = open_path(t, AT_FDCWD, volume->path, O_PATH);
-  snprintf(path, sizeof path, "/proc/self/fd/%d/.", top);
-  counted = 0;
-  nftw(path, count_file, 16, FTW_PHYS);
-  close(top);
-  return volume->at_most = counted;
+/* Returns whether the volume of a file would refuse a write that has already happened, through a mapping. */
+bool volume_refuses(int file, bool grows) {
+  struct statx about;
+  struct volume *volume = volume_count && thread_count ? volume_of(threads, dup(file), &about) : NULL;
+  if (!volume) return false;
+  return volume->lost || volume->read_only || (grows && (volume->full || (volume->capacity && count_bytes(threads, volume) > volume->capacity)));
 }
 
 static bool has_room(struct thread *t, struct volume *volume, long growth) {
@@ -86,12 +86,14 @@ static bool refuses(struct thread *t, struct volume *volume, bool writes, long g
 static long end_of_write(struct thread *t, int fd, long file_size) {
   const struct user_regs_struct *r = &t->regs;
   struct process *p = &processes[t->process];
-  long size = (long)(r->orig_rax == SYS_sendfile ? r->r10 : r->orig_rax == SYS_copy_file_range ? r->r8 : r->rdx);
+  long size = (long)(r->orig_rax == SYS_sendfile ? r->r10 : r->orig_rax == SYS_copy_file_range || r->orig_rax == SYS_splice ? r->r8 : r->rdx);
   if (r->orig_rax == SYS_ftruncate) return 0; /* a hole takes no space */
   if (r->orig_rax == SYS_fallocate) return r->rsi & FALLOC_FL_PUNCH_HOLE ? 0 : (long)(r->rdx + r->r10);
   if (r->orig_rax == SYS_sendfile || r->orig_rax == SYS_copy_file_range) { /* they ask for more than their source has */
     struct stat source;
     if (stat_file(p, (int)(r->orig_rax == SYS_sendfile ? r->rsi : r->rdi), &source) && source.st_size - file_size < size) size = source.st_size - file_size;
+  } else if (r->orig_rax == SYS_splice) {
+    if (size > PIPE_BYTES) size = PIPE_BYTES;
   } else if (r->orig_rax != SYS_write && r->orig_rax != SYS_pwrite64) {
     uint64_t piece[2];
     size = 0;
@@ -133,19 +135,24 @@ static bool refuses_open(struct thread *t, int folder_at, int path_at) {
 }
 
 static bool answers_statfs(struct thread *t) {
-  char path[PATH];
   struct statx about;
-  bool has_path = t->regs.orig_rax == SYS_statfs;
-  if (has_path && !read_text(&processes[t->process], t->regs.rdi, path, sizeof path)) return false;
-  struct volume *volume = volume_of(t, has_path ? open_path(t, AT_FDCWD, path, O_PATH) : open_descriptor(t, (int)t->regs.rdi), &about);
+  struct volume *volume = volume_of(t, open_examined(t), &about);
   if (!volume || !volume->capacity) return false;
   long left = volume->full ? 0 : volume->capacity - count_bytes(t, volume);
   struct statfs system = {.f_type = 0xEF53, .f_bsize = BLOCK, .f_frsize = BLOCK, .f_namelen = 255, .f_files = 1 << 20, .f_ffree = 1 << 19};
   system.f_blocks = (uint64_t)volume->capacity / BLOCK;
   system.f_bfree = system.f_bavail = left > 0 ? (uint64_t)left / BLOCK : 0;
+  int file = open_examined(t);
+  describe_file_system(file, &system);
+  close(file);
   write_memory(&processes[t->process], t->regs.rsi, &system, sizeof system);
   answer(t, 0);
   return true;
+}
+
+static void refuse_mapped_sync(struct thread *t, int file, off_t begin, off_t end) {
+  struct statx about;
+  if (t->regs.orig_rax == SYS_msync) refuses(t, volume_of(t, dup(file), &about), true, 0);
 }
 
 /* Returns whether a call was answered because of the state of a volume. */
@@ -156,9 +163,15 @@ bool on_volume_call(struct thread *t) {
     case SYS_write: case SYS_writev: case SYS_pwrite64: case SYS_pwritev: case SYS_pwritev2: case SYS_sendfile:
     case SYS_ftruncate: case SYS_fallocate:
       return refuses_descriptor(t, (int)r->rdi, true);
-    case SYS_copy_file_range: return refuses_descriptor(t, (int)r->rdx, true);
+    case SYS_copy_file_range: case SYS_splice: return refuses_descriptor(t, (int)r->rdx, true);
+    case SYS_msync:
+      if (any_fails && r->rdx & MS_SYNC) visit_mapped_parts(t, refuse_mapped_sync);
+      return r->orig_rax != SYS_msync;
+    case SYS_io_submit:
+      if (any_fails) meet_limit(AIO_FAULT);
+      return false;
     case SYS_read: case SYS_readv: case SYS_pread64: case SYS_preadv: case SYS_preadv2: case SYS_getdents64:
-    case SYS_fsync: case SYS_fdatasync:
+    case SYS_fsync: case SYS_fdatasync: case SYS_syncfs:
       return any_fails && refuses_descriptor(t, (int)r->rdi, false);
     case SYS_open: return refuses_open(t, -1, 0);
     case SYS_openat: return refuses_open(t, 0, 1);

@@ -13,7 +13,7 @@ int main(int count, char **words) {
     sleep(1);
     if (write(file, memset(page, mark, sizeof page), sizeof page) < 0) return 1;
     if (!strcmp(words[1], "fsync")) fsync(file);
-    else if (!strcmp(words[1], "msync")) msync(mmap(NULL, 4096, PROT_READ, MAP_SHARED, file, 0), 4096, MS_SYNC);
+    else if (!strcmp(words[1], "msync")) msync(mmap(NULL, 8192, PROT_READ, MAP_SHARED, file, 0), 8192, MS_SYNC);
     else sync_file_range(file, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
   }
   pause();

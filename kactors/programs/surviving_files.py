@@ -1,0 +1,35 @@
+"""Warns when a Python program relies on files that a real power failure could have damaged."""
+
+from __future__ import annotations
+
+import os
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakKeyDictionary
+
+if TYPE_CHECKING:
+    from kactors.programs.process import Process
+    from kactors.transport.streams.sim.tcp_stack import TcpStack
+
+_written: Final[WeakKeyDictionary[object, dict[str, bool]]] = WeakKeyDictionary()
+"""For each host, the paths that its programs have written, and whether the power failed since."""
+
+
+def note_open(process: Process, path: Any, mode: str) -> None:
+    """Record that a program has opened a file; warn if it reads one that has escaped a fault."""
+    host, name = process.host, os.fsdecode(path)
+    if "w" not in mode and ("r" in mode or "+" in mode) and _written.get(host, {}).get(name):
+        host.report_limit(
+            f"The Python program {process.name} read a file that it had written before a power "
+            "failure; its files are real and lose nothing, which can hide a missing fsync."
+        )
+    if not set(mode).isdisjoint("wax+"):
+        if host not in _written:
+            _written[host] = {}
+            host.on_crash.append(partial(_note_crash, process.stack, _written[host]))
+        _written[host][name] = False
+
+
+def _note_crash(stack: TcpStack, paths: dict[str, bool]) -> None:
+    if not stack.answers:  # otherwise only the processes have died, and the page cache stays
+        paths.update(dict.fromkeys(paths, True))
