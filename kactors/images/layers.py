@@ -33,8 +33,9 @@ _NUMBERS: Final = range(65_536)
 _NOBODY: Final = 65_534
 _CAPABILITIES: Final = "SCHILY.xattr.security.capability"
 #: ``struct vfs_cap_data``: flags, and the low and high half of the permitted capabilities.
-_CAPABILITY_DATA: Final = struct.Struct("<II4xI")
+_CAPABILITY_DATA: Final = struct.Struct("<II4xI4x")
 _EFFECTIVE: Final = 1
+_REVISION_2: Final = 0x0200_0000
 #: Like containerd, times that Linux cannot store become 0.
 _TIMES: Final = range(2**63 // 10**9)
 
@@ -227,6 +228,12 @@ class Unpacker:
                 self._delete_path(path)
             elif _is_folder(path):
                 self._delete_lower(path)
+
+
+def capability_headers(mask: int) -> dict[str, str]:
+    """Return the headers for a file in a layer that requires these capabilities."""
+    data = _CAPABILITY_DATA.pack(_REVISION_2 | _EFFECTIVE, mask & 0xFFFF_FFFF, mask >> 32)
+    return {_CAPABILITIES: data.decode(errors="surrogateescape")}
 
 
 def _required_capabilities(attribute: str) -> int:

@@ -6,12 +6,14 @@ import json
 import os
 import tarfile
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import IO, Any
 
 from kactors.images.errors import ImageError
 from kactors.images.image import Image
+from kactors.images.layers import capability_headers
 from kactors.images.names import full_reference
 
 
@@ -31,7 +33,7 @@ def write_archive(archive: str | os.PathLike[str], images: Iterable[Image]) -> N
         with tarfile.open(fresh, "w") as whole:
             for image in images:
                 if image.root not in layers:
-                    layers[image.root] = _add_layer(whole, image.root)
+                    layers[image.root] = _add_layer(whole, image.root, image.file_capabilities)
                 digest = layers[image.root]
                 config = json.dumps(_image_configuration(image, digest)).encode()
                 config_file = f"{hashlib.sha256(config).hexdigest()}.json"
@@ -53,26 +55,28 @@ def _add_tar_member(whole: tarfile.TarFile, name: str, file: IO[bytes]) -> None:
     whole.addfile(member, file)
 
 
-def _add_layer(whole: tarfile.TarFile, root: str) -> str:
+def _add_layer(whole: tarfile.TarFile, root: str, capabilities: Mapping[str, int]) -> str:
     """Add the layer with the files of a folder; return its SHA-256."""
     if not root or not Path(root).is_dir():
         raise ImageError(f"cannot write an image from {root!r}: it is not a folder")
     with tempfile.TemporaryFile() as file:
         with tarfile.open(fileobj=file, mode="w") as layer:
             for path in sorted(Path(root).iterdir()):
-                layer.add(path, path.name, filter=_portable)
+                layer.add(path, path.name, filter=partial(_portable, capabilities))
         file.seek(0)
         digest = hashlib.file_digest(file, "sha256").hexdigest()
         _add_tar_member(whole, f"{digest}/layer.tar", file)
     return digest
 
 
-def _portable(member: tarfile.TarInfo) -> tarfile.TarInfo:
+def _portable(capabilities: Mapping[str, int], member: tarfile.TarInfo) -> tarfile.TarInfo:
     """Remove machine-specific metadata; times stay, as compiled Python files refer to them."""
     member.uid = 0 if member.uid == os.getuid() else member.uid
     member.gid = 0 if member.gid == os.getgid() else member.gid
     member.uname = member.gname = ""
     member.mtime = int(member.mtime)
+    if mask := capabilities.get(f"/{member.name}"):
+        member.pax_headers = capability_headers(mask)
     return member
 
 

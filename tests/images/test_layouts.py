@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kactors.images import ImageError, load_images
+from kactors.images import ImageError, load_images, write_archive
 from tests.images.archives import Layout, member, packed, saved, spread, tar
 
 LAYER = tar(member("app"))
@@ -102,3 +102,7 @@ def test_layers_may_have_impossible_times_needless_whiteouts_and_capabilities(tm
     assert Path(image.root, "folder").is_file()
     assert Path(image.root, "late").stat().st_mtime == 0
     assert image.file_capabilities == {"/server": 1 << 32 | 1 << 10 | 1 << 7}
+    write_archive(tmp_path / "b.tar", [image])
+    assert (
+        load_images(tmp_path / "b.tar").find("app:1").file_capabilities == image.file_capabilities
+    )

@@ -225,16 +225,16 @@ def give_to_group(folder: Path, group: int, always: bool) -> None:
         return
     for directory, names, files in os.walk(folder, topdown=False):
         for path in (Path(directory, name) for name in (*names, *files)):
-            _give_file_to_group(path, group)
-    _give_file_to_group(folder.resolve(), group)  # last, so that an interrupted change is repeated
+            with suppress(FileNotFoundError):  # another pod may be using the volume
+                _give_file_to_group(path, path.lstat().st_mode, group)
+    _give_file_to_group(folder, top.st_mode, group)  # last, so an interrupted change is repeated
 
 
-def _give_file_to_group(path: Path, group: int) -> None:
-    with suppress(FileNotFoundError):  # another pod may be using the volume
-        mode = path.lstat().st_mode  # a change of the group removes the set-user-ID bit
-        os.lchown(path, -1, group)
-        if not stat.S_ISLNK(mode):
-            path.chmod(mode | (_GROUP_ENTERS if stat.S_ISDIR(mode) else _GROUP_WRITES))
+def _give_file_to_group(path: Path, mode: int, group: int) -> None:
+    """Change the group, and then the mode, from which that removes the set-user-ID bit."""
+    os.chown(path, -1, group, follow_symlinks=stat.S_ISDIR(mode))
+    if not stat.S_ISLNK(mode):
+        path.chmod(mode | (_GROUP_ENTERS if stat.S_ISDIR(mode) else _GROUP_WRITES))
 
 
 _DATA: Final = "..data"

@@ -12,6 +12,7 @@ from typing import Final
 from kactors.api.objects import Object
 from kactors.node.errors import ContainerNotStarted
 from kactors.node.pods.environment import expand, names_in
+from kactors.node.pods.volumes import is_written_by_cluster
 from kactors.node.runtime.cri import SubPath, VolumeDir
 
 _REASON: Final = "CreateContainerConfigError"
@@ -82,6 +83,13 @@ def mounts_of(
             part = part_of_volume(mount, environment)
             mounts[mount["mountPath"].rstrip("/")] = SubPath(volume, part) if part else volume
     return mounts
+
+
+def is_read_only(mount: Object, volume: Object) -> bool:
+    """Return whether a mount refuses writes, by its own field or by that of the pod's volume."""
+    sources = (source for source in volume.values() if isinstance(source, Mapping))
+    fixed = "image" in volume or is_written_by_cluster(volume)
+    return fixed or any(owner.get("readOnly") for owner in (mount, *sources))
 
 
 def recursive_read_only(mount: Object, *, supported: bool) -> bool:

@@ -6,6 +6,8 @@ import pytest
 
 from kactors.api.objects import Object
 from kactors.node.errors import ContainerNotStarted
+from kactors.node.pods.environment import environment_of
+from kactors.node.pods.folders import memory_volume_size
 from kactors.node.pods.mounts import (
     mount_statuses,
     mounts_of,
@@ -99,3 +101,20 @@ def test_what_is_below_a_read_only_volume(
     (said,) = mount_statuses({"volumeMounts": [mount]}, supported=supported)
     wanted = ("Enabled" if expected is True else "Disabled") if mount["readOnly"] else None
     assert said.get("recursiveReadOnly") == wanted
+
+
+def test_limits_in_the_downward_api_and_of_memory_volumes_default_to_those_of_the_pod():
+    limit = {"name": "LIMIT", "valueFrom": {"resourceFieldRef": {"resource": "limits.memory"}}}
+    main = {"name": "main", "env": [limit]}
+    limited = {"name": "other", "resources": {"limits": {"memory": "300"}}}
+
+    def sizes(*containers, size_limit="1000", **spec):
+        whole = {"metadata": {}, "spec": {"containers": [*containers], **spec}}
+        variables = environment_of(whole, main, lambda _: None, allocatable={"memory": "9000"})
+        return variables["LIMIT"], memory_volume_size(
+            whole, {"emptyDir": {"sizeLimit": size_limit}}
+        )
+
+    assert sizes(main, limited) == ("9000", 1000)
+    assert sizes(main, resources={"limits": {"memory": "500"}}) == ("500", 500)
+    assert sizes(limited, limited, size_limit="0") == ("9000", 600)

@@ -57,7 +57,7 @@ def test_an_entrypoint_of_one_empty_word_is_left_out(images):
         assert tell(lambda user: user.output({"name": "main", "image": PLAIN})) == ["ran"]
 
 
-def test_what_runc_refuses_keeps_a_container_waiting(tell):
+def test_what_containerd_refuses_keeps_a_container_waiting(tell):
     async def reason(user, container, **spec):
         await user.start(container, **spec)
         pod = await user.until(lambda pod: "message" in str(status_of(pod).get("state")))
@@ -66,6 +66,16 @@ def test_what_runc_refuses_keeps_a_container_waiting(tell):
     long_name = {"hostname": "a" * 50, "subdomain": "b", "setHostnameAsFQDN": True}
     assert "absolute path" in tell(lambda user: reason(user, sh("true", workingDir="tmp")), "a")
     assert "is too long" in tell(lambda user: reason(user, sh("true"), **long_name), "b")
+    part = sh("true", volumeMounts=mounts(tools={"mountPath": "/tools", "subPath": "missing"}))
+    volumes = [{"name": "tools", "image": {"reference": PLAIN}}]
+    assert "does not exist" in tell(lambda user: reason(user, part, volumes=volumes), "c")
+
+
+def test_a_volume_can_be_read_only_by_its_source(tell):
+    container = sh("touch /shared/a", volumeMounts=mounts(shared="/shared"))
+    volumes = [{"name": "shared", "nfs": {"server": "files", "path": "/", "readOnly": True}}]
+    [error] = tell(lambda user: user.output(container, volumes=volumes))
+    assert "Read-only file system" in error
 
 
 def test_a_probe_whose_command_is_missing_restarts_nothing(tell):

@@ -33,7 +33,12 @@ from kactors.node.pods.folders import (
     volume_group,
     write_atomically,
 )
-from kactors.node.pods.mounts import nested_mount_points, part_of_volume, recursive_read_only
+from kactors.node.pods.mounts import (
+    is_read_only,
+    nested_mount_points,
+    part_of_volume,
+    recursive_read_only,
+)
 from kactors.node.pods.volumes import is_written_by_cluster
 from kactors.node.runtime.cri import VolumeDir
 
@@ -202,12 +207,10 @@ class PodVolumes:
                     self.filesystem.seen(path), part, mount["name"], container["name"]
                 )
                 path = f"{path}/{inside}".rstrip("/")
-            claim = volume.get(_CLAIM) or {}
-            fixed = "image" in volume or is_written_by_cluster(volume)
             mounts.append({
                 "container_path": _as_absolute(mount["mountPath"]),
                 "host_path": path,
-                "readonly": bool(mount.get("readOnly") or claim.get("readOnly") or fixed),
+                "readonly": is_read_only(mount, volume),
                 "propagation": _PROPAGATION.get(mount.get("mountPropagation") or "", 0),
                 "recursive_read_only": recursive_read_only(mount, supported=recursive),
             })  # fmt: skip

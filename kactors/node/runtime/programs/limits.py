@@ -14,7 +14,7 @@ from kactors.api.meta import labels_of, name_of, namespace_of, owner_of_controll
 from kactors.api.objects import Object, field
 from kactors.images import Image, Images
 from kactors.node.pods.folders import is_nfs
-from kactors.node.pods.mounts import clean_path
+from kactors.node.pods.mounts import clean_path, is_read_only
 from kactors.node.pods.volumes import is_written_by_cluster
 from kactors.node.runtime.cri import VolumeDir
 from kactors.node.runtime.programs.container import ProgramContainer
@@ -66,7 +66,7 @@ def watch_limits(
     for mount in program.spec.get("volumeMounts") or ():
         volume = volumes[mount["name"]]
         limits += _of_volume(volume, contents[mount["name"]].source, images)
-        limits += _of_mount(program, pod, mount)
+        limits += _of_mount(program, pod, mount, volume)
         if is_in_memory(volume):
             in_memory[mount["name"]] = None
     for limit in limits:
@@ -145,12 +145,14 @@ def _of_volume(volume: Object, persistent: Object, images: Images) -> Iterator[s
         yield f"gets an ordinary folder for the volume {name}, so a problem with huge pages"
 
 
-def _of_mount(program: ProgramContainer, pod: Object, mount: Object) -> Iterator[str]:
+def _of_mount(
+    program: ProgramContainer, pod: Object, mount: Object, volume: Object
+) -> Iterator[str]:
     name = mount["name"]
     if mount.get("mountPropagation") == "Bidirectional":
         yield f"mounts {name} with mountPropagation, which is ignored, so a problem with its mounts"
     has_group = field(pod, "spec", "securityContext", "fsGroup") is not None
-    writes_as_user = program.launch.user and not mount.get("readOnly")
+    writes_as_user = program.launch.user and not is_read_only(mount, volume)
     if writes_as_user and not has_group and program.volumes.is_open_to_all(name):
         yield (
             f"is not root and has no fsGroup for the volume {name}, which everybody may write here "

@@ -23,7 +23,7 @@ from kactors.images.paths import inside
 from kactors.node.errors import ContainerNotStarted
 from kactors.node.pods import folders
 from kactors.node.pods.containers import every_container
-from kactors.node.pods.mounts import clean_path, nested_mount_points, part_of_volume
+from kactors.node.pods.mounts import clean_path, is_read_only, nested_mount_points, part_of_volume
 from kactors.node.pods.volumes import is_written_by_cluster
 from kactors.node.runtime.cri import VolumeDir
 from kactors.node.runtime.programs.container_files import ContainerFiles
@@ -136,7 +136,10 @@ class PodFolders:
             part = part_of_volume(mount, variables)
             image = self._images.find(spec["image"]["reference"]) if "image" in spec else None
             if image is not None and image.root:
-                yield Mount(path, inside(Path(image.root), part), read_only=True)
+                if not (source := inside(Path(image.root), part)).exists():
+                    text = f'failed to mount image volume: subPath "{part}" does not exist'
+                    raise ContainerNotStarted("CreateContainerError", text)
+                yield Mount(path, source, read_only=True)
                 continue
             try:
                 folder = self._ensure_folder(spec)
@@ -149,9 +152,7 @@ class PodFolders:
             except (OSError, ValueError) as problem:  # the latter for a zero in a path
                 text = f'MountVolume.SetUp failed for volume "{spec["name"]}" : {problem}'
                 raise ContainerNotStarted(_REASON, text) from problem
-            read_only = mount.get("readOnly") or field(spec, "persistentVolumeClaim", "readOnly")
-            fixed = "image" in spec or is_written_by_cluster(spec)
-            shown = Mount(path, folder.volume, folder.path, bool(read_only or fixed))
+            shown = Mount(path, folder.volume, folder.path, is_read_only(mount, spec))
             # Paths of the node may overlap, so they stay on one device.
             device = spec["name"] if folder.volume is self._own else ""
             yield attrs.evolve(shown, device=device, in_memory=_is_tmpfs(spec))
