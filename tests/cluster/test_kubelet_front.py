@@ -9,8 +9,10 @@ from kactors.apiserver.authentication.user import User
 from kactors.cluster import SimulatedCluster
 from kactors.cluster.http_front import serve_http
 from kactors.cluster.topology import Topology
+from kactors.node.proxy.dataplane import NETWORK_ACTOR
 from kactors.transport.http.client import HttpClient
-from kactors.transport.streams import network_of
+from kactors.transport.http.messages import MalformedMessage
+from kactors.transport.streams import StreamError, network_of
 
 RBAC = "rbac.authorization.k8s.io"
 PAGES = {
@@ -92,3 +94,18 @@ def test_scrapes_resume_after_a_reboot_and_outlast_a_short_outage_of_the_apiserv
     assert get(cluster, "direct", "/metrics").status == 200
     cluster.world.run_for(120)
     assert get(cluster, "direct", "/metrics").status == 500
+
+
+@pytest.mark.parametrize("stopped", [None, "kubelet", NETWORK_ACTOR])
+def test_a_client_without_tls_or_a_stopped_server_fails_only_the_request(cluster, stopped):
+    async def plain(system):
+        with pytest.raises((StreamError, MalformedMessage)):
+            await HttpClient(network_of(system.host), "n1", 10250).request("GET", "/", timeout=9)
+
+    assert get(cluster, "direct", "/metrics").status == 200
+    if stopped:
+        cluster.world.hosts["n1"].undeploy(stopped)
+        cluster.world.run_for(1)
+    cluster.world.call("admin", plain)
+    if stopped != NETWORK_ACTOR:
+        assert get(cluster, "direct", "/metrics").status == (500 if stopped else 200)
