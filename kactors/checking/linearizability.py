@@ -24,6 +24,11 @@ from kactors.checking.search import OutOfBudget, SearchBudget, search
 DEFAULT_BUDGET = 2_000_000
 #: Steps that may be taken in any case to see whether another violation shows earlier.
 _LOOK_AROUND = 10_000
+#: The warning of a run whose history has the verdict `Verdict.UNKNOWN`.
+UNDECIDED = (
+    "a history was too hard to check for linearizability, so a part of it was not checked: use "
+    "fewer clients, more keys, or a shorter run"
+)
 
 
 class Verdict(enum.StrEnum):

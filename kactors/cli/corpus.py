@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 @corpus_option("tests.corpus")
 @replays_option
 @markdown_option
-@hunting_options()
+@hunting_options(strict=False)
 @click.pass_context
 def corpus(
     context: click.Context,

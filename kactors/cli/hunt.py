@@ -16,8 +16,8 @@ from click.core import ParameterSource
 
 from kactors.cli.hunting import Group, Hunting, hunting_options
 from kactors.cli.options import replays_option, seeds_option
+from kactors.cli.output import echo
 from kactors.cli.scenarios import (
-    VIOLATED,
     ScenarioFile,
     availability_lines,
     broken_files_end,
@@ -30,6 +30,7 @@ from kactors.cli.scenarios import (
 if TYPE_CHECKING:
     from kactors.cli.failure_files import FailureFiles
     from kactors.cli.shrinking import Smaller
+    from kactors.evidence.verdict import Judgement
     from kactors.testing.engine.campaign import Campaign, Run
 
 #: Seeds of a hunt that ends with its time limit.
@@ -95,8 +96,9 @@ def hunt(
 
     Exit status:
       0  every run held
-      1  a run failed or is missing, or the hunt was interrupted
+      1  a run failed
       2  usage error, or a broken file
+      3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
     """
     from kactors.cli.failure_files import FailureFiles
     from kactors.scenario.campaigns.seed_runs import run_file, spread_seeds
@@ -104,7 +106,8 @@ def hunt(
     from kactors.scenario.runner.run_environment import SHARED
     from kactors.testing.engine.campaign import Campaign, Run
 
-    if hunting.until < inf and context.get_parameter_source("seeds") is ParameterSource.DEFAULT:
+    is_default = context.get_parameter_source("seeds") is ParameterSource.DEFAULT
+    if is_open_ended := hunting.until < inf and is_default:
         seeds = spread_seeds(_SEEDS_OF_A_TIME_LIMIT)
     # Runs that share a start are also counted by starts: 20 failures of 30 runs may have one cause.
     campaign = Campaign(alike=SHARED)
@@ -126,6 +129,7 @@ def hunt(
     with broken_files_end(context):
         files = find_files(paths)
         names = {load(path).scenario.name: path for path in files}  # a broken one is found now
+        hunting.wanted = None if is_open_ended else len(seeds) * len(files)
         hunting.make_runs(
             partial(
                 run_file, reference=reference, keep_going=keep_going, futures=futures, images=images
@@ -147,8 +151,11 @@ def hunt(
             _shrink(campaign, names, hunting, failures, images, reference=reference)
     campaign.complete = hunting.complete
     wall_s = hunting.wall_s
-    hunting.write(campaign, campaign.as_json(wall_s), lambda: _show_summary(campaign, wall_s))
-    context.exit(VIOLATED if campaign.failures or not campaign.complete else 0)
+    unrun = [name for name in names if name not in campaign.coverage] if campaign.runs else []
+    judgement = hunting.judge(campaign, [f"{name} was not run at all" for name in unrun])
+    show_summary = partial(_show_summary, campaign, wall_s, judgement)
+    hunting.write(campaign, campaign.as_json(wall_s), show_summary, judgement)
+    context.exit(judgement.exit_status)
 
 
 def _groups(files: Sequence[Path], seeds: Sequence[int], size: int) -> Iterator[Group]:
@@ -170,7 +177,7 @@ def _announce_failure(run: Run, path: Path, files: FailureFiles, images: Sequenc
     saved = "" if file is None else f"  saved: {file}\n"
     again = replay_command(run.replay, run.scenario, path, images)
     headline = f"violated by {run.scenario}, seed {run.seed}: {run.text}"
-    click.echo(f"{headline}\n{saved}  {again}", err=True)
+    echo(f"{headline}\n{saved}  {again}", err=True)
 
 
 def _shrink(
@@ -215,27 +222,32 @@ def _shrink(
         click.echo("The time limit has ended the shrinking: kactors shrink FILE goes on.", err=True)
 
 
-def _show_summary(campaign: Campaign, wall_s: float) -> None:
+def _show_summary(campaign: Campaign, wall_s: float, judgement: Judgement) -> None:
     failed = campaign.runs - campaign.held
-    click.echo(f"{campaign.runs} runs: {campaign.held} held, {failed} violated")
+    counts = f"{campaign.runs} runs: {campaign.held} held, {failed} violated"
+    if judgement.verdict == "inconclusive":
+        counts = f"{judgement.headline} ({campaign.runs} runs, none violated)"
+    echo("\n".join((counts, *judgement.warning_lines())))
     if campaign.starts:
-        click.echo(campaign.starts_text)
+        echo(campaign.starts_text)
     for failure in campaign.failures.values():
         run = failure.run
         runs = f"{failure.count} runs after {len(failure.starts)} cluster starts"
-        click.echo(f"  {run.scenario}, seed {run.seed}, {runs}: {run.signature}")
-        click.echo(f"    {run.text}")
-        click.echo(f"    {failure.again}")
+        echo(f"  {run.scenario}, seed {run.seed}, {runs}: {run.signature}")
+        echo(f"    {run.text}")
+        for line in run.why.splitlines():
+            echo(f"      {line}")
+        echo(f"    {failure.again}")
     rows = sorted(campaign.availability.items())
     names = [f"{scenario}: {service}" for (scenario, service), _ in rows]
     for line in availability_lines([row for _, row in rows], names):
-        click.echo(line)
-    click.echo(fault_line(campaign.faults))
+        echo(line)
+    echo(fault_line(campaign.faults))
     missed = campaign.probes_never_hit
-    click.echo(f"probes never hit: {len(missed) or 'none'}")
+    echo(f"probes never hit: {len(missed) or 'none'}")
     for probe in missed[:_PROBES_SHOWN]:
-        click.echo(f"  {probe}")
+        echo(f"  {probe}")
     if len(missed) > _PROBES_SHOWN:
-        click.echo("  ... (all of them with --report or --json)")
+        echo("  ... (all of them with --report or --json)")
     ratio = campaign.virtual_s / wall_s if wall_s else 0.0
-    click.echo(f"{campaign.virtual_s:.0f} virtual s in {wall_s:.0f} s: {ratio:.1f} times as fast")
+    echo(f"{campaign.virtual_s:.0f} virtual s in {wall_s:.0f} s: {ratio:.1f} times as fast")

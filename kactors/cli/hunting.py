@@ -21,11 +21,13 @@ from kactors.cli.options import (
     json_option,
     junit_option,
     report_option,
+    strict_option,
     time_limit_option,
 )
 from kactors.cli.output import is_stdout, warns_unwritten, write_json, write_text
 from kactors.cli.progress import progress, say_interrupted
-from kactors.testing.engine.dask_workers import Workers
+from kactors.evidence.verdict import Judgement, judge
+from kactors.testing.engine.dask_workers import SchedulerLost, Workers
 from kactors.testing.engine.workers import JobResult, run_series
 
 if TYPE_CHECKING:
@@ -43,7 +45,7 @@ _GROUPS_EACH: Final = 4
 #: The messages for a run whose worker has died, the first and the second time.
 _DEATHS: Final = ("and is run once more", "again: this run is missing")
 
-_GIVEN: Final = ("jobs", "resume", "json_file", "junit", "report")
+_GIVEN: Final = ("jobs", "resume", "json_file", "junit", "report", "strict")
 
 resume_option: Final = click.option(
     "--resume",
@@ -53,21 +55,22 @@ resume_option: Final = click.option(
 )
 
 
-def hunting_options(*time_limit: str) -> Callable[[CommandT], CommandT]:
+def hunting_options(*time_limit: str, strict: bool = True) -> Callable[[CommandT], CommandT]:
     """Return the options of commands with many runs, passed to the command as ``hunting``.
 
     Args:
         time_limit: names of the option that limits the time. Default: ``--time-limit``.
+        strict: whether to offer ``--strict``, which only a command with a verdict has.
     """
 
     def add_options(command: CommandT) -> CommandT:
         @wraps(command)
         def call(*arguments: Any, limit_s: float | None, **options: Any) -> Any:
             until = inf if limit_s is None else monotonic() + limit_s
-            settings = {name: options.pop(name) for name in _GIVEN}
+            settings = {name: options.pop(name) for name in _GIVEN if name in options}
             return command(*arguments, hunting=Hunting(until=until, **settings), **options)
 
-        decorated: Any = call
+        decorated: Any = strict_option(call) if strict else call
         for option in (
             report_option, junit_option, json_option, resume_option,
             time_limit_option(*time_limit, parameter="limit_s"), jobs_option,
@@ -102,6 +105,8 @@ class Hunting:
     Attributes:
         resume: the file with finished runs; None if none is kept.
         json_file, junit, report: the files for the results; None for those that are not wanted.
+        strict: whether warnings make the command inconclusive.
+        wanted: the number of runs that the user has asked for; None if only the time is limited.
         until: when no further run is waited for, by the clock of `monotonic`.
         interrupted, out_of_time: why it has ended early, if it has.
         lost: the runs whose workers have died.
@@ -112,6 +117,8 @@ class Hunting:
     json_file: IO[str] | None = None
     junit: IO[str] | None = None
     report: IO[str] | None = None
+    strict: bool = False
+    wanted: int | None = None
     until: float = inf
     interrupted: bool = False
     out_of_time: bool = False
@@ -132,7 +139,8 @@ class Hunting:
         """Return the number of schedules to run; unlimited if only the time is limited."""
         source = click.get_current_context().get_parameter_source("schedules")
         is_default = source is ParameterSource.DEFAULT
-        return _UNLIMITED if is_default and self.until < inf else schedules
+        self.wanted = None if is_default and self.until < inf else schedules
+        return self.wanted or _UNLIMITED
 
     def group_size(self, runs: int, most: int) -> int:
         """Return the number of runs for each process, so that no core idles long at the end."""
@@ -185,6 +193,10 @@ class Hunting:
         except KeyboardInterrupt:
             self.interrupted = True
             say_interrupted()
+        except SchedulerLost as problem:
+            self.interrupted = True
+            click.echo(f"Error: {problem}. With --resume, a later hunt continues.", err=True)
+            say_interrupted()
         finally:
             runs.add_rest()
             self.lost += runs.lost
@@ -200,23 +212,57 @@ class Hunting:
             click.echo(f"Error: {problem}", err=True)
             raise click.exceptions.Exit(2) from None
 
-    def write(self, campaign: Campaign, body: Any, text: Callable[[], object]) -> None:
+    def judge(self, campaign: Campaign, warnings: Sequence[str] = ()) -> Judgement:
+        """Return the verdict of the command.
+
+        Args:
+            warnings: further parts that were not tested.
+        """
+        missing = []
+        if self.out_of_time and not campaign.failures and campaign.runs < (self.wanted or 0):
+            missing.append(
+                f"the time limit ended the search after {campaign.runs:,} of {self.wanted:,} runs"
+            )
+        if self.lost:
+            runs = ", ".join(
+                f"{group.name}, {group.unit} {number}" for group, number in self.lost[:3]
+            )
+            more = f" and {len(self.lost) - 3} more" if self.lost[3:] else ""
+            missing.append(f"these runs are missing, because their process died: {runs}{more}")
+        return judge(
+            campaign.coverage,
+            violated=bool(campaign.failures),
+            interrupted=self.interrupted,
+            lost=len(self.lost),
+            warnings=(*missing, *warnings),
+            strict=self.strict,
+        )
+
+    def write(
+        self,
+        campaign: Campaign,
+        body: Any,
+        text: Callable[[], object],
+        judgement: Judgement | None = None,
+    ) -> None:
         """Write the result in all requested formats.
 
         Args:
             body: the object for JSON.
             text: prints the result for people.
+            judgement: the verdict, which is added to every format but the text.
         """
         wall_s = self.wall_s
-        write_json(body, self.json_file)
+        write_json(body if judgement is None else body | judgement.as_json(), self.json_file)
         if self.junit is not None:
-            from kactors.testing.engine.campaign import as_junit
+            from kactors.testing.engine.junit import as_junit
 
-            write_text(as_junit(campaign, click.get_current_context().command_path), self.junit)
+            command = click.get_current_context().command_path
+            write_text(as_junit(campaign, command, judgement), self.junit)
         if self.report is not None:
             from kactors.scenario.report import draw_campaign
 
-            write_text(draw_campaign(campaign, wall_s), self.report)
+            write_text(draw_campaign(campaign, wall_s, judgement), self.report)
         if not is_stdout(self.json_file):
             text()
 

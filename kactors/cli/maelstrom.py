@@ -7,16 +7,17 @@ import shutil
 from hashlib import sha256
 from pathlib import Path
 from shlex import join
-from typing import TYPE_CHECKING, Any, Final
+from typing import IO, TYPE_CHECKING, Any, Final
 
 import click
 
 from kactors.cli.hunting import Hunting, hunting_options
 from kactors.cli.options import seed_option
-from kactors.cli.output import writable_directory
-from kactors.cli.subjects import hunt_subject, shrink_option
+from kactors.cli.output import echo, writable_directory
+from kactors.cli.subjects import hunt_subject, shrink_option, untested_faults, verdict_text
 
 if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
     from kactors.faults import FaultPlan
     from kactors.testing.engine.campaign import Campaign, Run
     from kactors.testing.maelstrom.run import MaelstromOutcome
@@ -222,7 +223,7 @@ def _concurrency(value: str, nodes: int) -> int:
 @click.option(
     "--log-stderr",
     is_flag=True,
-    help="Print the end of each node's standard error after a failure.",
+    help="Print more of each node's standard error after a failure.",
 )
 @shrink_option
 @click.option(
@@ -277,12 +278,14 @@ def maelstrom(
       0  every test has passed
       1  a test has failed
       2  usage error
+      3  inconclusive: nothing was tested, tests are missing, or the command was interrupted
     """
     from kactors.testing.maelstrom.process import why_no_tracer
     from kactors.testing.maelstrom.run import ProgramSubject, save
     from kactors.testing.maelstrom.settings import Settings
 
     folder = context.with_resource(writable_directory(store))
+    faults, warnings = _read_plan(plan, node_count, time_limit)
     first = Settings(
         workload=workload,
         command=(_find_program(program), *args),
@@ -293,7 +296,7 @@ def maelstrom(
         time_limit=time_limit,
         nemesis=nemesis,
         nemesis_interval=nemesis_interval,
-        plan=None if plan is None else _read_plan(plan.read(), node_count, time_limit),
+        plan=faults,
         latency_ms=latency,
         latency_dist=latency_dist,
         topology=topology,
@@ -330,25 +333,25 @@ def maelstrom(
     if outcome is not None:
         save(outcome)
         if outcome.real_time:
-            click.echo(
-                f"Warning: the test ran in real time, and may differ when it is repeated: "
-                f"{why_no_tracer()}",
-                err=True,
+            warnings.append(
+                f"the test ran in real time, and may differ when it is repeated: {why_no_tracer()}"
             )
+    judgement = hunting.judge(campaign, (*warnings, *untested_faults(campaign)))
 
     def show_results() -> None:
         if outcome is None:
+            echo(verdict_text(judgement, ""))
             return
-        click.echo(_as_text(outcome, campaign.runs))
+        echo(_as_text(outcome, campaign.runs, judgement))
         if folder == store:
             click.echo(f"History, results and logs: {outcome.settings.folder}")
             if failure is not None:
                 click.echo(f"Again: {failure.command}")
-        if failure is not None and log_stderr:
-            click.echo(_logs(outcome.settings))
+        if failure is not None and (logs := _logs(outcome.settings, 10 if log_stderr else 3)):
+            echo(logs)
 
-    hunting.write(campaign, as_json(campaign, outcome, hunting.wall_s), show_results)
-    context.exit(0 if failure is None and campaign.runs == test_count else 1)
+    hunting.write(campaign, as_json(campaign, outcome, hunting.wall_s), show_results, judgement)
+    context.exit(judgement.exit_status)
 
 
 def as_json(campaign: Campaign, outcome: MaelstromOutcome | None, wall_s: float) -> dict[str, Any]:
@@ -389,32 +392,35 @@ def _find_program(program: str) -> str:
     return command
 
 
-def _read_plan(text: str, node_count: int, time_limit: float) -> FaultPlan:
+def _read_plan(
+    file: IO[str] | None, node_count: int, time_limit: float
+) -> tuple[FaultPlan | None, list[str]]:
+    """Return the faults of ``--faults``, with a warning for each part that was left out."""
+    if file is None:
+        return None, []
     from kactors.errors import KactorsError
     from kactors.testing.chaos_manifests import read_fault_file
 
     try:
         fault_file = read_fault_file(
-            text, [f"n{number}" for number in range(node_count)], time_limit
+            file.read(), [f"n{number}" for number in range(node_count)], time_limit
         )
     except KactorsError as problem:
         raise click.UsageError(f"--faults: {problem}") from problem
-    for note in fault_file.ignored:
-        click.echo(f"left out: {note}", err=True)
-    return fault_file.plan
+    return fault_file.plan, [f"left out: {note}" for note in fault_file.ignored]
 
 
-def _as_text(outcome: MaelstromOutcome, count: int) -> str:
+def _as_text(outcome: MaelstromOutcome, count: int, judgement: Judgement) -> str:
     settings = outcome.settings
     lines = []
     if outcome.problems:
         lines.append(f"{settings.workload} failed with seed {settings.seed}:")
-        lines += outcome.problems
+        lines += [*outcome.problems, *judgement.warning_lines()]
         if outcome.plan:
             lines += ["", "Faults:", *(f"  {fault!r}" for fault in outcome.plan)]
     else:
         tests = "the test has passed" if count == 1 else f"all {count} tests have passed"
-        lines.append(f"{settings.workload}: {tests}")
+        lines.append(verdict_text(judgement, f"{settings.workload}: {tests}"))
     facts = ", ".join(f"{value:,} {name}" for name, value in outcome.facts.items())
     lines += ["", f"{facts}; {outcome.virtual_s:.0f} s of virtual time"]
     return "\n".join(lines)
@@ -440,10 +446,11 @@ def _command_of(settings: Settings, args: tuple[str, ...]) -> str:
     return join([*words, "--", *args] if args else words)
 
 
-def _logs(settings: Settings) -> str:
+def _logs(settings: Settings, count: int) -> str:
     """Return the last lines that each node has written to standard error."""
     parts = []
     for name in settings.nodes:
-        text = (settings.folder / f"{name}.log").read_text(encoding="utf-8", errors="replace")
-        parts += [f"--- {name}", *text.splitlines()[-10:]]
+        file = settings.folder / f"{name}.log"  # missing if another machine ran the test
+        text = file.read_text(encoding="utf-8", errors="replace") if file.is_file() else ""
+        parts += [f"--- {name}", *text.splitlines()[-count:]] if text else []
     return "\n".join(parts)

@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 )
 @replays_option
 @markdown_option
-@hunting_options()
+@hunting_options(strict=False)
 @click.pass_context
 def mutants(
     context: click.Context,

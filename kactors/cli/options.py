@@ -160,6 +160,12 @@ report_option: Final = click.option(
 junit_option: Final = click.option(
     "--junit", type=OutputPath(), metavar="FILE", help="Write the runs as JUnit XML to FILE."
 )
+#: ``strict``: a flag.
+strict_option: Final = click.option(
+    "--strict",
+    is_flag=True,
+    help="Treat warnings about untested parts as inconclusive (exit status 3), for CI.",
+)
 #: ``markdown``: the table for documentation.
 markdown_option: Final = click.option(
     "--markdown",

@@ -1,4 +1,4 @@
-"""The option type of files that commands write, and the functions that write them."""
+"""The output of commands: text for the terminal, and the files that options name."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from kactors.evidence.output_file import OutputFile
+from kactors.evidence.output_file import OutputFile, printable
 
 if TYPE_CHECKING:
     _FileType = click.ParamType[IO[str]]
@@ -48,6 +48,11 @@ class OutputPath(_FileType):
         if ctx is not None:
             ctx.with_resource(_saved(file))
         return file
+
+
+def echo(text: object = "", *, err: bool = False) -> None:
+    """Print a line that may contain output of the programs under test; see `printable`."""
+    click.echo(printable(str(text)), err=err)
 
 
 def error_text(problem: Exception) -> str:

@@ -20,11 +20,12 @@ from kactors.cli.options import (
     parse_duration,
     replays_option,
     seed_option,
+    strict_option,
 )
-from kactors.cli.output import is_stdout, write_json
+from kactors.cli.output import echo, is_stdout, write_json
 from kactors.cli.perturb_report import as_json, show
 from kactors.cli.progress import say_interrupted
-from kactors.cli.scenarios import VIOLATED, ScenarioFile, broken_files_end, images_option
+from kactors.cli.scenarios import ScenarioFile, broken_files_end, images_option
 from kactors.testing.engine.dask_workers import Workers
 
 if TYPE_CHECKING:
@@ -93,6 +94,7 @@ _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload")
 @jobs_option
 @replays_option
 @json_option
+@strict_option
 @click.pass_context
 def perturb(
     context: click.Context,
@@ -103,6 +105,8 @@ def perturb(
     jobs: Workers,
     replays: Path,
     json_file: IO[str] | None,
+    *,
+    strict: bool,
     **subject: Any,
 ) -> None:
     """Test a controller with stale caches, missed events and crashes.
@@ -126,8 +130,9 @@ def perturb(
 
     Exit status:
       0  all runs ended like the first, and nothing was violated
-      1  a run failed or is missing
+      1  a run failed
       2  usage error, an unknown scenario or controller, or a failure without faults
+      3  inconclusive: no plan was run, a run is missing, or the campaign was interrupted
     """
     from kactors.cli.failure_files import FailureFiles
     from kactors.scenario.loader import located
@@ -138,7 +143,12 @@ def perturb(
     assert isinstance(jobs, int), "other workers were refused"
     deadline = monotonic() + (budget or inf)
     with broken_files_end(context):
-        tested, name, files = _of_samples(subject) if subject["samples"] else _of_file(subject)
+        tested: Scenario | Sequence[Workload]
+        left_out: Sequence[str] = ()
+        if subject["samples"]:
+            tested, name, files, left_out = _of_samples(subject)
+        else:
+            tested, name, files = _of_file(subject)
         first = next(iter(files.values()))
         saver = _Saver(files, FailureFiles(replays))
         with nullcontext() if subject["samples"] else located(first.path, first.source):
@@ -151,7 +161,7 @@ def perturb(
                 progress=partial(_told, first, _Estimate(deadline)),
                 budget_s=deadline - monotonic(),
                 on_found=saver.save_at_once,
-                on_note=partial(click.echo, err=True),
+                on_note=partial(echo, err=True),
             )
         wanted = subject["workload"]
         if wanted and not any(text in name for text in wanted for name in files):
@@ -159,10 +169,11 @@ def perturb(
     if not result.complete:
         say_interrupted()
     saved = [saver.save(finding) for finding in result.found]
-    write_json(as_json(first.scenario.name, seed, result, saved), json_file)
+    judgement = result.judgement(left_out, strict=strict)
+    write_json(as_json(first.scenario.name, seed, result, saved, judgement), json_file)
     if not is_stdout(json_file):
-        show(result, saved)
-    context.exit(VIOLATED if result.found or result.lost or not result.complete else 0)
+        show(result, saved, judgement)
+    context.exit(judgement.exit_status)
 
 
 def _check_usage(context: click.Context, jobs: Workers, subject: dict[str, Any]) -> None:
@@ -216,8 +227,8 @@ def _of_file(subject: dict[str, Any]) -> tuple[Scenario, str, dict[str, LoadedSc
 
 def _of_samples(
     subject: dict[str, Any],
-) -> tuple[Sequence[Workload], str, dict[str, LoadedScenario]]:
-    """Return the first workloads of samples, the program's name, and the files of all workloads."""
+) -> tuple[Sequence[Workload], str, dict[str, LoadedScenario], list[str]]:
+    """Return the first workloads, the program's name, all workloads' files, and unused input."""
     from kactors.scenario.perturbation.samples import Samples
 
     samples = Samples(
@@ -233,7 +244,8 @@ def _of_samples(
     workloads = samples.workloads()
     for note in samples.installation.notes:
         click.echo(f"note: {note}", err=True)
-    return workloads, samples.installation.program().name, samples.loaded
+    installation = samples.installation
+    return workloads, installation.program().name, samples.loaded, installation.left_out
 
 
 @attrs.define
@@ -265,6 +277,8 @@ def _told(
         workload, verdict = "", result.why
     else:
         name, verdict = result.scenario.name, result.signature or "held"
+        if not (result.signature or result.coverage.faults_started):
+            verdict = "its fault never started"
         workload = "" if name == loaded.scenario.name else f"{name}: "
     left = f" ({estimate.text(number, total)} left)" if number < total else ""
     click.echo(f"{number} of {total}{left}: {workload}{perturbed.text}: {verdict}", err=True)
@@ -286,7 +300,7 @@ class _Saver:
     def save_at_once(self, finding: Found) -> None:
         """Save a new finding, and print a message."""
         file = self.save(finding)
-        click.echo(f"  found: {finding.outcome.violations[0].text}", err=True)
+        echo(f"  found: {finding.outcome.violations[0].text}", err=True)
         if file is not None:
             click.echo(f"  saved: {file}", err=True)
 

@@ -7,9 +7,10 @@ from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING, Any, Final
 
-import click
+from kactors.cli.output import echo
 
 if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
     from kactors.scenario.perturbation import Found, Perturbation
     from kactors.scenario.perturbation.findings import Line
 
@@ -17,21 +18,26 @@ _LINE_MAX: Final = 200
 
 
 def as_json(
-    scenario: str, seed: int, result: Perturbation, files: Sequence[Path | None]
+    scenario: str,
+    seed: int,
+    result: Perturbation,
+    files: Sequence[Path | None],
+    judgement: Judgement | None = None,
 ) -> dict[str, Any]:
     """Return the JSON object of ``kactors perturb --json``; see the manual."""
     return {
         "scenario": scenario,
         "seed": seed,
         "controller": result.component,
-        "runs": sum(result.plans.values()),
+        **(judgement or result.judgement()).as_json(),
+        "runs": result.runs,
+        "plans": sum(result.plans.values()),
         "patterns": result.plans,
         "untried": result.untried,
         "workloads": list(result.workloads),
         "skipped": list(result.skipped),
-        "warnings": list(result.warnings),
         "lost": list(result.lost),
-        "complete": result.complete,
+        "complete": result.complete and not (result.untried or result.unreached or result.lost),
         "failures": [_finding_json(*pair) for pair in zip(result.found, files, strict=True)],
     }
 
@@ -78,30 +84,33 @@ def _replay_command(file: Path) -> str:
     return f"kactors replay {quote(str(file))}"
 
 
-def show(result: Perturbation, files: Sequence[Path | None]) -> None:
+def show(result: Perturbation, files: Sequence[Path | None], judgement: Judgement) -> None:
     """Print the report."""
     planned = sum(result.plans.values())
     counts = ", ".join(f"{name} {count}" for name, count in result.plans.items() if count)
-    runs = f"{planned - result.untried} of {planned}" if result.untried else planned
+    runs = f"{result.runs} of {planned}" if result.untried else planned
     scope = f" in {len(result.workloads)} workloads" if len(result.workloads) > 1 else ""
-    click.echo(
+    echo(
         f"{result.component}: {runs} runs with faults{scope} ({counts or 'it has written nothing'})"
     )
+    is_held = judgement.verdict == "held"
+    echo(
+        f"  {judgement.headline}"
+        + ": all ended in the same state as the run without faults" * is_held
+    )
+    for line in judgement.warning_lines():
+        echo(line)
     for finding, file in zip(result.found, files, strict=True):
         _show_finding(finding, file)
-    for text in (*result.lost, *result.skipped, *result.warnings):
-        click.echo(f"  {text}")
-    if result.complete and planned > result.untried and not result.found and not result.lost:
-        click.echo("  all ended in the same state as the run without faults")
 
 
 def _show_finding(finding: Found, file: Path | None) -> None:
     evidence, outcome = finding.evidence, finding.outcome
     faults = len(outcome.scenario.plan)
     runs = f"{finding.count} run{'s' * (finding.count != 1)}"
-    click.echo(f"\n  {outcome.signature}: {runs}, {faults} fault{'s' * (faults != 1)} needed")
-    click.echo(f"    {outcome.violations[0].text}")
-    click.echo(f"    {outcome.scenario.name}: {finding.perturbed.text}")
+    echo(f"\n  {outcome.signature}: {runs}, {faults} fault{'s' * (faults != 1)} needed")
+    echo(f"    {outcome.violations[0].text}")
+    echo(f"    {outcome.scenario.name}: {finding.perturbed.text}")
     between = _between(finding)
     _show_lines("Steps", evidence.steps)
     _show_lines(
@@ -112,12 +121,12 @@ def _show_finding(finding: Found, file: Path | None) -> None:
         _show_lines(f"{subject} in this run", evidence.history)
         _show_lines(f"{subject} without faults", evidence.usual)
     _show_lines("The log around the fault, and later lines that are unusual", evidence.log)
-    click.echo(f"    {outcome.scenario.plan!r}" if file is None else f"    {_replay_command(file)}")
+    echo(f"    {outcome.scenario.plan!r}" if file is None else f"    {_replay_command(file)}")
 
 
 def _show_lines(heading: str, lines: Sequence[Line]) -> None:
     if lines:
-        click.echo(f"    {heading}:")
+        echo(f"    {heading}:")
     for at_s, text in lines:
-        printable = "".join(char if char.isprintable() else " " for char in text[:_LINE_MAX])
-        click.echo(f"    {at_s:9.3f} s  {printable}{'...' * (len(text) > _LINE_MAX)}")
+        line = text[:_LINE_MAX].replace("\n", " ")
+        echo(f"    {at_s:9.3f} s  {line}{'...' * (len(text) > _LINE_MAX)}")

@@ -12,6 +12,7 @@ from typing import Any, Final
 import click
 import trio  # noqa: TID251 - live only
 
+from kactors.cli.output import echo
 from kactors.cli.play_commands import clock_of, line_of
 from kactors.errors import KactorsError
 from kactors.play.directory import PlayDirectory
@@ -66,7 +67,7 @@ class Session:
 
     @staticmethod
     def _print_to_stderr(text: str) -> None:
-        click.echo(text, err=True)
+        echo(text, err=True)
 
     def _set_opened(self, opened: Opened) -> None:
         self._opened = opened
@@ -86,6 +87,8 @@ class Session:
                 await server.worlds.ready.wait()
                 self._failure = server.worlds.failed
                 if not self._failure:
+                    for line in server.worlds.problems:
+                        self._print_to_stderr(line)
                     self._print_welcome()
                     if self._command is None:
                         await self._watch(server)

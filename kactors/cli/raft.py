@@ -14,15 +14,18 @@ import click
 
 from kactors.cli.hunting import Hunting, hunting_options
 from kactors.cli.options import import_from_here, seed_option
-from kactors.cli.output import OutputPath
+from kactors.cli.output import OutputPath, echo
 from kactors.cli.subjects import (
     hunt_subject,
     schedules_option,
     shrink_option,
     shrink_with_progress,
+    untested_faults,
+    verdict_text,
 )
 
 if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
     from kactors.raft.trace import TraceEvent
     from kactors.testing.engine.campaign import Campaign
     from kactors.testing.raft.schedule import Schedule
@@ -141,9 +144,9 @@ def hunt_command(
 
     Exit status:
       0  no violation
-      1  a violation, an interrupted hunt, or (without --implementation) a kind of fault that
-         had no effect
+      1  a violation
       2  usage error
+      3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
     """
     from kactors.testing.raft.subject import RaftSubject, Scope
 
@@ -161,7 +164,7 @@ def hunt_command(
 
     module = sys.modules.get(implementation.partition(":")[0])
     source = getattr(module, "__file__", None)
-    campaign, failure = hunt_subject(
+    campaign, _ = hunt_subject(
         hunting,
         RaftSubject,
         (implementation, scope),
@@ -173,9 +176,9 @@ def hunt_command(
         preload=["kactors.testing.raft", *filter(None, [implementation.partition(":")[0]])],
     )
     body = as_json(campaign, hunting, schedules, explanation, tests_all=not implementation)
-    hunting.write(campaign, body, lambda: click.echo(as_text(body, explanation)))
-    tested_all = bool(implementation) or not body["never_felt"]
-    context.exit(0 if hunting.complete and failure is None and tested_all else 1)
+    judgement = hunting.judge(campaign, untested_faults(campaign, body["never_felt"]))
+    hunting.write(campaign, body, lambda: echo(as_text(body, explanation, judgement)), judgement)
+    context.exit(judgement.exit_status)
 
 
 def _replay_command(implementation: str, seed: int, number: int, scope: Scope) -> str:
@@ -208,7 +211,7 @@ def _save_failure(
         file = failure.page.with_suffix(".txt")
         replace_file(file, f"{failure}\n\nThe whole schedule again: {command}\n")
         if not shrunk:
-            click.echo(f"{failure.violation.text} Saved in {file}", err=True)
+            echo(f"{failure.violation.text} Saved in {file}", err=True)
     return str(failure)
 
 
@@ -309,7 +312,7 @@ def replay(
         return
     if shrink:
         schedule, _ = shrink_with_progress(subject, outcome)
-    click.echo(str(explain(schedule, subject.implementation, pages=pages)))
+    echo(explain(schedule, subject.implementation, pages=pages))
     context.exit(1)
 
 
@@ -362,16 +365,12 @@ def _ranges(numbers: Iterable[int]) -> list[list[int]]:
     return [[run[0], run[-1] + 1] for run in runs]
 
 
-def as_text(body: dict[str, Any], explanation: str) -> str:
+def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str:
     """Return the result as text: verdict, explanation and statistics."""
-    lines = [explanation or _verdict(body)]
+    lines = [verdict_text(judgement, explanation or _verdict(body))]
     if body["replay"]:
         lines.append(f"The whole schedule again: {body['replay']} --no-shrink")
     lines.append("")
-    lines.extend(
-        f"Schedules {a} to {b - 1} are missing, as their worker died: run them again."
-        for a, b in body["lost"]
-    )
     rate = body["schedules_per_cpu_s"]
     lines.append(
         f"{body['schedules']:,} schedules, {body['virtual_h']:,} hours of virtual time, "
@@ -387,16 +386,12 @@ def as_text(body: dict[str, Any], explanation: str) -> str:
         for kind, counts in body["faults"].items()
         if counts["armed"]
     )
-    if body["never_felt"]:
-        lines.append(f"Without any effect, so not tested: {', '.join(body['never_felt'])}")
     return "\n".join(lines)
 
 
 def _verdict(body: dict[str, Any]) -> str:
     """Return the verdict if no schedule has failed."""
-    count, wanted = body["schedules"], body["schedules_requested"]
-    if body["interrupted"]:
-        return f"Interrupted after {count:,} of {wanted:,} schedules: no violation until then."
+    count = body["schedules"]
     if body["out_of_time"]:
         return f"The time limit ended the hunt after {count:,} schedules: no violation until then."
     return f"No violation in {count:,} schedules."

@@ -9,17 +9,18 @@ import attrs
 import click
 
 from kactors.cli.interrupts import interrupts
-from kactors.cli.options import json_option, report_option
+from kactors.cli.options import json_option, report_option, strict_option
 from kactors.cli.output import is_stdout, write_json
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import (
-    VIOLATED,
     broken_files_end,
     images_option,
     keep_going_option,
+    logs_option,
     show,
     warn_of_other_images,
     why_option,
+    write_logs,
     write_report,
 )
 
@@ -45,6 +46,8 @@ __all__ = ["replay"]
 @images_option
 @json_option
 @report_option
+@logs_option
+@strict_option
 @keep_going_option
 @why_option
 @click.pass_context
@@ -55,8 +58,10 @@ def replay(
     images: tuple[str, ...],
     json_file: IO[str] | None,
     report: IO[str] | None,
+    logs: Path | None,
     pods: tuple[str, ...],
     *,
+    strict: bool,
     keep_going: bool,
 ) -> None:
     """Repeat a run from a replay file or a token.
@@ -70,8 +75,9 @@ def replay(
 
     Exit status:
       0  everything held
-      1  something was violated, or the run was interrupted
+      1  something was violated
       2  usage error, or a broken file
+      3  inconclusive: nothing was tested, or the run was interrupted
     """
     from kactors.scenario.campaigns.seed_runs import of_file
     from kactors.scenario.loader import load, located
@@ -109,13 +115,14 @@ def replay(
                 reference=loaded.reference, keep_going=keep_going, each_second=look, why=pods
             )
             outcome, _ = run(loaded.scenario, seed, options)
-    outcome = of_file(outcome, loaded)
+    outcome = attrs.evolve(of_file(outcome, loaded), strict=strict)
     _warn_of_plan(outcome, expected)
+    write_logs(outcome, logs)
     write_report(outcome, report)
     write_json(outcome.as_json(), json_file)
     if not is_stdout(json_file):
         show(outcome)
-    context.exit(0 if outcome.verdict == "held" else VIOLATED)
+    context.exit(outcome.judgement.exit_status)
 
 
 def _load_by_name(folder: Path, name: str, images: tuple[str, ...]) -> LoadedScenario:

@@ -17,20 +17,22 @@ from kactors.cli.options import (
     replay_seed_option,
     replays_option,
     report_option,
+    strict_option,
 )
-from kactors.cli.output import OutputPath, is_stdout, warns_unwritten, write_json, write_text
+from kactors.cli.output import OutputPath, echo, is_stdout, warns_unwritten, write_json, write_text
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import (
     BROKEN,
-    VIOLATED,
     ScenarioFile,
     broken_files_end,
     images_option,
     keep_going_option,
+    logs_option,
     reference_option,
     show,
     warn_of_other_images,
     why_option,
+    write_logs,
     write_report,
 )
 
@@ -62,6 +64,8 @@ if TYPE_CHECKING:
     help="Write the state of each second as JSON: the data of the HTML report.",
 )
 @junit_option
+@logs_option
+@strict_option
 @click.option(
     "--paranoid",
     is_flag=True,
@@ -99,10 +103,12 @@ def run(
     trace: Path | None,
     timeline: IO[str] | None,
     junit: IO[str] | None,
+    logs: Path | None,
     faults: IO[str] | None,
     runtime: str | None,
     pods: tuple[str, ...],
     *,
+    strict: bool,
     paranoid: bool,
     reference: bool,
     keep_going: bool,
@@ -123,8 +129,9 @@ def run(
 
     Exit status:
       0  everything held
-      1  something was violated, or the run was interrupted
+      1  something was violated
       2  usage error, or a broken file; or the faults of --faults struck nothing
+      3  inconclusive: nothing was tested, or the run was interrupted
     """
     from kactors.cli.failure_files import FailureFiles
     from kactors.scenario.campaigns.seed_runs import of_file
@@ -135,8 +142,9 @@ def run(
     with broken_files_end(context):
         loaded = load(scenario, images)
         warn_of_other_images(loaded)
+        left_out: list[str] = []
         if faults is not None:
-            loaded = _with_faults(loaded, faults.read())
+            loaded, left_out = _with_faults(loaded, faults.read())
         chosen = seed if seed is not None else loaded.seed or 0
         options = Options(
             paranoid=paranoid,
@@ -146,11 +154,13 @@ def run(
             why=pods,
         )
         if live:
+            given = {"paranoid": paranoid, "trace": trace, "reference": reference, "why": pods}
+            left_out += [f"--{name} has no effect with --live" for name in given if given[name]]
             runtime = runtime or ("containerd" if loaded.scenario.images else "simulated")
             outcome, recorder = _run_live(loaded, chosen, runtime, keep_going=keep_going), None
         else:
             outcome, recorder = _run(loaded, chosen, options, files)
-    outcome = of_file(outcome, loaded)
+    outcome = attrs.evolve(of_file(outcome, loaded), strict=strict).with_warnings(left_out)
     if faults is not None:
         words = ["kactors", "run", str(scenario), "--seed", str(chosen), "--faults", faults.name]
         words += [f"--images={path}" for path in images]
@@ -161,34 +171,24 @@ def run(
     if timeline is not None:
         write_text(json.dumps(attrs.asdict(outcome.timeline)), timeline)
     _write_junit(loaded, outcome, junit, saved)
+    write_logs(outcome, logs)
     write_report(outcome, report)
     write_json(outcome.as_json(), json_file)
     if not is_stdout(json_file):
         show(outcome)
         if saved is not None:
             click.echo(f"  saved: {saved} and {saved.with_suffix('.html')}")
-    if outcome.verdict != "held":
-        context.exit(VIOLATED)
-    # An error, because "held" would claim that the application has survived faults that it never
-    # met.
-    if faults is not None and not _has_struck(outcome):
+    coverage = outcome.coverage
+    # A file of faults that does not fit the scenario is a broken file, not only an untested part.
+    if faults and coverage.faults_listed and not (coverage.faults_started or coverage.ended_early):
         why = "no pod that they are aimed at was there, or their time did not come"
         click.echo(f"Error: the faults of {faults.name} struck nothing: {why}", err=True)
         context.exit(BROKEN)
+    context.exit(outcome.judgement.exit_status)
 
 
-def _has_struck(outcome: Outcome) -> bool:
-    """Return whether any fault had an effect, or none was planned."""
-    # These begin without any pod, too.
-    on_pods = {"DeletePods", "KillContainers", "KillProcess", "OutOfMemory"}
-    counts = outcome.faults.items()
-    return not counts or any(
-        count.felt if kind in on_pods else count.fired for kind, count in counts
-    )
-
-
-def _with_faults(loaded: LoadedScenario, text: str) -> LoadedScenario:
-    """Return the scenario with the faults from a file instead of its own.
+def _with_faults(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, list[str]]:
+    """Return the scenario with the faults from a file instead of its own, and what was left out.
 
     Raises:
         UsageError: the file contains no faults.
@@ -202,9 +202,8 @@ def _with_faults(loaded: LoadedScenario, text: str) -> LoadedScenario:
         changed = attrs.evolve(scenario, faults=fault_file.plan)
     except KactorsError as problem:
         raise click.UsageError(f"--faults: {problem}") from problem
-    for note in fault_file.ignored:
-        click.echo(f"left out: {note}", err=True)
-    return attrs.evolve(loaded, scenario=changed)
+    left_out = [f"left out: {note}" for note in fault_file.ignored]
+    return attrs.evolve(loaded, scenario=changed), left_out
 
 
 def _run(
@@ -265,7 +264,7 @@ def _save_first(loaded: LoadedScenario, environment: RunEnvironment, files: Fail
     name = environment.scenario.name
     path = files.write_source(name, environment.seed, first.signature, source)
     again = "" if path is None else f"\n  kactors replay {path}"
-    click.echo(f"violated at {first.at_s:.1f} s: {first.text}{again}", err=True)
+    echo(f"violated at {first.at_s:.1f} s: {first.text}{again}", err=True)
 
 
 def _save(loaded: LoadedScenario, outcome: Outcome, files: FailureFiles) -> Path | None:
@@ -282,14 +281,18 @@ def _write_junit(
     loaded: LoadedScenario, outcome: Outcome, junit: IO[str] | None, saved: Path | None
 ) -> None:
     from kactors.scenario.campaigns.seed_runs import run_of
-    from kactors.testing.engine.campaign import Campaign, as_junit
+    from kactors.testing.engine.campaign import Campaign
+    from kactors.testing.engine.junit import as_junit
 
     if junit is not None:
         campaign = Campaign()
-        token = outcome.again.removeprefix("kactors replay ")
-        again = str(saved) if saved and outcome.command else token
-        campaign.add(attrs.evolve(run_of(loaded, outcome), replay=again))
-        write_text(as_junit(campaign), junit)
+        again = (
+            shlex.join(("kactors", "replay", str(saved)))
+            if saved and outcome.command
+            else outcome.again
+        )
+        campaign.add(attrs.evolve(run_of(loaded, outcome), command=again))
+        write_text(as_junit(campaign, judgement=outcome.judgement), junit)
 
 
 def _write_trace(recorder: Recorder, path: Path) -> None:

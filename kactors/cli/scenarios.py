@@ -11,7 +11,9 @@ from typing import IO, TYPE_CHECKING, Any
 import click
 
 from kactors.cli.loading import loading_modules
-from kactors.cli.output import write_text
+from kactors.cli.output import echo, warns_unwritten, write_text
+from kactors.evidence.output_file import printable, replace_file
+from kactors.evidence.verdict import EXIT_STATUS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -22,8 +24,8 @@ if TYPE_CHECKING:
     from kactors.scenario.runner.outcome import Outcome
     from kactors.scenario.why.pods import Explanation
 
-#: Exit statuses: something did not hold, ...
-VIOLATED = 1
+#: Exit statuses: something did not hold, the command was interrupted before it knew, ...
+VIOLATED, INCONCLUSIVE = EXIT_STATUS["violated"], EXIT_STATUS["inconclusive"]
 #: ... and a file is broken, or the command was not used as it is meant.
 BROKEN = 2
 
@@ -60,6 +62,13 @@ keep_going_option = click.option(
     help="Continue after the first violation, to see whether the cluster recovers.",
 )
 
+
+logs_option = click.option(
+    "--logs",
+    type=click.Path(file_okay=False, path_type=Path),
+    metavar="DIR",
+    help="Write the log of each container and program to a file in this directory.",
+)
 
 why_option = click.option(
     "--why",
@@ -107,7 +116,7 @@ def warn_of_other_images(loaded: LoadedScenario) -> None:
 
     with located(loaded.path, loaded.source):
         if loaded.images_digest and loaded.images_digest != images_digest(loaded.scenario):
-            paths = ", ".join(loaded.scenario.images)
+            paths = ", ".join(loaded.scenario.image_paths) or "the scenario"
             click.echo(
                 f"warning: the images in {paths} are not those with which {loaded.path} was "
                 "written: the run may differ, though its faults are the same",
@@ -123,42 +132,47 @@ def broken_files_end(context: click.Context) -> Iterator[None]:
     try:
         yield
     except BrokenFile as problem:
-        click.echo(f"Error: {problem}", err=True)
+        echo(f"Error: {problem}", err=True)
         context.exit(BROKEN)
     except ScenarioError as problem:
-        raise click.UsageError(str(problem), context) from None
+        raise click.UsageError(printable(str(problem)), context) from None
 
 
 def show(outcome: Outcome) -> None:
     """Print the outcome of a run."""
-    verdict = outcome.verdict if outcome.verdict == "held" else outcome.verdict.upper()
-    click.echo(f"{outcome.scenario.name}, seed {outcome.seed}: {verdict}")
+    judgement = outcome.judgement
+    verdict = "INTERRUPTED" if outcome.verdict == "interrupted" else judgement.headline
+    echo(f"{outcome.scenario.name}, seed {outcome.seed}: {verdict}")
+    for line in judgement.warning_lines():
+        echo(line)
     if outcome.summary:
-        click.echo(f"  {outcome.summary}")
+        echo(f"  {outcome.summary}")
     for violation in outcome.violations:
-        click.echo(f"  {violation.at_s:8.1f} s  {violation.text}")
-        show_explanations(violation.why, indent=13)
+        echo(f"  {violation.at_s:8.1f} s  {violation.text}")
+        for line in violation.details():
+            echo(" " * 13 + line)
     for goal in outcome.goals:
         when = "" if goal.at_s is None else f" ({goal.at_s:g} s)"
-        click.echo(f"  {goal.standing:>10}  {goal.name}{when}")
+        echo(f"  {goal.standing:>10}  {goal.name}{when}")
     for step in outcome.timeline.steps:
         if step.may_fail and not step.done:
-            click.echo(f"  {'failed':>10}  {step.summary}, as it may: {step.problem}")
+            echo(f"  {'failed':>10}  {step.summary}, as it may: {step.problem}")
     for line in availability_lines(outcome.timeline.availability):
-        click.echo(f"  {line}")
-    click.echo(f"  {fault_line(outcome.faults)}")
+        echo(f"  {line}")
+    echo(f"  {fault_line(outcome.faults)}")
     if outcome.scenario.images:
-        unused = f"none, no pod names an image of {', '.join(outcome.scenario.images)}"
-        click.echo(f"  real containers: {', '.join(outcome.real_images) or unused}")
+        echo(f"  real containers: {', '.join(outcome.real_images) or 'none'}")
+        if outcome.simulated_images:
+            echo(f"  simulated containers: {', '.join(outcome.simulated_images)}")
     if outcome.real_time:
-        click.echo(f"  {outcome.wall_s:.0f} s in real time")
-        click.echo(f"  simulated: {outcome.again}")
+        echo(f"  {outcome.wall_s:.0f} s in real time")
+        echo(f"  simulated: {outcome.again}")
         return
-    click.echo(
+    echo(
         f"  {outcome.virtual_s:.0f} virtual s in {outcome.wall_s:.1f} s, {outcome.ratio:.0f} times "
         f"as fast; {outcome.events} messages, digest {outcome.digest}"
     )
-    click.echo(f"  replay: {outcome.again}")
+    echo(f"  replay: {outcome.again}")
     show_explanations(outcome.explanations, indent=2)
 
 
@@ -166,7 +180,7 @@ def show_explanations(explanations: Iterable[Explanation], *, indent: int = 0) -
     """Print explanations of pods with their causes."""
     for explanation in explanations:
         for line in explanation.lines():
-            click.echo(" " * indent + line)
+            echo(" " * indent + line)
 
 
 def fault_line(faults: dict[str, Counts]) -> str:
@@ -212,3 +226,18 @@ def write_report(outcome: Outcome, file: IO[str] | None) -> None:
 
     if file is not None:
         write_text(draw(outcome), file)
+
+
+def write_logs(outcome: Outcome, folder: Path | None) -> None:
+    """Write a file for each log of a run, if that was requested."""
+    if folder is None:
+        return
+    with warns_unwritten(folder):
+        folder.mkdir(parents=True, exist_ok=True)
+        for log in outcome.logs:
+            dropped = [f"({log.dropped:,} earlier lines were dropped)\n"] if log.dropped else []
+            lines = (f"{line.at_s:10.3f}  {printable(line.text)}\n" for line in log.lines())
+            replace_file(folder / f"{log.name.replace('/', '_')}.log", "".join((*dropped, *lines)))
+    if not outcome.logs:
+        where = "a live run keeps none" if outcome.real_time else "nothing printed a line"
+        click.echo(f"Warning: there are no logs in {str(folder)!r}: {where}", err=True)

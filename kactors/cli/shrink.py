@@ -10,9 +10,10 @@ import attrs
 import click
 
 from kactors.cli.options import json_option, replay_seed_option
-from kactors.cli.output import is_stdout, warn_unwritten, write_json
+from kactors.cli.output import echo, is_stdout, warn_unwritten, write_json
 from kactors.cli.progress import StatusLine, say_interrupted
 from kactors.cli.scenarios import (
+    INCONCLUSIVE,
     VIOLATED,
     ScenarioFile,
     broken_files_end,
@@ -68,6 +69,7 @@ def shrink(
       0  the run holds: there is nothing to shrink
       1  the run fails, as it should, and was written
       2  usage error, or a broken file
+      3  interrupted before the first run had ended
     """
     from kactors.cli.shrinking import shrink_file
     from kactors.scenario.shipped import shipped_scenarios
@@ -81,7 +83,7 @@ def shrink(
             if smaller.runs == 1:
                 line.clear()
                 saved_line = f"\n  saved: {path}" if saved else ""
-                click.echo(f"the run fails: {smaller.text}{saved_line}", err=True)
+                echo(f"the run fails: {smaller.text}{saved_line}", err=True)
 
         try:
             smallest = shrink_file(
@@ -95,7 +97,7 @@ def shrink(
         except KeyboardInterrupt:
             line.clear()
             click.echo("Interrupted before the first run had ended: nothing is known.", err=True)
-            context.exit(VIOLATED)
+            context.exit(INCONCLUSIVE)
     if smallest is None:
         click.echo("nothing to shrink: the run holds", err=True)
         context.exit(0)
@@ -107,7 +109,7 @@ def shrink(
         click.echo(
             f"{smallest.signature}: after {smallest.runs} runs, faults left: {smallest.faults}"
         )
-        click.echo(f"  {smallest.text}")
+        echo(f"  {smallest.text}")
         click.echo(f"  kactors replay {quote(str(path))}" if saved else f"\n{smallest.source}")
     context.exit(VIOLATED)
 

@@ -13,11 +13,18 @@ import click
 from kactors.cli.failure_files import FailureFiles
 from kactors.cli.hunting import Hunting, hunting_options
 from kactors.cli.options import replays_option, seed_option
-from kactors.cli.output import OutputPath, write_text
+from kactors.cli.output import OutputPath, echo, write_text
 from kactors.cli.progress import progress
-from kactors.cli.subjects import hunt_subject, schedules_option, shrink_option
+from kactors.cli.subjects import (
+    hunt_subject,
+    schedules_option,
+    shrink_option,
+    untested_faults,
+    verdict_text,
+)
 
 if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
     from kactors.testing.engine.campaign import Campaign
     from kactors.testing.stores import Store
     from kactors.testing.stores.run import Schedule, StoreOutcome, StoreSubject
@@ -25,6 +32,12 @@ if TYPE_CHECKING:
 #: Names that are written out, so that the help needs no simulation.
 READY_MADE: Final = ("etcd", "etcd-serializable", "redis-sentinel")
 _SHRINKING_RUNS: Final = 60
+#: Lines of each member's output that a failure shows without --logs.
+_LAST_LINES: Final = 3
+_TOO_FEW_ANSWERS: Final = (
+    "too few requests were answered to say whether the store keeps its promises. See how long "
+    "they take, and which fail, with: --no-faults --history FILE --logs"
+)
 
 
 @click.command()
@@ -54,7 +67,7 @@ _SHRINKING_RUNS: Final = 60
 )
 @shrink_option
 @click.option(
-    "--logs", is_flag=True, help="Print the end of each member's output in a failing or single run."
+    "--logs", is_flag=True, help="Print more of each member's output in a failing or single run."
 )
 @replays_option
 @hunting_options()
@@ -90,8 +103,10 @@ def store(
 
     Exit status:
       0  every promise was kept
-      1  a promise was broken, too few requests were answered, or the hunt was interrupted
+      1  a promise was broken
       2  usage error, or a store that does not work without faults
+      3  inconclusive: too few requests were answered, no fault started, runs are missing, or the
+         hunt was interrupted
     """
     from kactors.checking import write_history
     from kactors.faults import FaultPlan
@@ -148,13 +163,18 @@ def store(
         write_text(lines.getvalue(), history)
 
     def show_results() -> None:
-        click.echo(_as_text(body))
-        if logs and outcome is not None:
+        echo(_as_text(body, judgement))
+        if outcome is not None and (logs or outcome is failed):
             for member, log in outcome.logs.items():
-                click.echo(f"--- {member}\n{log}")
+                if shown := log if logs else "\n".join(log.splitlines()[-_LAST_LINES:]):
+                    echo(f"--- {member}\n{shown}")
 
-    hunting.write(campaign, body, show_results)
-    context.exit(0 if campaign.complete and failed is None and body["enough_answers"] else 1)
+    if not body["enough_answers"]:
+        coverage = campaign.coverage[subject.name]
+        campaign.coverage[subject.name] = attrs.evolve(coverage, idle=_TOO_FEW_ANSWERS)
+    judgement = hunting.judge(campaign, untested_faults(campaign))
+    hunting.write(campaign, body, show_results, judgement)
+    context.exit(judgement.exit_status)
 
 
 def _replay_command(name: str, file: Path) -> str:
@@ -227,15 +247,11 @@ def as_json(
     }
 
 
-def _as_text(body: dict[str, Any]) -> str:
-    lines = [f"No promise was broken in {body['schedules']} schedules."]
-    if not body["enough_answers"]:
-        lines = [
-            "Too few requests were answered to say whether the store keeps its promises.",
-            "See how long they take, and which fail, with: --no-faults --history FILE --logs",
-        ]
+def _as_text(body: dict[str, Any], judgement: Judgement) -> str:
+    result = body["violation"] or f"No promise was broken in {body['schedules']} schedules."
+    lines = [verdict_text(judgement, result)]
     if body["violation"]:
-        lines = [body["violation"], "", f"Faults, with {body['clients']} clients:"]
+        lines += ["", f"Faults, with {body['clients']} clients:"]
         lines += [f"  {fault}" for fault in body["faults"]] or ["  none"]
         lines += ["", f"Again: {body['replay']}"] if body["replay"] else []
     requests = f"{body['answered']:,} answered, {body['unknown']:,} with an unknown outcome"

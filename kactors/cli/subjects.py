@@ -12,10 +12,12 @@ import click
 
 from kactors.cli.hunting import Group, Hunting, hunting_options
 from kactors.cli.options import seed_option
+from kactors.cli.output import echo
 from kactors.cli.progress import progress
 from kactors.testing.engine import Subject, shrink
 
 if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
     from kactors.testing.engine.campaign import Campaign, Run
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
@@ -145,6 +147,28 @@ def hunt_subject(
     return campaign, None
 
 
+def untested_faults(campaign: Campaign, kinds: Sequence[str] | None = None) -> list[str]:
+    """Return a warning about the kinds of faults that had no effect, unless a failure was found.
+
+    Args:
+        kinds: these kinds; by default those that were planned in some schedule.
+    """
+    kinds = campaign.faults_without_effect if kinds is None else kinds
+    if campaign.failures or not campaign.runs or not kinds:
+        return []
+    return [f"these faults never had an effect, so they were not tested: {', '.join(kinds)}"]
+
+
+def verdict_text(judgement: Judgement, result: str) -> str:
+    """Return the beginning of a hunt's output: its result, and directly below it the warnings.
+
+    Args:
+        result: the sentence for a pass, or the description of the failure.
+    """
+    headline = judgement.headline if judgement.reason else result
+    return "\n".join((headline, *judgement.warning_lines()))
+
+
 def shrink_with_progress(
     subject: Subject[Any, Any], outcome: Any, runs: int | None = None, until: float = inf
 ) -> tuple[Any, Any]:
@@ -208,7 +232,9 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
         text = f"No violation in {campaign.runs} runs."
         if failure is not None:
             text = f"{failure.outcome.violation}\n{failure.schedule}\nAgain: {failure.command}"
-        hunting.write(campaign, campaign.as_json(hunting.wall_s), lambda: click.echo(text))
-        context.exit(0 if failure is None and hunting.complete else 1)
+        judgement = hunting.judge(campaign, untested_faults(campaign))
+        body = campaign.as_json(hunting.wall_s)
+        hunting.write(campaign, body, lambda: echo(verdict_text(judgement, text)), judgement)
+        context.exit(judgement.exit_status)
 
     return hunt

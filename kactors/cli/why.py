@@ -13,6 +13,7 @@ from kactors.cli.output import is_stdout, write_json
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import (
     BROKEN,
+    INCONCLUSIVE,
     broken_files_end,
     images_option,
     keep_going_option,
@@ -86,7 +87,7 @@ def why(
     if not is_stdout(json_file):
         show_explanations(outcome.explanations)
     if outcome.interrupted:
-        context.exit(1)
+        context.exit(INCONCLUSIVE)
     context.exit(0 if all(explanation.known for explanation in outcome.explanations) else BROKEN)
 
 

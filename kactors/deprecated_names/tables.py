@@ -38,6 +38,7 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "runtime": {"RuntimeFaceError": "RuntimeInterfaceError"},
     "scenario.campaigns.branches": {"Place": "BranchPoint"},
     "testing.engine": {"Outcome": "SubjectOutcome"},
+    "testing.engine.campaign": {"as_junit": "testing.engine.junit:as_junit"},
     "testing.etcd": {"Outcome": "EtcdOutcome"},
     "testing.raft": {"Outcome": "RaftOutcome"},
     "testing.raft.fault_scripts": {"DANCES": "FAULT_SCRIPTS", "Dance": "FaultScript"},

@@ -1,7 +1,8 @@
-"""Output files that are replaced atomically: an interrupted program keeps the old content."""
+"""Safe output: files that are replaced atomically, and text that cannot control a terminal."""
 
 import errno
 import os
+import re
 import stat
 from io import StringIO
 from pathlib import Path
@@ -9,6 +10,24 @@ from typing import Final
 
 #: Directories of open files, devices and pipes, which cannot be replaced atomically.
 _DEVICES: Final = ("/dev", "/proc")
+#: Control characters other than newline and tab, marks that reverse the direction of text, and
+#: the surrogates that undecodable bytes become.
+_CONTROL: Final = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
+_COLOUR: Final = re.compile("\x1b\\[[0-9;]*m")
+
+
+def printable(text: str) -> str:
+    r"""Return the output of a program in a form that a terminal only displays.
+
+    Colour codes are dropped, because many programs write them into their logs. Any other control
+    character is shown as an escape.
+
+    Example:
+        >>> print(printable("\x1b[31mred\x1b[0m \x1b[2Jcleared\r\n"), end="")
+        red \x1b[2Jcleared
+    """
+    plain = _COLOUR.sub("", text).replace("\r\n", "\n")
+    return _CONTROL.sub(lambda match: ascii(match[0])[1:-1], plain)
 
 
 def replace_file(path: Path, content: str) -> None:

@@ -5,13 +5,15 @@ same state and the same digest, whatever the speed and the stops were.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from types import TracebackType
 from typing import Any, Final, Self
 
 import attrs
 
 from kactors.evidence.digest import Digest, Name
+from kactors.evidence.verdict import Coverage
 from kactors.faults.errors import FaultError
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Counts, Injector
@@ -28,6 +30,7 @@ from kactors.runtime.probes import probing
 from kactors.scenario.clients import ApiLoad
 from kactors.scenario.runner.availability import availability_of
 from kactors.scenario.runner.client_runner import ClientRunner
+from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, prepare
@@ -90,6 +93,7 @@ _LOOK_NS: Final = NANOSECONDS
 _FOREVER_NS: Final = 1 << 62
 #: Maximum pods that the report explains.
 _PODS_MAX: Final = 50
+_NO_GOALS: Final = "the session had no goals (to check some, open a scenario that has them)"
 
 
 def _ignore(_number: int, _data: bytes | None) -> None:
@@ -170,12 +174,15 @@ class PlayedCluster:
     def come_up(self) -> None:
         """Run until the workload is ready, then start the scenario's steps and faults.
 
+        If only the workload does not come up, the cluster opens all the same, since that is when
+        kubectl is needed most. The violation stays in the report.
+
         Raises:
-            CannotPlay: the cluster does not start.
+            CannotPlay: the control plane or the nodes do not start.
         """
         environment, scenario = self.environment, self.scenario
         environment.come_up()
-        if not environment.is_up:
+        if not environment.is_up and not environment.begin_unsettled():
             problems = "; ".join(violation.text for violation in environment.violations)
             raise CannotPlay(problems or "the start was interrupted")
         environment.part(scenario, self.seed)
@@ -193,13 +200,23 @@ class PlayedCluster:
         environment.admin.start(scenario.script)
         self._next_look_ns = self.now_ns + _LOOK_NS
 
+    @contextmanager
+    def _running(self) -> Iterator[None]:
+        environment = self.environment
+        with (
+            environment.bugs_found(),
+            probing(environment.world.probes),
+            environment.logs.capturing(),
+        ):
+            yield
+
     def run_to(self, to_ns: int) -> None:
         """Run up to an instant, unless the simulation has ended."""
         environment = self.environment
         while not self.ended and self.now_ns < to_ns:
             before = len(environment.violations)
             next_ns = min(to_ns, self._next_look_ns)
-            with environment.bugs_found(), probing(environment.world.probes):
+            with self._running():
                 self._kernel.run(next_ns)
                 if self._kernel.now_ns < next_ns:
                     self._kernel.now_ns = next_ns  # nothing is left to happen
@@ -218,7 +235,7 @@ class PlayedCluster:
         """Run until a condition holds; return whether it does."""
         while not self.ended and not condition() and self.now_ns < to_ns:
             next_ns = min(to_ns, self._next_look_ns)
-            with self.environment.bugs_found(), probing(self.environment.world.probes):
+            with self._running():
                 self._kernel.run(next_ns - 1, condition)
                 self._kernel.run(self.now_ns)  # whatever else is due at this instant
             if not condition():
@@ -333,6 +350,7 @@ class PlayedCluster:
             Performed(repr(step), step.at_s, step.at_s, done=True, tries=1, summary=step.summary)
             for step in steps
         ]
+        coverage = self._coverage() if explained else Coverage()
         timeline = attrs.evolve(
             environment.timeline,
             phases={**environment.timeline.phases, "end": self.now_s},
@@ -363,4 +381,14 @@ class PlayedCluster:
             replay="",
             timeline=timeline,
             pods=tuple(troubled(environment.records, _PODS_MAX)) if explained else (),
+            real_images=environment.real_images,
+            coverage=coverage,
+            logs=environment.logs.sources,
         )
+
+    def _coverage(self) -> Coverage:
+        coverage = coverage_of(
+            self.environment, [self._goals], random_faults=self.scenario.is_drawn
+        )
+        # Unlike a run, a session has no oracles and need not settle, so only goals can hold.
+        return coverage if self.scenario.goals else attrs.evolve(coverage, idle=_NO_GOALS)

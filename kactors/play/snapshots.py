@@ -63,6 +63,7 @@ class Worlds:
         record: the external inputs, each as a list of an `Input`'s fields.
         now: the latest state of the cluster.
         failed: the reason if there is no simulation process; otherwise empty.
+        problems: lines about what was violated before the cluster opened.
     """
 
     def __init__(self, take: Callable[[Frame], None], snapshots_max: int = 20) -> None:
@@ -70,6 +71,7 @@ class Worlds:
         self.record: list[list[Any]] = []
         self.now: dict[str, Any] = {}
         self.failed = ""
+        self.problems: list[str] = []
         self.ready = trio.Event()
         self.begins: Snapshot | None = None
         self._take = take
@@ -128,6 +130,7 @@ class Worlds:
                 if kind in {"tick", "ready"}:
                     self.now.update(frame["picture"])
                 if kind == "ready":
+                    self.problems = frame["problems"]
                     self.ready.set()
                 self._take(frame)
 

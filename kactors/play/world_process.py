@@ -112,9 +112,13 @@ class _World:
                 text = str(problem) if isinstance(problem, CannotPlay) else traceback.format_exc()
                 send_frame(self._link, {"kind": "failed", "text": text})
                 return
-            self._queue_frame(
-                {"kind": "ready", "picture": self.picture.whole() | self._pace_state()}
-            )
+            problems = [
+                line
+                for violation in self.played.environment.violations
+                for line in (violation.text, *violation.details())
+            ]
+            picture = self.picture.whole() | self._pace_state()
+            self._queue_frame({"kind": "ready", "picture": picture, "problems": problems})
             self._pace.anchor(monotonic(), self.played.now_ns)
             self._start_recording_changes()
             gc.collect()

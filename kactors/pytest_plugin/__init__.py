@@ -1,7 +1,8 @@
 """A pytest plugin: tests of operators and controllers in simulated clusters, under drawn faults.
 
 The marker ``kactors`` makes a test run once for each seed, with the fixture ``cluster``. For tests
-without the marker only this module is imported; the first marked test imports the rest.
+without the marker only this module and `verdicts` are imported; the first marked test imports the
+rest.
 """
 
 from argparse import ArgumentTypeError
@@ -9,6 +10,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
+from kactors.pytest_plugin.verdicts import Verdicts
 
 if TYPE_CHECKING:
     from kactors.pytest_plugin.cluster import Cluster
@@ -30,6 +33,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         type=_number_of_seeds,
         help="number of runs of each marked test under faults, one for each seed from 0 on "
         "(default: the one of the marker, or 20)",
+    )
+    group.addoption(
+        "--kactors-strict",
+        action="store_true",
+        help="treat a marked test with warnings about untested parts as inconclusive, for CI",
     )
     group.addoption(
         "--kactors-reports",
@@ -58,7 +66,8 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the marker ``kactors``."""
+    """Register the marker ``kactors``, and the plugin that shows verdicts."""
+    config.pluginmanager.register(Verdicts())
     config.addinivalue_line(
         "markers",
         "kactors(seeds=20, storm='controller', masters=1, nodes=1, chaos=10.0, oracles=(), "

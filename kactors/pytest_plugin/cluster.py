@@ -9,6 +9,8 @@ from pathlib import Path
 from types import FrameType
 from typing import Any, Final, TypeVar
 
+import attrs
+
 from kactors.api.errors import NotFound, UnknownKind
 from kactors.api.meta import labels_of
 from kactors.api.objects import Object, deep_copy
@@ -19,6 +21,7 @@ from kactors.client.rest import Client
 from kactors.cluster.clients import user_of
 from kactors.cluster.custom_controllers import CustomController
 from kactors.errors import KactorsError
+from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector
 from kactors.faults.plan import FaultPlan
@@ -32,6 +35,7 @@ from kactors.pytest_plugin.settling import Settling
 from kactors.pytest_plugin.text_timeline import TextTimeline
 from kactors.runtime.random import stream
 from kactors.scenario.assertions.goals import Goal
+from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change
 from kactors.scenario.runner.outcome import Violation
@@ -320,6 +324,21 @@ class Cluster:
             if (program.restarts or never_started) and (text := ends_at_every_start(program)):
                 raise ProgramFails(text)
 
+    def coverage(self) -> Coverage:
+        """Return what this run of the test has tested so far."""
+        storm = self._options.storm
+        hosts = [host for host, writer in self._writers.items() if writer.over_http]
+        coverage = coverage_of(self._environment, self._goals, random_faults=True, programs=hosts)
+        if storm is not None and (storm != CONTROLLER or self._writers):
+            return coverage
+        # No random faults were asked for, and the test's own are checked by `RunFaults.check`.
+        untested = {key: text for key, text in coverage.untested.items() if key != "storm"}
+        if storm is not None and not coverage.faults_started:
+            untested["storm"] = (
+                "no fault was injected, because the test ran no program or controller"
+            )
+        return attrs.evolve(coverage, faults_listed=0, untested=untested)
+
     # -- what a test looks at ----------------------------------------------------------------
 
     def objects(
@@ -399,7 +418,9 @@ class Cluster:
             for checker in self._goals:
                 checker.look(view)
         if environment.violations:
-            raise Violated(environment.violations[0].text)
+            first = environment.violations[0]
+            logs = (line for tail in first.logs for line in tail.text_lines())
+            raise Violated("\n".join((first.text, *logs)))
         for program in self._programs:
             self.timeline.follow(program)
 

@@ -5,27 +5,19 @@ see `InjectedFaults.check`.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from difflib import get_close_matches
-from typing import Final
 
 import attrs
 
 from kactors.actors import World
-from kactors.faults.disk import LoseDisk
 from kactors.faults.errors import UnknownHostError
-from kactors.faults.fault import SYMBOL, Fault
-from kactors.faults.host import Bounce, Crash, KillActor, Pause, Reboot, Restart
+from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector, WithoutEffect
 from kactors.faults.message import Drop, Hold
-from kactors.faults.network import NetworkFault
 from kactors.faults.plan import FaultPlan
-from kactors.faults.services import ServiceFault
-from kactors.faults.when import ActorDied, ActorStarted, At, Messages, ProbeHit, Until, When
+from kactors.faults.reasons import OF_HOSTS, why_no_effect, why_not_started
+from kactors.faults.when import ActorDied, ActorStarted, At, Messages, ProbeHit, When
 from kactors.pytest_plugin.near_misses import NearMisses
 from kactors.runtime.clock import NANOSECONDS
-
-#: An effect on a host is that it was down or stood still, whatever ran there.
-_OF_HOSTS: Final = (Bounce, Crash, LoseDisk, Pause, Reboot, Restart)
 
 
 class FaultWithoutEffect(AssertionError):
@@ -108,7 +100,7 @@ class InjectedFaults:
             (missed.fault, injected.place, self._reason(missed))
             for injected in self._injected
             for missed in injected.injector.without_effect()
-            if not (missed.began and isinstance(missed.fault, _OF_HOSTS))
+            if not (missed.began and isinstance(missed.fault, OF_HOSTS))
         ]
         if ineffective:
             subject = "A fault" if len(ineffective) == 1 else f"{len(ineffective)} faults"
@@ -127,46 +119,16 @@ class InjectedFaults:
         """Return why a fault had no effect, with the event that came closest to its trigger."""
         fault = missed.fault
         if missed.began:
-            return self._why_no_effect(fault)
+            text = f"It began, but {why_no_effect(fault)}."
+            if isinstance(fault, Drop | Hold):
+                return f"{text} {self._misses.text(fault.messages)}"
+            return text
         if missed.due:
-            return self._why_not_begun(fault)
+            text = why_not_started(fault, self._world.hosts)
+            return f"{text[0].upper()}{text[1:]}."
         if isinstance(fault.start, At):
             return f"The test ended before {fault.start!r}: let more time pass, or begin earlier."
         return self._misses.text(fault.start.trigger, fault.start.occurrence)
-
-    def _why_no_effect(self, fault: Fault) -> str:
-        """Return why a fault that has begun had no effect."""
-        match fault:
-            case Drop(messages=messages) | Hold(messages=messages):
-                return f"It began, but met no message. {self._misses.text(messages)}"
-            case NetworkFault():
-                return "It began, but nothing was sent over these links while it lasted."
-            case ServiceFault():
-                return "It began, but no call has met it while it lasted."
-        return f"It began, but nothing has met it on {', '.join(fault.hosts())} while it lasted."
-
-    def _why_not_begun(self, fault: Fault) -> str:
-        """Return why a fault could not begin at its time or trigger."""
-        hosts = self._world.hosts
-        symbols = [name for name in fault.hosts() if name.startswith(SYMBOL)]
-        opening = "Its time came" if isinstance(fault.start, At) else "Its trigger came"
-        match fault:
-            case _ if symbols:
-                return f"{opening} when no host was {' or '.join(symbols)}."
-            case KillActor(address=address):
-                host, _, name = address.partition("/")
-                names = list(hosts[host].system.cells) if host in hosts else []
-                near = get_close_matches(name, names, n=3, cutoff=0.4) or sorted(names)[:10]
-                return f"{opening} when no actor {name} ran on {host}; there are {', '.join(near)}."
-            case Restart(host=host):
-                return f"{opening} when {host} was up."
-            case _ if isinstance(fault.end, Until) and not isinstance(fault.start, At):
-                return f"{opening} too late: {fault.end!r} was over by then."
-            case _ if isinstance(fault, _OF_HOSTS):
-                return f"{opening} when {fault.hosts()[0]} was down."
-            case ServiceFault():
-                return f"{opening} when there was nothing that it could concern."
-        return f"{opening} when its target was not there."
 
 
 def _missing_host_text(fault: Fault, hosts: Sequence[str]) -> str:

@@ -5,7 +5,7 @@ import signal
 import sys
 from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
-from functools import partial
+from functools import partial, reduce
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection, wait
 from pathlib import Path
@@ -20,6 +20,7 @@ from _pytest.skipping import evaluate_skip_marks
 
 from kactors.errors import KactorsError
 from kactors.evidence.forked_process import Copy, Death
+from kactors.evidence.verdict import Coverage, judge
 from kactors.pytest_plugin import prepared
 from kactors.pytest_plugin.examples import has_examples
 from kactors.pytest_plugin.options import Options, options_of
@@ -33,6 +34,7 @@ from kactors.pytest_plugin.runs import (
     result_of,
 )
 from kactors.pytest_plugin.schedule import Aim, Replay
+from kactors.pytest_plugin.verdicts import mark_reports
 from kactors.testing.engine import Subject, items_of, shrink
 
 _SEEDS: Final = 20
@@ -245,10 +247,20 @@ class _Campaign:
         if calm:
             seeds = seeds[1:]
             if not seeds:
-                return self.plain_reports(first)
+                return self._judged_reports(first)
         prepared.preload(first.modules)
         run, description, last = self._search_in_copy(seeds, first.private, interim)
-        return self.plain_reports(run) if last is None else self.failed(run, description, last)
+        if last is None:
+            return self._judged_reports(run)
+        return self.failed(run, description, last)
+
+    def _judged_reports(self, run: Run) -> list[pytest.TestReport]:
+        """Return the reports of a test of which no run failed, with the verdict of all its runs."""
+        reports = self.plain_reports(run)
+        if not run.ended:
+            strict = self._item.config.getoption("--kactors-strict")
+            mark_reports(reports, judge(run.facts.coverage, violated=False, strict=strict))
+        return reports
 
     def _seeds(self) -> list[int]:
         """Return the requested seeds."""
@@ -317,7 +329,7 @@ class _Campaign:
 
         Returns:
             The smallest run that fails, its description, and the same run once more with its HTML
-            report; or the last run if all held.
+            report; or, if all held, the last run with the coverage of all.
         """
         leave_signals_to_parent()
         if "kactors.programs.patches" in sys.modules:
@@ -333,17 +345,17 @@ class _Campaign:
             self._progress(text)
 
         replays = self._in_order(seeds)
-        done = 0
+        tested: list[Coverage] = []
 
-        def count() -> None:
+        def count(run: Run) -> None:
             """Count a finished seed, and report the progress."""
-            nonlocal done
-            done += 1
-            say(f"{done} of {len(replays)} seeds")
+            tested.append(run.facts.coverage)
+            say(f"{len(tested)} of {len(replays)} seeds")
 
         failure = first_failure(replays, self._begin, count)
         if not failure.signature:
-            return failure, "", None
+            facts = attrs.evolve(failure.facts, coverage=reduce(Coverage.combined, tested))
+            return attrs.evolve(failure, facts=facts), "", None
         news.send(failure)
         seed = failure.replay.seed
         smallest, tries = self._shrink(failure, news, say)

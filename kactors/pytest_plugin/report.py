@@ -67,5 +67,6 @@ def html(cluster: "Cluster", environment: RunEnvironment, replay: Replay) -> str
             replay=str(replay),
             timeline=timeline,
             command=cluster.command,
+            logs=environment.logs.sources,
         )
     )

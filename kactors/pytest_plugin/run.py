@@ -12,6 +12,7 @@ import attrs
 import pytest
 from _pytest.runner import runtestprotocol
 
+from kactors.evidence.verdict import Coverage
 from kactors.pytest_plugin.cluster import Cluster, ProgramFails
 from kactors.pytest_plugin.examples import fork_examples, has_examples
 from kactors.pytest_plugin.injected_faults import FaultWithoutEffect
@@ -41,6 +42,7 @@ class Facts:
         failed_calls: a line for each kind of call of a program that failed.
         first_fault: the first fault, with the writes before and after it.
         aim: the steps of the programs in a run without faults, at which faults are aimed.
+        coverage: what the run has tested.
     """
 
     faults: dict[Place, str] = attrs.field(factory=dict)
@@ -53,6 +55,7 @@ class Facts:
     chance_seed: int = 0
     failed_calls: tuple[str, ...] = ()
     first_fault: str = ""
+    coverage: Coverage = attrs.field(factory=Coverage)
 
 
 @attrs.frozen
@@ -117,6 +120,7 @@ class Running:
             cluster.chance_seed,
             tuple(cluster.failed_calls.lines()),
             cluster.timeline.first_fault(faults.injectors),
+            cluster.coverage(),
         )
 
 

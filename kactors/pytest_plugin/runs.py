@@ -45,6 +45,9 @@ def in_fresh_copy(item: pytest.Item, function: Callable[[], Run]) -> Copy[Run]:
             capture.suspend_global_capture(in_=False)
         return function()
 
+    # The first use of `tmp_path` recreates the base folder, which would delete other copies' files.
+    if (temporary_paths := getattr(item.config, "_tmp_path_factory", None)) is not None:
+        temporary_paths.getbasetemp()
     return Copy(run_in_child)
 
 
@@ -63,13 +66,14 @@ def result_of(copy: Copy[Run], replay: Replay) -> Run:
 def first_failure(
     replays: Iterable[Replay],
     begin: Callable[[Replay], Copy[Run]],
-    done: Callable[[], None] = lambda: None,
+    done: Callable[[Run], None] = lambda _: None,
 ) -> Run:
     """Execute runs until one fails or is skipped; return the first such run in the given order.
 
     Args:
         replays: the runs in their order, at least one.
         begin: starts a run in a copy of this process.
+        done: called with each run that has ended.
 
     Returns:
         It, or the last run if all held.
@@ -97,7 +101,7 @@ def first_failure(
                 number, replay, copy, core = running.pop(pipe)
                 cores.give_back(core)
                 last = result_of(copy, replay)
-                done()
+                done(last)
                 if (last.signature or last.ended) and (failure is None or number < failure[0]):
                     failure = (number, last)
             if failure is not None:  # a run before it may still fail

@@ -17,8 +17,11 @@ from kactors.scenario.application_clients import History as History
 from kactors.scenario.assertions.absence import Gone as Gone
 from kactors.scenario.assertions.absence import NoTwoLead as NoTwoLead
 from kactors.scenario.assertions.client_predicates import ApiAnswers as ApiAnswers
+from kactors.scenario.assertions.client_predicates import FasterThan as FasterThan
 from kactors.scenario.assertions.client_predicates import NoWriteAcknowledged as NoWriteAcknowledged
 from kactors.scenario.assertions.client_predicates import Served as Served
+from kactors.scenario.assertions.container_predicates import Logged as Logged
+from kactors.scenario.assertions.container_predicates import Restarts as Restarts
 from kactors.scenario.assertions.goals import Always as Always
 from kactors.scenario.assertions.goals import Eventually as Eventually
 from kactors.scenario.assertions.load_predicates import ApiFasterThan as ApiFasterThan
@@ -62,6 +65,7 @@ from kactors.scenario.script.steps import Apply as Apply
 from kactors.scenario.script.steps import Cordon as Cordon
 from kactors.scenario.script.steps import Delete as Delete
 from kactors.scenario.script.steps import Drain as Drain
+from kactors.scenario.script.steps import Exec as Exec
 from kactors.scenario.script.steps import Patch as Patch
 from kactors.scenario.script.steps import RollBack as RollBack
 from kactors.scenario.script.steps import Scale as Scale

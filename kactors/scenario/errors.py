@@ -56,3 +56,7 @@ class NothingPlanted(ScenarioError):
 
 class UnknownToken(ScenarioError, ValueError):
     """A text is not a replay token, or its scenario is missing."""
+
+
+class StepFailed(KactorsError):
+    """A step has failed in a way that another try must not, or cannot, correct."""

@@ -42,6 +42,7 @@ class Scene:
         core: the hosts that must be well in the end; others may stay broken for good. It is drawn
             when the cluster has come up.
         operations: the operations of API clients so far.
+        limits_met: sentences about checks that could not be completed, which become warnings.
     """
 
     cluster: SimulatedCluster
@@ -49,6 +50,7 @@ class Scene:
     report: Callable[[Finding], None]
     core: Sequence[str]
     operations: list[Operation] = attrs.field(factory=list)
+    limits_met: list[str] = attrs.field(factory=list)
 
     @property
     def now_ns(self) -> int:

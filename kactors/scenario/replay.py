@@ -17,6 +17,7 @@ from kactors.cluster.topology import Topology
 from kactors.scenario.build import build_id
 from kactors.scenario.loader import LoadedScenario, modules_beside
 from kactors.scenario.scenario import Scenario
+from kactors.testing.engine.dask_workers import original_path
 
 #: The marker that begins the last section of a replay file.
 MARK: Final = "# -- as it was run "
@@ -39,9 +40,9 @@ def replay_source(
     changes = {
         field.name: getattr(scenario, field.name)
         for field in attrs.fields(Scenario)
-        if getattr(scenario, field.name) != getattr(before, field.name)
+        if (field.eq and getattr(scenario, field.name) != getattr(before, field.name))
         or field.name in {"faults", "topology"}
-        or (field.name == "images" and scenario.images)
+        or (field.name == "images" and scenario.image_paths)
         or f"\n    {field.name}=" in earlier_end  # that end is replaced
     }
     shown = {name: _shown(value) for name, value in changes.items()}
@@ -105,7 +106,8 @@ def _with_import_path(source: str, folder: Path) -> str:
         if not isinstance(statement, ast.Expr) and getattr(statement, "module", "") != "__future__"
     )
     lines = source.splitlines()
-    lines.insert(first.lineno - 1, f"import sys\n\nsys.path.append({str(folder)!r})\n")
+    path = str(original_path(folder))
+    lines.insert(first.lineno - 1, f"import sys\n\nsys.path.append({path!r})\n")
     return "\n".join(lines)
 
 

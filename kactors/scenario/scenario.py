@@ -37,6 +37,7 @@ from kactors.scenario.storms.outages import Moment
 from kactors.scenario.storms.storm import Storm, controller_faults
 
 if TYPE_CHECKING:
+    from kactors.images import Image
     from kactors.scenario.runner.outcome import Outcome
 
 __all__ = ["ROLES", "Budget", "Core", "Scenario"]
@@ -73,14 +74,22 @@ def _clients_tuple(clients: Iterable[Clients]) -> tuple[Clients, ...]:
     return (clients,) if isinstance(clients, Clients) else tuple(clients)
 
 
-def _path_tuple(images: Any) -> tuple[str, ...]:
-    try:
-        paths = (images,) if isinstance(images, str | os.PathLike) else images
-        return tuple(os.fsdecode(path) for path in paths)
-    except TypeError:
+def _image_tuple(images: Any) -> "tuple[str | Image, ...]":
+    is_single = isinstance(images, str | os.PathLike) or not isinstance(images, Iterable)
+    return tuple(map(_path_or_image, (images,) if is_single else images))
+
+
+def _path_or_image(source: object) -> "str | Image":
+    if isinstance(source, str | bytes | os.PathLike):
+        return os.fsdecode(source)
+    from kactors.images import Image
+
+    if not isinstance(source, Image):
         raise InvalidScenario(
-            f"images is {images!r}: give paths of archives or folders, such as ('images.tar',)"
-        ) from None
+            f"images has {source!r}: give paths of archives or folders, such as ('images.tar',), "
+            "or Image objects"
+        )
+    return source
 
 
 def _load_tuple(loads: Iterable[Load]) -> tuple[Load, ...]:
@@ -147,8 +156,8 @@ class Scenario:
         plugins: the user's own for the scheduler, each the plugin's class or a `CustomPlugin`.
         programs: asyncio programs such as operators, each a command line, a function or a
             `CustomProgram`: on hosts of their own, at which faults can be aimed by name.
-        images: paths of image archives or folders, from the working directory. Containers of these
-            images are the real programs; ``--images`` replaces the paths.
+        images: paths of image archives or folders, from the working directory, or `Image`
+            objects. Containers of these images are the real programs; ``--images`` replaces them.
         come_up_s: how long the cluster and its workload may take until time 0.
         chaos_s: when faults end.
         converge_s: how long the core may take to settle afterwards.
@@ -156,6 +165,7 @@ class Scenario:
         core: ``everything``, or ``random``: the rest stays broken for good.
         later_seeds: whole seconds, each with the seed that replaces the previous one from then on;
             a storm draws the faults that begin later from it, too.
+        is_drawn: whether a storm has drawn the faults; `drawn` sets it.
 
     Raises:
         InvalidScenario: it contradicts itself, or names a host that there is not.
@@ -178,7 +188,7 @@ class Scenario:
     )
     plugins: tuple[CustomPlugin, ...] = attrs.field(default=(), converter=custom_plugins)
     programs: tuple[CustomProgram, ...] = attrs.field(default=(), converter=custom_programs)
-    images: tuple[str, ...] = attrs.field(default=(), converter=_path_tuple)
+    images: "tuple[str | Image, ...]" = attrs.field(default=(), converter=_image_tuple)
     come_up_s: float = attrs.field(default=300.0, validator=_require_positive)
     chaos_s: float = attrs.field(default=120.0, validator=_require_positive)
     converge_s: float = attrs.field(default=180.0, validator=_require_positive)
@@ -191,6 +201,7 @@ class Scenario:
     later_seeds: tuple[tuple[int, int], ...] = attrs.field(
         default=(), converter=_seed_pairs, repr=False
     )
+    is_drawn: bool = attrs.field(default=False, repr=False, eq=False)
 
     def __attrs_post_init__(self) -> None:
         self._check_kinds()
@@ -216,6 +227,12 @@ class Scenario:
         """The hosts that faults can affect."""
         own = (*controller_hosts(self.controllers), *(program.name for program in self.programs))
         return (*self.topology.master_names, *self.topology.node_names, *own)
+
+    @property
+    def image_paths(self) -> tuple[str, ...]:
+        """The images as ``--images`` takes them; empty if only the scenario's file has some."""
+        paths = tuple(image for image in self.images if isinstance(image, str))
+        return paths if len(paths) == len(self.images) else ()
 
     def run(
         self,
@@ -262,7 +279,7 @@ class Scenario:
         )
         topology = attrs.evolve(self.topology, knobs=dict(drawn.knobs))
         plan = drawn.plan + controller_faults(seed, self.name, self.controllers, self.chaos_s)
-        return attrs.evolve(self, faults=plan, topology=topology)
+        return attrs.evolve(self, faults=plan, topology=topology, is_drawn=True)
 
     def _check_kinds(self) -> None:
         kinds: tuple[tuple[str, Any, Any, str], ...] = (

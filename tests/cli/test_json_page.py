@@ -19,6 +19,7 @@ from kactors.cli.raft import as_json as raft_json
 from kactors.cli.shrinking import Smaller
 from kactors.cli.store import as_json as store_json
 from kactors.cli.up_display import EVENT_NAMES
+from kactors.evidence.verdict import Judgement
 from kactors.scenario.perturbation import Perturbation
 from kactors.scenario.runner.run import run
 from kactors.testing.engine.campaign import Campaign
@@ -56,8 +57,10 @@ def written() -> dict[str, dict[str, Any]]:
 
 
 def test_the_page_has_the_fields_that_commands_write(written: dict[str, dict[str, Any]]) -> None:
+    verdict = documented("The verdict")
+    assert verdict == set(Judgement("held").as_json())
     for command, found in written.items():
-        assert documented(command) == set(found), command
+        assert documented(command) - verdict == set(found) - verdict, command
 
 
 def test_the_page_has_the_fields_of_what_is_listed(written: dict[str, dict[str, Any]]) -> None:

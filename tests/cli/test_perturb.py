@@ -30,7 +30,7 @@ def test_an_interrupted_search_reports_the_runs_until_then(
     command = ["perturb", str(path), "--controller", "deployment-controller", "--json", "-"]
     done = CliRunner().invoke(main, command, catch_exceptions=False)
 
-    assert (done.exit_code, len(runs)) == (1, 1)
+    assert (done.exit_code, len(runs)) == (3, 1)
     assert "Interrupted" in done.stderr
     assert json.loads(done.stdout)["complete"] is False
 

@@ -53,16 +53,16 @@ def test_a_hunt_in_processes_is_the_hunt(tmp_path: Path) -> None:
     assert (body["interrupted"], body["lost"], body["explanation"]) == (False, [], None)
     assert body["virtual_h"] > 0.05
     assert body["schedules_per_cpu_s"] > 0
-    assert result.exit_code == (1 if body["never_felt"] else 0)
+    assert (result.exit_code, body["verdict"]) == (0, "held")
 
 
 @pytest.mark.usefixtures("jobs_here")
 def test_faults_that_were_never_felt_are_named() -> None:
     """A hunt that tested nothing of a kind does not pass for one that did."""
-    result = run("hunt", "--schedules", "1")
+    result = run("hunt", "--schedules", "1", "--strict")
 
-    assert result.exit_code == 1
-    assert "Without any effect, so not tested: " in result.stdout
+    assert result.exit_code == 3
+    assert "never had an effect, so they were not tested: " in result.stdout.splitlines()[1]
 
 
 def test_another_raft_is_hunted_and_replayed(
@@ -94,8 +94,6 @@ class Mine(MinimalRaft):
     assert result.exit_code == 1
     assert "then forgot its vote" in result.stdout.splitlines()[0]
     assert "mine violates this rule: a member votes for one candidate" in result.stdout
-    without_effect = result.stdout.partition("Without any effect")[2].partition("\n")[0]
-    assert "wipe" not in without_effect, "it does not offer that"
     number = re.search(r"kactors raft replay (\d+) --seed 0 --implementation raft_of_mine:Mine",
                        result.stdout)  # fmt: skip
     assert number is not None
@@ -139,7 +137,7 @@ def test_what_a_hunt_finds_is_explained(tmp_path: Path) -> None:
 def test_an_interrupted_hunt_reports_what_it_has(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Ctrl-C leaves the sums of what was run; an incomplete hunt exits with 1."""
+    """Ctrl-C leaves the sums of what was run; an incomplete hunt is inconclusive."""
     file = tmp_path / "hunt.json"
 
     def interrupted(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
@@ -151,9 +149,9 @@ def test_an_interrupted_hunt_reports_what_it_has(
     monkeypatch.setattr(hunting, "run_series", interrupted)
     result = run("hunt", "--schedules", "500", "--json", str(file))
 
-    assert result.exit_code == 1
+    assert result.exit_code == 3
     assert "Interrupted: the result below" in result.stderr
-    assert result.stdout.startswith("Interrupted after 3 of 500 schedules: no violation until then")
+    assert result.stdout.startswith("INCONCLUSIVE: it was interrupted")
     body = json.loads(file.read_text())
     assert (body["interrupted"], body["schedules"]) == (True, 3)
 
@@ -209,8 +207,8 @@ def test_ctrl_c_ends_a_hunt_in_processes(tmp_path: Path) -> None:
         hunting.send_signal(signal.SIGINT)
         said, _ = hunting.communicate(timeout=60)
 
-    assert hunting.returncode == 1
-    assert "of 100,000 schedules: no violation until then" in said
+    assert hunting.returncode == 3
+    assert said.startswith("INCONCLUSIVE: it was interrupted")
     assert json.loads(file.read_text())["interrupted"] is True
 
 
@@ -259,12 +257,11 @@ def test_a_worker_that_is_killed_is_reported(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr(hunting, "run_series", some_die)
     result = run("hunt", "--schedules", "4", "--jobs", "1")
 
-    assert result.exit_code == 1
+    assert result.exit_code == 3
     death = "the worker on kactors.raft, schedule 1, was killed by SIGKILL, "
     assert f"{death}and is run once more" in result.stderr
     assert f"{death}again: this run is missing" in result.stderr
-    assert "Schedules 0 to 1 are missing, as their worker died: run them again." in result.stdout
-    assert result.stdout.startswith("No violation in 2 schedules.")
+    assert result.stdout.startswith("INCONCLUSIVE: 2 runs are missing\n  warning: these runs are")
 
 
 def test_a_file_that_cannot_be_written_costs_the_file_and_not_the_result(tmp_path: Path) -> None:

@@ -16,12 +16,15 @@ from kactors.play.opening import plain_cluster
 from kactors.play.played_cluster import PlayedCluster
 from kactors.play.questions import Questions
 from kactors.play.saving import saved, scenario_of
+from kactors.scenario import deployment
 from kactors.scenario.loader import load
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.oracles.end_state import EndRecorder
+from kactors.scenario.report import draw
 from kactors.scenario.runner.end_differences import differences
 from kactors.scenario.runner.run import Options, run
 from tests.play.players import Player
+from tests.scenario.tiny import tiny
 
 pytestmark = pytest.mark.own_copy
 
@@ -139,3 +142,23 @@ def test_programs_of_a_scenario_run_beside_clients_from_outside() -> None:
 
 async def asked() -> None:
     """Do nothing, as a program."""
+
+
+def test_the_report_of_a_session_without_goals_is_inconclusive_and_shows_the_workloads(player):
+    page = draw(player.played.outcome(explained=True))
+
+    assert "○ inconclusive" in page
+    assert "3 of 3 ready" in page
+    assert "goals met" not in page
+    assert "Replay:" not in page
+
+
+def test_a_scenario_opens_although_its_workload_does_not_come_up():
+    broken = deployment("web", 1, container={"resources": {"requests": {"cpu": "999"}}})
+
+    with PlayedCluster(tiny(workload=[broken], come_up_s=10)) as played:
+        played.come_up()
+        played.run_to(played.now_ns + 10**9)
+
+        assert played.now_s == 1
+        assert "Insufficient cpu" in played.outcome().violations[0].text

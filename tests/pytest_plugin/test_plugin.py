@@ -320,3 +320,50 @@ class TestOwnFixture:
 
     result.assert_outcomes(passed=1, skipped=1, failed=1, errors=1)
     result.stdout.fnmatch_lines(["*put @pytest.mark.kactors before*", "*did you mean seeds?*"])
+
+
+UNTESTED = """
+from kactors.scenario import Leads, NoPodsDeleted
+
+@pytest.mark.kactors(seeds=1, storm=None)
+def test_partly(cluster):
+    cluster.apply(deployment("web", 1))
+    cluster.require(Always("led", Leads("etcd")), Always("kept", NoPodsDeleted("wbe")))
+    cluster.run_for(2)
+
+@pytest.mark.kactors(seeds=2)
+def test_idle(cluster):
+    cluster.run_program(lambda: None, restart_after=None)
+    cluster.run_for(1)
+"""
+
+
+def test_a_test_that_tested_nothing_is_inconclusive_and_an_untested_part_is_a_warning(
+    run, pytester
+):
+    result = run(UNTESTED, "--junitxml=result.xml")
+
+    result.assert_outcomes(passed=1, failed=1)
+    assert result.ret == 3
+    result.stdout.fnmatch_lines(
+        ["INCONCLUSIVE: the program under test never did anything", "*did you mean `web`?"]
+    )
+    assert "kactors_warning" in (pytester.path / "result.xml").read_text()
+    run(UNTESTED, "--kactors-strict", "-k", "partly").assert_outcomes(failed=1)
+
+
+def test_seeds_do_not_delete_the_temporary_folders_of_each_other(run):
+    tests = """
+import os
+
+@pytest.mark.kactors(seeds=3)
+def test_writes(cluster, tmp_path):
+    with open("made", "a") as made:
+        print(tmp_path, file=made)
+
+def test_all_are_there():
+    with open("made") as made:
+        paths = made.read().splitlines()
+    assert len(set(paths)) == len(paths) == sum(map(os.path.exists, paths)) == 4
+"""
+    run(tests).assert_outcomes(passed=2)

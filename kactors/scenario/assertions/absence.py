@@ -3,8 +3,11 @@
 import attrs
 
 from kactors.api.meta import is_being_deleted
+from kactors.api.registry import REGISTRY
 from kactors.controllers.controller_manager import ControllerManager
 from kactors.scenario.assertions.predicates import Predicate
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.objects import thing
 from kactors.scheduler.scheduler import Scheduler
@@ -18,19 +21,42 @@ class Gone(Predicate):
         kind: plural name of its kind.
         name: the name of the object; any by default.
         namespace: the namespace of the object; empty for cluster-scoped kinds.
+        may_never_exist: whether it is right that the object is never created. Otherwise that is
+            taken as a mistake in its name, and the result has a warning.
     """
 
     kind: str
     name: str = ""
     namespace: str = ""
+    may_never_exist: bool = attrs.field(default=False, kw_only=True)
 
     def missing(self, view: View) -> str:
         """Describe an object that still exists."""
-        for (namespace, name), obj in view.truth.objects(self.kind).items():
+        try:
+            objects = view.truth.objects(self.kind)
+        except KeyError:
+            hint = did_you_mean(self.kind.lower(), (resource.plural for resource in REGISTRY))
+            raise InvalidScenario(
+                f"there is no resource {self.kind!r}: give the plural in lower case{hint}"
+            ) from None
+        for (namespace, name), obj in objects.items():
             if namespace == self.namespace and self.name in ("", name):
                 going = ", though it is being deleted" if is_being_deleted(obj) else ""
                 return f"{thing(self.kind, namespace, name, obj)} still exists{going}"
         return ""
+
+    def unmatched(self, view: View) -> str:
+        """Describe an object that has never existed."""
+        if self.may_never_exist:
+            return ""
+        missing = view.known.never_existed(self.kind, self.namespace, self.name)
+        if missing and not missing.endswith("?"):
+            return f"{missing}; if it must never be created, give may_never_exist=True"
+        return missing
+
+    def tests_nothing(self, view: View) -> bool:
+        """Return True only if a similar object exists: a goal may mean that none is ever made."""
+        return self.unmatched(view).endswith("?")
 
 
 @attrs.frozen(repr=False)

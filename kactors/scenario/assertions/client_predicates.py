@@ -5,14 +5,17 @@ happened before a fault counts afterwards. They are `Undecided` while there are 
 """
 
 from collections.abc import Iterator
+from math import inf
 
 import attrs
 
 from kactors.actors.supervision import above
+from kactors.actors.supervision import share as is_share
 from kactors.checking.actions import Get
 from kactors.checking.operation import Operation
 from kactors.cluster.traffic import Call, CallOutcome, Traffic
 from kactors.scenario.assertions.predicates import Predicate, Undecided
+from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.calls import api_problem, call_problem
 
@@ -59,6 +62,75 @@ class Served(Predicate):
             f"{len(lost)} of {len(calls)} calls of {self.service} were not served; the latest, "
             f"from {last.source}: {why or last.outcome.value}"
         )
+
+    def unmatched(self, view: View) -> str:
+        """Describe a Service that no client calls."""
+        if self.service in view.traffic:
+            return ""
+        return f"no Calls of `{self.service}`{did_you_mean(self.service, view.traffic)}"
+
+
+@attrs.frozen(repr=False)
+class FasterThan(Predicate):
+    """A share of the latest calls to a Service, or of a client's operations, ended within a time.
+
+    A call that failed, or is still waiting after that time, counts as slow.
+
+    Attributes:
+        service: a Service as in `Calls`, or the name of a function of `Clients`.
+        seconds: the longest acceptable latency.
+        share: the minimum share of calls that are so fast, from 0 to 1.
+        over_s: the length of the examined period.
+    """
+
+    service: str
+    seconds: float = attrs.field(validator=above(0))
+    share: float = attrs.field(default=0.99, kw_only=True, validator=is_share)
+    over_s: float = attrs.field(default=10.0, kw_only=True, validator=above(0))
+
+    def missing(self, view: View) -> str:
+        """Describe the calls that were slow or failed."""
+        if unmatched := self.unmatched(view):
+            return unmatched
+        latencies = list(self._latencies(view))
+        if not latencies:
+            return Undecided(f"no call of {self.service} has ended in {self.over_s:g} s")
+        slow = [took_s for took_s in latencies if took_s > self.seconds]
+        if len(latencies) - len(slow) >= self.share * len(latencies):
+            return ""
+        answered = [took_s for took_s in slow if took_s < inf]
+        parts = [f"{len(answered)} took up to {max(answered):.3g} s"] if answered else []
+        parts += [f"{slow.count(inf)} got no answer in time"] if inf in slow else []
+        return (
+            f"of {len(latencies)} calls of {self.service}, {' and '.join(parts)}; "
+            f"{self.share:.0%} should take at most {self.seconds:g} s"
+        )
+
+    def _latencies(self, view: View) -> Iterator[float]:
+        """Yield the latency of each call in the period; infinite if it has had no answer."""
+        if (traffic := view.traffic.get(self.service)) is not None:
+            first_s = view.cluster.world.time - view.now_s + view.since_s
+            since_s = max(first_s, traffic.decided_s - self.over_s)
+            for call in _between(traffic, since_s, traffic.decided_s):
+                yield call.seconds if call.outcome is CallOutcome.SERVED else inf
+            return
+        until_s = view.now_s - self.seconds  # a later operation may still end in time
+        since_s = max(view.since_s, until_s - self.over_s)
+        for history in view.histories[self.service]:
+            for operation in reversed(history.operations):
+                began_s = view.clock.seconds(operation.call_ns)
+                if began_s < since_s:
+                    break
+                if began_s <= until_s:
+                    end_ns = operation.return_ns if operation.error is None else None
+                    yield inf if end_ns is None else (end_ns - operation.call_ns) / 1e9
+
+    def unmatched(self, view: View) -> str:
+        """Describe a name that neither `Calls` nor `Clients` have."""
+        known = (*view.traffic, *view.histories)
+        if self.service in known:
+            return ""
+        return f"no Calls or Clients `{self.service}`{did_you_mean(self.service, known)}"
 
 
 def _between(traffic: Traffic, since_s: float, until_s: float) -> Iterator[Call]:
@@ -137,6 +209,10 @@ class ApiAnswers(Predicate):
             text = f"{text}: {error}"
         return Undecided(text) if view.now_s - self.over_s < view.since_s else text
 
+    def unmatched(self, view: View) -> str:
+        """Say so if the scenario has no clients of the API."""
+        return _missing_clients_message(view)
+
 
 @attrs.frozen(repr=False)
 class NoWriteAcknowledged(Predicate):
@@ -162,3 +238,7 @@ class NoWriteAcknowledged(Predicate):
         if view.now_s < self.over_s:
             return Undecided(f"clients have been there for {view.now_s:g} s only")
         return ""
+
+    def unmatched(self, view: View) -> str:
+        """Say so if the scenario has no clients of the API."""
+        return _missing_clients_message(view)

@@ -5,6 +5,7 @@ import attrs
 from kactors.actors.supervision import above
 from kactors.actors.supervision import share as is_share
 from kactors.scenario.assertions.predicates import Predicate, Undecided
+from kactors.scenario.runner.known_objects import did_you_mean
 from kactors.scenario.runner.view import View
 
 
@@ -26,8 +27,8 @@ class ApiFasterThan(Predicate):
 
     def missing(self, view: View) -> str:
         """Describe the requests that were slow or failed."""
-        if not view.api_clients:
-            return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
+        if unmatched := self.unmatched(view):
+            return unmatched
         since_s = view.now_s - self.over_s
         if since_s < view.since_s:
             return Undecided(f"the API's latency is judged over {self.over_s:g} s")
@@ -53,6 +54,12 @@ class ApiFasterThan(Predicate):
         parts = [f"{slow} took up to {max(took):.2g} s"] if slow else []
         parts += [f"{failed} failed ({error})"] if failed else []
         return f"of {total} requests to the API in {self.over_s:g} s, {' and '.join(parts)}"
+
+    def unmatched(self, view: View) -> str:
+        """Say so if the scenario has no clients of the API."""
+        if view.api_clients:
+            return ""
+        return "there are no clients of the API: add api_clients=ApiClients(3) to the scenario"
 
 
 @attrs.frozen(repr=False)
@@ -92,3 +99,9 @@ class LoadServed(Predicate):
         if served >= self.share * clients:
             return ""
         return f"{clients - served} of {clients} clients of {self.name} are not served{problem}"
+
+    def unmatched(self, view: View) -> str:
+        """Describe a load that the scenario does not have."""
+        if self.name in view.load:
+            return ""
+        return f"no load `{self.name}`{did_you_mean(self.name, view.load)}"

@@ -1,7 +1,8 @@
 """Predicates for goals about a cluster; users write their own in the same way.
 
 A predicate is a frozen attrs class below `Predicate` with one method, which returns what is missing
-in a `View`. It never sends a message and has no state.
+in a `View`. It never sends a message and has no state. One that names objects also defines
+`Predicate.unmatched`, so that a misspelt name cannot pass as a goal that held.
 """
 
 from abc import ABC, abstractmethod
@@ -13,12 +14,11 @@ import attrs
 from kactors.api.meta import is_being_deleted, is_true, labels_of, name_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.faults.checks import as_call
+from kactors.scenario.runner.known_objects import WORKLOADS
 from kactors.scenario.runner.view import View
 from kactors.scenario.why.objects import thing
 from kactors.scenario.why.unready import not_created, state_of
 
-#: Kinds of workloads, in the order in which a name is looked up.
-_WORKLOADS: Final = ("deployments", "statefulsets", "daemonsets", "replicasets")
 _LEADERLESS: Final = {
     "etcd": "etcd has no leader",
     "scheduler": "no scheduler leads",
@@ -39,6 +39,23 @@ class Predicate(ABC):
 
         `Undecided` if it is too early to decide: then the goal is neither met nor violated.
         """
+
+    def unmatched(self, view: View) -> str:
+        """Describe what the predicate names and the run has never had; empty if there is nothing.
+
+        The text becomes a warning, such as "no Deployment `wbe`; did you mean `web`?".
+        """
+        del view
+        return ""
+
+    def evidence(self, view: View) -> str:
+        """Describe why the predicate holds, for the message of a `Not`; may be empty."""
+        del view
+        return ""
+
+    def tests_nothing(self, view: View) -> bool:
+        """Return whether a goal with only this predicate counts as not judged."""
+        return bool(self.unmatched(view))
 
 
 class Undecided(str):
@@ -94,7 +111,9 @@ class Not(Predicate):
         missing = self.predicate.missing(view)
         if isinstance(missing, Undecided):
             return missing
-        return "" if missing else f"{self.predicate!r} holds, and should not"
+        if missing:
+            return ""
+        return self.predicate.evidence(view) or f"{self.predicate!r} holds, and should not"
 
 
 @attrs.frozen(repr=False)
@@ -118,7 +137,7 @@ class Ready(Predicate):
         """Describe how many pods are ready, and the problem of the first unready one."""
         kind, workload = self._workload(view)
         if workload is None:
-            if self.kind == _WORKLOADS[0]:
+            if self.kind == WORKLOADS[0]:
                 return f"there is no workload {self.name} in namespace {self.namespace}"
             return f"there is no {thing(self.kind, self.namespace, self.name)}"
         wanted = self.replicas
@@ -137,6 +156,14 @@ class Ready(Predicate):
         why = self._unready(view, workload)
         return f"{ready} of {wanted} pods of {self.name} are ready{image}{why and f'; {why}'}"
 
+    def unmatched(self, view: View) -> str:
+        """Describe a workload that has never existed."""
+        return view.known.never_existed(self._kinds, self.namespace, self.name)
+
+    @property
+    def _kinds(self) -> tuple[str, ...]:
+        return WORKLOADS if self.kind == WORKLOADS[0] else (self.kind,)
+
     def _unready(self, view: View, workload: Object) -> str:
         """Return a pod that is not ready, with the reason; empty if it is unknown."""
         wanted: dict[str, str] = field(workload, "spec", "selector", "matchLabels", default={})
@@ -149,8 +176,7 @@ class Ready(Predicate):
 
     def _workload(self, view: View) -> tuple[str, Object | None]:
         """Return a workload with this name and its kind, preferably a Deployment."""
-        kinds = _WORKLOADS if self.kind == _WORKLOADS[0] else (self.kind,)
-        for kind in kinds:
+        for kind in self._kinds:
             if (workload := view.truth.get(kind, self.namespace, self.name)) is not None:
                 return kind, workload
         return self.kind, None
@@ -206,6 +232,10 @@ class Pending(Predicate):
         other = next((message for message in messages if self.because not in message), "")
         return f"{text}; the scheduler says: {other}" if other else text
 
+    def unmatched(self, view: View) -> str:
+        """Describe a prefix that no pod has had."""
+        return view.known.no_pod_named(self.namespace, self.prefix)
+
 
 def _why_unscheduled(pod: Object) -> str:
     conditions = field(pod, "status", "conditions", default=())
@@ -243,6 +273,10 @@ class Waiting(Predicate):
         text = f"{count} pods named {self.prefix}* wait for {self.reason} instead of {self.pods}"
         return f"{text}; there are pods that wait for {others}" if others else text
 
+    def unmatched(self, view: View) -> str:
+        """Describe a prefix that no pod has had."""
+        return view.known.no_pod_named(self.namespace, self.prefix)
+
 
 def _waiting(pod: Object) -> Iterator[str]:
     """Yield the reasons for which containers of a pod wait."""
@@ -275,6 +309,10 @@ class RolloutFailed(Predicate):
                 )
         return f"there is no Deployment {self.name} with a rollout"
 
+    def unmatched(self, view: View) -> str:
+        """Describe a Deployment that has never existed."""
+        return view.known.never_existed("deployments", self.namespace, self.name)
+
 
 @attrs.frozen(repr=False)
 class Running(Predicate):
@@ -301,6 +339,10 @@ class Running(Predicate):
             return ""
         return f"{count} of {self.pods} pods named {self.prefix}* run on nodes that are up"
 
+    def unmatched(self, view: View) -> str:
+        """Describe a prefix that no pod has had."""
+        return view.known.no_pod_named(self.namespace, self.prefix)
+
 
 @attrs.frozen(repr=False)
 class OnePodEach(Predicate):
@@ -323,6 +365,10 @@ class OnePodEach(Predicate):
                     places = f"on {node} and on {container.node}"
                     return f"pod {container.pod} runs twice at the same time, {places}"
         return ""
+
+    def unmatched(self, view: View) -> str:
+        """Describe a prefix that no pod has had."""
+        return view.known.no_pod_named(self.namespace, self.prefix)
 
 
 @attrs.frozen(repr=False)
@@ -349,6 +395,13 @@ class NoPodsDeleted(Predicate):
         more = f", and {len(lost) - 3} more" if len(lost) > 3 else ""
         return ", ".join(lost[:3]) + more
 
+    def unmatched(self, view: View) -> str:
+        """Describe a prefix that no pod had at time 0."""
+        if missing := view.known.no_pod_named(self.namespace, self.prefix):
+            return missing
+        missing = view.known.no_pod_named(self.namespace, self.prefix, view.first_pods.values())
+        return missing and f"at time 0 there was {missing}"
+
 
 @attrs.frozen(repr=False)
 class NodesReady(Predicate):
@@ -370,6 +423,10 @@ class NodesReady(Predicate):
             return ""
         more = f" and {len(lost) - 5} more" if len(lost) > 5 else ""
         return f"{ready} of {wanted} nodes are ready; not ready: {', '.join(lost[:5])}{more}"
+
+    def unmatched(self, view: View) -> str:
+        """Say so if the cluster has never had a node."""
+        return view.known.never_existed("nodes", "", "")
 
 
 @attrs.frozen(repr=False)
@@ -398,6 +455,10 @@ class Completed(Predicate):
         if self.completions in (None, succeeded):
             return ""
         return f"{succeeded} pods of Job {self.name} succeeded instead of {self.completions}"
+
+    def unmatched(self, view: View) -> str:
+        """Describe a Job that has never existed."""
+        return view.known.never_existed("jobs", self.namespace, self.name)
 
 
 @attrs.frozen(repr=False)
@@ -435,6 +496,11 @@ class NothingWritten(Predicate):
             f"and nothing should be for {self.seconds:g} s"
         )
         return text if view.last_write_s >= view.since_s else Undecided(text)
+
+
+def leaves_of(predicate: Predicate) -> list[Predicate]:
+    """Return the predicates in a predicate that combine no others."""
+    return [part for part in parts_of(predicate) if not isinstance(part, (AllOf, AnyOf, Not))]
 
 
 def parts_of(predicate: Predicate) -> Iterator[Predicate]:

@@ -10,6 +10,7 @@ from typing import Final
 import attrs
 
 from kactors.evidence.forked_process import Death
+from kactors.evidence.output_file import printable
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
 from kactors.scenario.loader import LoadedScenario, load, located
@@ -97,6 +98,7 @@ def _combine_results(runs: Iterator[Run | Death]) -> Run | Death:
         wall_s=sum(result.wall_s for result in whole.results),
         faults=whole.faults,
         probes=dict(whole.probes),
+        coverage=attrs.evolve(whole.coverage[first.scenario], runs=1),
     )
 
 
@@ -122,8 +124,8 @@ def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
     if outcome.violations:
         violation = outcome.violations[0]
         first = violation.text
-        why = "\n".join(line for explanation in violation.why for line in explanation.lines())
-        description = f"{first}\n{why}".rstrip()
+        why = "\n".join(violation.details())
+        description = printable(f"{first}\n{why}".rstrip())
         compared = violation.by == SameEnd.name
         source = replay_source(
             loaded, outcome.scenario, outcome.seed, description, reference=compared
@@ -142,4 +144,5 @@ def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
         probes=outcome.probes,
         availability=tuple(outcome.timeline.availability),
         why=why,
+        coverage=outcome.coverage,
     )

@@ -90,7 +90,7 @@ class _World:
         # Modelled load and simulated connections exist only in simulated clusters.
         self.hardware: dict[str, Any] = {}
         self.network = SimpleNamespace(digest=SimpleNamespace(hexdigest=str, events=0), tcp=None)
-        self.simulation = SimpleNamespace(kernel=self)
+        self.simulation = SimpleNamespace(kernel=self, limits_met=())
         self._cluster = cluster
 
     @property

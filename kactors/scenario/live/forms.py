@@ -13,13 +13,15 @@ from kactors.faults.network import NetworkFault
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import When
 from kactors.scenario.assertions.absence import NoTwoLead
+from kactors.scenario.assertions.client_predicates import FasterThan, Served
+from kactors.scenario.assertions.container_predicates import Logged
 from kactors.scenario.assertions.load_predicates import LoadServed, NoOutOfMemory
 from kactors.scenario.assertions.predicates import parts_of
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.etcd_steps import EtcdStep
 
 #: The predicates that read the state of simulated components.
-_SIMULATED_ONLY = {kind.__name__ for kind in (NoTwoLead, NoOutOfMemory, LoadServed)}
+_SIMULATED_ONLY = {kind.__name__ for kind in (NoTwoLead, NoOutOfMemory, LoadServed, Logged)}
 
 
 def _why_no_fault(fault: Fault, shared: Collection[str]) -> str:
@@ -65,7 +67,12 @@ def live_scenario(scenario: Scenario, *, containers: bool) -> tuple[Scenario, li
     goals = []
     for goal in scenario.goals:
         parts = [type(part).__name__ for part in parts_of(goal.predicate)]
-        if _SIMULATED_ONLY.intersection(parts) or ("Served" in parts and not containers):
+        called = {calls.service for calls in scenario.calls} if containers else set()
+        needs_calls = any(
+            isinstance(part, Served | FasterThan) and part.service not in called
+            for part in parts_of(goal.predicate)
+        )
+        if _SIMULATED_ONLY.intersection(parts) or needs_calls:
             left_out.append(f"goal {goal.name!r}: only the simulated world can be asked")
         else:
             goals.append(goal)

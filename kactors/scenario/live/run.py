@@ -121,6 +121,7 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
     scenario, left_out = live_scenario(scenario.drawn(seed), containers=real)
     for part in (*left_out, *_LEFT_OUT):
         options.without(part)
+    warnings = [f"left out of the live run: {part}" for part in left_out]
     topology = scenario.topology
     wanted = Wanted(
         masters=topology.masters, nodes=topology.nodes, knobs=dict(topology.knobs),
@@ -134,7 +135,7 @@ def run_live(scenario: Scenario, seed: int, options: LiveOptions) -> Outcome:
         scenario = _with_real_containers(scenario, load_images(scenario.images))
     run = _Run(scenario, seed, options, data)
     with supervisor(data, wanted, run.note, faults=True) as cluster:
-        return run.start(cluster)
+        return run.start(cluster).with_warnings(warnings)
 
 
 class _Run:
@@ -313,7 +314,9 @@ def _image_names(scenario: Scenario) -> Iterator[str]:
 
 def write_images(directory: Path, scenario: Scenario) -> None:
     """Write the archives of a scenario's images, and one with busybox for all other names."""
-    add_archives(directory, scenario.images)
+    if scenario.images and not scenario.image_paths:
+        raise LiveClusterError("a live cluster takes no Image objects: give archives with --images")
+    add_archives(directory, scenario.image_paths)
     supplied = load_images(scenario.images)
     others = (name for name in _image_names(scenario) if supplied.find(name) is None)
     names: Iterable[str] = dict.fromkeys(map(full_reference, others))

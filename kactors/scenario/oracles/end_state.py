@@ -20,6 +20,10 @@ _OPERATOR_QUIET_S: Final = (35, 35, 65)
 #: The time for an operator's timer, and for the start of its next pod.
 _NEXT_POD_S: Final = 120
 _SHOWN_MAX: Final = 3
+_NOT_COMPARED: Final = (
+    "the end state was not compared with that of a run without faults, because one of the two did "
+    "not settle, or they carried out different steps"
+)
 
 
 @attrs.define
@@ -119,6 +123,8 @@ class SameEnd(EndRecorder):
         self.differences = []
         if self.state is not None and self.references is not None:
             self.differences = self.references.differences(self.state)
+        if self.references is not None and (self.state is None or self.references.ends[0] is None):
+            self.scene.limits_met.append(_NOT_COMPARED)
         lost = [difference.text for difference in self.differences if difference.topic == "data"]
         if lost:
             self.object_to("data was deleted", f"Data was deleted: {_join_first_few(lost)}")

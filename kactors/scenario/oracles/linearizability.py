@@ -2,14 +2,14 @@
 
 from typing import ClassVar
 
-from kactors.checking.linearizability import check
+from kactors.checking.linearizability import UNDECIDED, check
 from kactors.scenario.oracle import Oracle
 
 
 class Linearizability(Oracle):
     """Reads and writes of the API by clients are linearizable.
 
-    A history that cannot be decided within the checker's budget counts as correct.
+    A history that cannot be decided within the checker's budget gets a warning.
 
     Source: Herlihy and Wing, Linearizability, TOPLAS 12(3), 1990; `kactors.checking`.
     """
@@ -20,6 +20,8 @@ class Linearizability(Oracle):
         """Check the complete history."""
         del converged
         verdict = check(self.scene.operations)
+        if verdict.undecided:
+            self.scene.limits_met.append(UNDECIDED)
         if verdict.failure is not None:
             wrong = verdict.failure.blocked
             self.object_to(

@@ -16,6 +16,7 @@ import attrs
 from kactors.api.meta import name_of, namespace_of
 from kactors.evidence.delta_debugging import ddmin
 from kactors.evidence.forked_process import Death, in_copies, in_copy
+from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
 from kactors.scenario.errors import InvalidScenario
@@ -39,6 +40,10 @@ from kactors.scenario.scenario import Scenario
 _WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
 _CANNOT_START: Final = " ends at every start"
 _NO_OLD_CACHES: Final = "streams its lists, which are never old: --kubernetes 1.33 tries old caches"
+_IDLE: Final = (
+    "{} wrote nothing, so nothing of it was tested; it may be waiting for something, such as an "
+    "answer from a simulated container"
+)
 _LAST_LINES: Final = 5
 _REFUSAL: Final = re.compile(r"^Patch.*? is refused: (.*): make it fit the cluster$")
 
@@ -141,6 +146,9 @@ class _Campaign:
         waiting: the workloads that have not run without faults yet.
         findings: the first finding of each kind, with its workload.
         done: the number of finished runs with faults.
+        coverage: what these runs have tested; None before the first.
+        limits: the limits that the runs without faults have met.
+        idle: the workloads in which the user's controller or program wrote nothing.
     """
 
     stage: Stage
@@ -158,6 +166,9 @@ class _Campaign:
     lost: list[str] = attrs.Factory(list)
     warnings: list[str] = attrs.Factory(list)
     done: int = 0
+    coverage: Coverage | None = None
+    limits: list[str] = attrs.Factory(list)
+    idle: list[str] = attrs.Factory(list)
 
     @property
     def expected(self) -> int:
@@ -193,6 +204,8 @@ class _Campaign:
                     self.lost.append(f"{perturbed.text}: its process {trial.why}")
                     yield perturbed, trial
                     continue
+                tested = trial.outcome.coverage
+                self.coverage = self.coverage.combined(tested) if self.coverage else tested
                 prepared.ends = max(prepared.ends, trial.ends, key=len)
                 if trial.outcome.violations:
                     self._note_failure(prepared, perturbed, trial)
@@ -265,6 +278,9 @@ class _Campaign:
         if workload.since_s < inf:
             self.on_note(f"{scenario.name}: {writes} writes, {len(prepared.plans)} plans")
         self._warn(scenario.name, trial)
+        self.limits += trial.outcome.coverage.limits
+        if workload.since_s < inf and not writes and component.sort != "built-in":
+            self.idle.append(scenario.name)  # kube-proxy, for one, rightly never writes
         if trial.observed.streams_lists and not (trial.observed.reads_caches or self.prepared):
             self.on_note(f"note: {self.stage.name} {_NO_OLD_CACHES}")
         self.prepared.append(prepared)
@@ -393,7 +409,25 @@ class _Campaign:
             tuple(dict.fromkeys(prepared.workload.scenario.name for prepared in self.prepared)),
             (*self.skipped, *no_time),
             tuple(self.warnings),
+            tuple(workload.scenario.name for workload in self.waiting),
+            self._coverage(plans.total()),
         )
+
+    def _coverage(self, plans: int) -> Coverage:
+        coverage = self.coverage or Coverage(runs=0)
+        # The plans are ours, not the user's, so a single one that did not strike is no news.
+        untested = {
+            key: text for key, text in coverage.untested.items() if not key.startswith("fault ")
+        }
+        name, idle = self.stage.name, coverage.idle
+        untested |= {title: f"{title}: {name} wrote nothing in it" for title in self.idle}
+        perturbed = [prepared for prepared in self.prepared if prepared.workload.since_s < inf]
+        if self.idle and len(self.idle) == len(perturbed):
+            idle = _IDLE.format(name)
+        elif not (plans or self.waiting):
+            idle = f"no plan was run, because {name} did nothing at which the patterns could aim"
+        limits = (*self.limits, *coverage.limits)
+        return attrs.evolve(coverage, idle=idle, untested=untested, limits=limits)
 
 
 def _comparable(scenario: Scenario) -> Scenario:

@@ -11,6 +11,7 @@ from typing import Final
 
 import attrs
 
+from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.scenario.perturbation.observation import Observed
 from kactors.scenario.perturbation.plans import Perturbed
 from kactors.scenario.perturbation.stage import Trial
@@ -100,6 +101,8 @@ class Perturbation:
         workloads: the names of the scenarios that were perturbed.
         skipped: the scenarios that were not, each with the reason.
         warnings: the lasting errors and the needless work of the component even without faults.
+        unreached: the workloads for which no time was left.
+        coverage: what the runs with faults have tested.
     """
 
     component: str
@@ -111,6 +114,30 @@ class Perturbation:
     workloads: tuple[str, ...] = ()
     skipped: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    unreached: tuple[str, ...] = ()
+    coverage: Coverage = attrs.field(factory=Coverage)
+
+    @property
+    def runs(self) -> int:
+        """The number of plans that were run."""
+        return sum(self.plans.values()) - self.untried
+
+    def judgement(self, left_out: Sequence[str] = (), *, strict: bool = False) -> Judgement:
+        """Return the verdict of the campaign.
+
+        Args:
+            left_out: sentences about input that the campaign did not use.
+        """
+        total = sum(self.plans.values())
+        untried = [f"only {self.runs} of {total} plans were run"] if self.untried else []
+        return judge(
+            self.coverage,
+            violated=bool(self.found),
+            interrupted=not self.complete,
+            lost=len(self.lost),
+            warnings=(*untried, *self.lost, *self.skipped, *left_out, *self.warnings),
+            strict=strict,
+        )
 
 
 def evidence_of(perturbed: Perturbed, trial: Trial, faultless: Observed) -> Evidence:

@@ -21,6 +21,7 @@ from kactors.images.names import invalid_reference
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import files_in, leaves_of, objects_in, texts_in
 
+_NAMED_MAX: Final = 8
 _DEFINITION: Final = "CustomResourceDefinition"
 _WORKLOADS: Final = ("Deployment", "StatefulSet")
 _BINDINGS: Final = ("ClusterRoleBinding", "RoleBinding")
@@ -55,6 +56,7 @@ class Installation:
         samples: the objects of the defined kinds, of kinds that one of these defines, and built-in
             objects with a label or an annotation of the operator's API group.
         notes: sentences on files that were left out, and on the program's rights.
+        left_out: a sentence for the files, and for the manifests, that are not applied.
 
     Raises:
         InvalidScenario: a path is missing, or the file has no such Deployment.
@@ -69,6 +71,7 @@ class Installation:
         cert_manager: bool = False,
     ) -> None:
         self.notes: list[str] = []
+        self.left_out: list[str] = []
         self._command = command
         own, workload = self._read_deployment(deployment) if deployment else ((), None)
         manifests = [*own, *self._read(paths)]
@@ -115,6 +118,22 @@ class Installation:
             storage,
             *self._storage_classes(storage),
         )
+        self._note_unused(manifests)
+
+    def _note_unused(self, manifests: Sequence[Object]) -> None:
+        """Name the manifests that are neither applied nor samples."""
+        # A StorageClass of the same name is not the user's own, but one like the default.
+        used = {
+            (kind_of(obj), name_of(obj))
+            for obj in (*self.objects, *self.samples)
+            if kind_of(obj) != "StorageClass"
+        }
+        names = dict.fromkeys((kind_of(obj), name_of(obj)) for obj in manifests)
+        if unused := [" ".join(name) for name in names if name not in used]:
+            more = f" and {len(unused) - _NAMED_MAX} more" if unused[_NAMED_MAX:] else ""
+            self.left_out.append(
+                f"these manifests were not applied: {', '.join(unused[:_NAMED_MAX])}{more}"
+            )
 
     def program(self, earlier: str = "", upgrade_at_s: float = 0.0) -> CustomProgram:
         """Return the program; for the arguments see `CustomProgram`."""
@@ -256,9 +275,9 @@ class Installation:
                         raise
                     problems.append(str(problem))
         if problems:
-            self.notes.append(
-                f"files without manifests were left out ({len(problems)}): {problems[0]}"
-            )
+            text = f"files without manifests were left out ({len(problems)}): {problems[0]}"
+            self.notes.append(text)
+            self.left_out.append(text)
 
     def _placed(self, obj: Object) -> Object:
         """Return an object in the operator's namespace, unless it names one or cannot have one."""

@@ -5,11 +5,23 @@ from html import escape
 from math import log10
 from typing import Final
 
+from kactors.evidence.verdict import Judgement
 from kactors.faults import FAULTS
 from kactors.faults.injector import Counts
 from kactors.runtime.probes import is_rare
 from kactors.scenario.report.availability import availability_table
-from kactors.scenario.report.markup import WIDTH, heading, key, path, plot, rect, row, tag, text_at
+from kactors.scenario.report.markup import (
+    WIDTH,
+    heading,
+    key,
+    path,
+    plot,
+    rect,
+    row,
+    tag,
+    text_at,
+    verdict_header,
+)
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 from kactors.testing.engine.campaign import Campaign, Failure, Result
 
@@ -21,12 +33,13 @@ _HEIGHT: Final = 20
 _GAP: Final = 3.0
 
 
-def draw_campaign(campaign: Campaign, wall_s: float) -> str:
+def draw_campaign(campaign: Campaign, wall_s: float, judgement: Judgement | None = None) -> str:
     """Return the page as self-contained HTML.
 
     Args:
         campaign: the campaign, complete or not.
         wall_s: its duration in real seconds.
+        judgement: the verdict of the command; by default that of the runs alone.
     """
     rows = [
         heading(f"Runs, by {campaign.unit}"),
@@ -35,11 +48,13 @@ def draw_campaign(campaign: Campaign, wall_s: float) -> str:
         *_fault_rows(campaign.faults),
         *([heading("Probes"), *_probe_rows(campaign.probes)] if campaign.probes else []),
     ]
-    held = f"{campaign.held} of {campaign.runs} runs held"
+    judgement = judgement or campaign.judgement
+    result = "had no violation" if judgement.verdict == "inconclusive" else "held"
+    held = f"{campaign.held} of {campaign.runs} runs {result}"
     return CAMPAIGN_PAGE.substitute(
         title=escape(held),
         style=_STYLE,
-        head=_draw_header(campaign, held, wall_s),
+        head=_draw_header(campaign, held, wall_s, judgement),
         failures=_draw_failures(campaign),
         rows="".join(rows),
         legend=_draw_legend(),
@@ -50,9 +65,7 @@ def draw_campaign(campaign: Campaign, wall_s: float) -> str:
     )
 
 
-def _draw_header(campaign: Campaign, held: str, wall_s: float) -> str:
-    good = campaign.complete and not campaign.failures
-    verdict = "✓ held" if good else "✗ violated" if campaign.failures else "○ incomplete"
+def _draw_header(campaign: Campaign, held: str, wall_s: float, judgement: Judgement) -> str:
     felt = sum(bool(counts.felt) for counts in campaign.faults.values())
     planned = sum(bool(counts.armed) for counts in campaign.faults.values())
     facts = [
@@ -65,11 +78,7 @@ def _draw_header(campaign: Campaign, held: str, wall_s: float) -> str:
     ]
     if wall_s:
         facts.append(f"{campaign.virtual_s / wall_s:.1f} times as fast as real time")
-    parts = [
-        tag("h1", tag("span", verdict, class_="verdict") + " " + escape(held)),
-        tag("p", " · ".join(facts), class_="facts"),
-    ]
-    return tag("header", "".join(parts), class_="good" if good else "bad")
+    return verdict_header(judgement, held, tag("p", " · ".join(facts), class_="facts"))
 
 
 def _draw_failures(campaign: Campaign) -> str:

@@ -2,16 +2,18 @@
 /* The chart of a run: a cursor with a readout, zoom, and search.
    Reports contain this file; the page of `kactors play` loads it.
 
-   followChart({scroller, told, events, find, zoom, pick}):
+   followChart({scroller, told, events, logs, find, zoom, pick}):
      scroller  holds <main> with the rows, which may be replaced at any time
      told      shows the instant under the pointer
      events    a list whose items have data-x, the place of their time from 0 to 1
+     logs      another such list, which a click on the chart scrolls to that time
      find      an input: rows and events without its text fade
      zoom      a group of buttons with data-zoom: in, out, whole
      pick      called with the seconds at which somebody double-clicks */
-function followChart({ scroller, told, events, find, zoom, pick }) {
+function followChart({ scroller, told, events, logs, find, zoom, pick }) {
   const cursor = document.createElement("div");
   cursor.id = "cursor";
+  const lists = [events, logs].filter(Boolean);
   let factor = 1;
   let pairs = null, from = null;
 
@@ -54,7 +56,7 @@ function followChart({ scroller, told, events, find, zoom, pick }) {
     const wanted = (find?.value || "").trim().toLowerCase();
     const fits = (each) => !wanted || each.textContent.toLowerCase().includes(wanted);
     for (const row of scroller.querySelectorAll(".row")) row.classList.toggle("dim", !fits(row));
-    for (const item of events?.querySelectorAll("li") || []) item.hidden = !fits(item);
+    for (const list of lists) for (const item of list.children) item.hidden = !fits(item);
   }
 
   scroller.addEventListener("pointermove", (event) => overlay() && show(placeOf(event)));
@@ -71,9 +73,15 @@ function followChart({ scroller, told, events, find, zoom, pick }) {
     const { begin, end } = overlay()?.dataset || {};
     if (pick && begin) pick(Number(begin) + placeOf(event) * (Number(end) - Number(begin)));
   });
-  events?.addEventListener("pointerover", (event) => {
+  for (const list of lists) list.addEventListener("pointerover", (event) => {
     const item = event.target.closest("li[data-x]");
     if (item) show(Number(item.dataset.x));
+  });
+  scroller.addEventListener("click", (event) => {
+    if (!logs || !overlay()) return;
+    const place = placeOf(event);
+    const line = [...logs.children].find((item) => !item.hidden && Number(item.dataset.x) >= place);
+    logs.scrollTop = line ? line.offsetTop - logs.offsetTop : logs.scrollHeight;
   });
   events?.addEventListener("click", (event) => {
     const item = event.target.closest("li[data-x]"), over = overlay();

@@ -3,8 +3,12 @@
 from collections.abc import Iterable
 from html import escape
 
+from kactors.evidence.verdict import Judgement
+
 #: Units from the left to the right of a drawing; it is stretched to the page's width.
 WIDTH = 1000.0
+#: The mark and the CSS class of each verdict.
+_VERDICTS = {"held": ("✓", "good"), "violated": ("✗", "bad"), "inconclusive": ("○", "unsure")}
 
 
 def tag(name: str, content: str = "", /, *, title: str = "", **attributes: object) -> str:
@@ -99,6 +103,19 @@ def text_at(
 def key(look: str, text: str) -> str:
     """Return a legend entry."""
     return tag("span", tag("i", class_=look) + escape(text), class_="key")
+
+
+def verdict_header(judgement: Judgement, title: str, details: str) -> str:
+    """Return the head of a page: the verdict with a title, its warnings, and further markup."""
+    mark, look = _VERDICTS[judgement.verdict]
+    verdict = tag("span", f"{mark} {judgement.verdict}", class_="verdict")
+    notes = (
+        [tag("b", escape(f"Inconclusive, because {judgement.reason}."))] if judgement.reason else []
+    )
+    notes += [escape(f"Warning: {warning}") for warning in judgement.warnings]
+    listed = tag("ul", "".join(tag("li", note) for note in notes), class_="warnings")
+    parts = (tag("h1", f"{verdict} {escape(title)}"), listed if notes else "", details)
+    return tag("header", "".join(parts), class_=look)
 
 
 def heading(text: str) -> str:

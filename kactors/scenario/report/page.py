@@ -16,8 +16,9 @@ from kactors.scenario.report.lanes import (
     violation_row,
 )
 from kactors.scenario.report.load import load_rows
-from kactors.scenario.report.markup import WIDTH, heading, key, tag
-from kactors.scenario.report.series import Stretch, series_rows, thin
+from kactors.scenario.report.logs import draw_tails, log_list, log_rows
+from kactors.scenario.report.markup import WIDTH, heading, key, tag, verdict_header
+from kactors.scenario.report.series import Stretch, series_rows, thin, workload_rows
 from kactors.scenario.report.style import PAGE, SCRIPT, STYLE
 from kactors.scenario.runner.event_list import RunEvent, events_of
 from kactors.scenario.runner.outcome import Outcome
@@ -43,7 +44,8 @@ def draw(outcome: Outcome) -> str:
             timeline.phases,
             [violation.at_s for violation in outcome.violations],
         ),
-        rows="".join(_chart_rows(outcome, axis, stretches)),
+        rows="".join((*_chart_rows(outcome, axis, stretches), *log_rows(axis, outcome.logs))),
+        logs=log_list(axis, outcome.logs),
         legend=_draw_legend(),
         pods=_pod_section((*outcome.explanations, *outcome.pods)),
         plan=escape(_draw_storm(outcome)),
@@ -73,6 +75,7 @@ def _chart_rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> l
     rows += fault_rows(axis, timeline.faults)
     if timeline.steps:
         rows.append(step_row(axis, timeline.steps))
+    rows += workload_rows(axis, [sample for sample in timeline.samples if axis.shows(sample.at_s)])
     masters = scenario.topology.master_names
     rows += [heading("Hosts"), *host_rows(axis, timeline, masters)]
     rows += [heading("Leaders"), *leader_rows(axis, timeline)]
@@ -82,9 +85,6 @@ def _chart_rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> l
 
 
 def _draw_header(outcome: Outcome) -> str:
-    held = outcome.verdict == "held"
-    mark = "✓" if held else "✗" if outcome.violations else "○"
-    verdict = tag("span", f"{mark} {outcome.verdict}", class_="verdict")
     faults = sum(count.fired for count in outcome.faults.values())
     felt = sum(count.felt for count in outcome.faults.values())
     met = sum(goal.met and goal.judged for goal in outcome.goals)
@@ -93,9 +93,10 @@ def _draw_header(outcome: Outcome) -> str:
         f"seed {outcome.seed}",
         f"{len(outcome.timeline.hosts)} hosts",
         f"{faults} {'fault' if faults == 1 else 'faults'}, {felt} with an effect",
-        f"{met} of {len(outcome.goals)} goals met"
-        + (f", {unjudged} not judged" if unjudged else ""),
     ]
+    if outcome.goals:
+        not_judged = f", {unjudged} not judged" if unjudged else ""
+        facts.append(f"{met} of {len(outcome.goals)} goals met{not_judged}")
     if outcome.real_time:
         facts.append(f"{outcome.wall_s:.0f} seconds in real time")
     else:
@@ -105,12 +106,11 @@ def _draw_header(outcome: Outcome) -> str:
             f"digest {outcome.digest[:12]}",
         ]
     parts = [
-        tag("h1", verdict + " " + escape(outcome.scenario.name)),
         tag("p", escape(outcome.summary), class_="about") if outcome.about else "",
         tag("p", escape(" · ".join(facts)), class_="facts"),
-        tag("p", "Replay: " + tag("code", escape(outcome.again))),
+        tag("p", "Replay: " + tag("code", escape(outcome.again))) if outcome.replay else "",
     ]
-    return tag("header", "".join(parts), class_="good" if held else "bad")
+    return verdict_header(outcome.judgement, outcome.scenario.name, "".join(parts))
 
 
 def _draw_violations(outcome: Outcome) -> str:
@@ -121,7 +121,8 @@ def _draw_violations(outcome: Outcome) -> str:
             "li",
             tag("b", escape(violation.text))
             + tag("small", escape(f"{violation.by}, {violation.at_s:.6g} s"))
-            + _draw_explanations(violation.why),
+            + _draw_explanations(violation.why)
+            + draw_tails(violation.logs),
         )
         for violation in outcome.violations
     ]

@@ -3,16 +3,19 @@
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import groupby
 from math import ceil, log10
 
 import attrs
 
 from kactors.scenario.report.axis import Axis
 from kactors.scenario.report.charts import areas, columns, decades, lines, top_of
-from kactors.scenario.report.markup import WIDTH, key, plot, row, tag, text_at
+from kactors.scenario.report.markup import WIDTH, heading, key, plot, rect, row, tag, text_at
 from kactors.scenario.runner.timeline import ApiSample, MasterSample, Sample
 
 _MOST = 360
+#: Maximum workloads that get a row; those that lacked pods for the longest time come first.
+_WORKLOADS_MAX = 15
 
 
 @attrs.frozen
@@ -118,6 +121,7 @@ _CALLS = {
     "timed out": "timeout",
     "no such host": "nohost",
     "lookup failed": "lookup",
+    "failed": "lost",
 }
 
 
@@ -137,6 +141,68 @@ def series_rows(axis: Axis, stretches: Sequence[Stretch]) -> Iterator[str]:
         yield requests_row("API operations", ends, stretches, samples)
     for service in sorted({service for stretch in stretches for service in stretch.calls}):
         yield _calls_row(ends, stretches, service)
+
+
+@attrs.frozen
+class _Period:
+    """A period in which a workload had the same numbers of ready and desired pods."""
+
+    begin_s: float
+    end_s: float
+    ready: int
+    desired: int
+
+    @property
+    def look(self) -> str:
+        """The CSS class of the period."""
+        return "ready" if self.ready >= self.desired else "pending" if self.ready else "lost"
+
+
+def workload_rows(axis: Axis, samples: Sequence[Sample]) -> Iterator[str]:
+    """Yield a row for each of the user's workloads, which shows when it lacked ready pods."""
+    periods: dict[str, list[_Period]] = {}
+    changes = [next(group) for _, group in groupby(samples, lambda sample: sample.workloads)]
+    for sample, end_s in zip(
+        changes, [*(later.at_s for later in changes[1:]), axis.end_s], strict=False
+    ):
+        for name, counts in sample.workloads.items():
+            own, begin_s = periods.setdefault(name, []), sample.at_s
+            if own and (own[-1].end_s, own[-1].ready, own[-1].desired) == (begin_s, *counts):
+                begin_s = own.pop().begin_s
+            own.append(_Period(begin_s, end_s, *counts))
+    if not periods:
+        return
+    yield heading("Status of workloads")
+    names = sorted(periods, key=lambda name: (_seconds_in(periods[name], "ready"), name))
+    for name in names[:_WORKLOADS_MAX]:
+        yield _workload_row(axis, name, periods[name])
+    if len(names) > _WORKLOADS_MAX:
+        text = f"{len(names) - _WORKLOADS_MAX} more workloads are not drawn"
+        yield row("…", plot(20, (), [text_at(4, 2, text, "soft")]))
+
+
+def _seconds_in(periods: Sequence[_Period], look: str) -> float:
+    """Return the time from scenario time 0 on that a workload was in a state."""
+    return sum(
+        max(period.end_s, 0.0) - max(period.begin_s, 0.0)
+        for period in periods
+        if period.look == look
+    )
+
+
+def _workload_row(axis: Axis, name: str, periods: Sequence[_Period]) -> str:
+    shapes, texts = [], []
+    for period in periods:
+        left, right = axis.x(period.begin_s), axis.x(period.end_s)
+        text = f"{period.ready} of {period.desired} ready"
+        title = f"{text}, {period.begin_s:.6g} s to {period.end_s:.6g} s"
+        shapes.append(rect(left, right, 3, 17, f"area {period.look}", title))
+        if right - left > 10 * len(text):
+            texts.append(text_at(left + 5, 2, text, "on" if period.look != "pending" else "strong"))
+    kind, _, workload = name.partition(" ")
+    down_s = _seconds_in(periods, "lost")
+    details = tag("small", f"no ready pod for {down_s:.0f} s" if down_s else kind)
+    return row(workload, plot(20, shapes, texts), details=details, title=name)
 
 
 def _nodes_row(ends: Sequence[float], stretches: Sequence[Stretch]) -> str:

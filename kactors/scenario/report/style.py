@@ -22,9 +22,9 @@ $head
 PAGE: Final = Template(
     _BEGINNING
     + """$violations
-$clients<div class="tools"><input type="search" id="find" size="24"
-  placeholder="Search rows and events"
-  aria-label="Search rows and events">
+$clients<div class="tools"><input type="search" id="find" size="28"
+  placeholder="Search rows, events and logs"
+  aria-label="Search rows, events and logs">
 <span id="zoom" role="group" aria-label="Zoom">
 <button data-zoom="out" title="Zoom out">&minus;</button>
 <button data-zoom="in" title="Zoom in (Ctrl and wheel)">+</button>
@@ -35,7 +35,7 @@ $rows</main></div>
 $events</div>
 <div id="readout" class="readout">Point at the chart or at an event to see that time.</div>
 $legend
-$pods
+$logs$pods
 <details class="plan"><summary>Faults and settings, as Python</summary><pre>$plan</pre></details>
 <script type="application/json" id="data">$readout</script>
 <script>$script</script>
@@ -99,12 +99,13 @@ _LIGHT: Final = """--page: #fff; --ink: #1b2330; --soft: #5c6778; --rule: #dfe4e
   --band: #f5f7fa; --good: #00734f; --bad: #b3261e; --bad-band: #fdecea; --good-band: #e7f5ef;
   --shade: #e69f00; --green: #009e73; --sky: #56b4e9; --orange: #e69f00; --blue: #0072b2;
   --red: #d55e00; --pink: #cc79a7; --yellow: #f0e442; --grey: #a3adba; --down: #333c4a;
-  --pale: #b9dccf;
+  --pale: #b9dccf; --warn: #7a4b00; --warn-band: #fdf3dc;
   --fault: #efb73e;"""
 _DARK: Final = """--page: #12161d; --ink: #e5eaf2; --soft: #98a4b6;
   --rule: #2a3240; --band: #1a202a; --good: #4fd1a1; --bad: #ff7d73; --bad-band: #3a1a1b;
   --good-band: #12302a; --green: #1fb88c; --sky: #6cc0f0; --blue: #4aa3df; --red: #f0803c;
-  --pink: #dd92bb; --grey: #66717f; --down: #c4ccd8; --pale: #2c5a4c; --fault: #7d5a0c;"""
+  --pink: #dd92bb; --grey: #66717f; --down: #c4ccd8; --pale: #2c5a4c; --fault: #7d5a0c;
+  --warn: #f3c25b; --warn-band: #33290f;"""
 
 STYLE: Final = (
     _FILLED
@@ -124,6 +125,9 @@ pre { background: var(--band); padding: 12px; overflow-x: auto; border-radius: 6
 .verdict { padding: 1px 12px 3px; border-radius: 6px; margin-right: 6px; }
 .good .verdict { background: var(--good-band); color: var(--good); }
 .bad .verdict { background: var(--bad-band); color: var(--bad); }
+.unsure .verdict { background: var(--warn-band); color: var(--warn); }
+.warnings { margin: 10px 0; padding: 8px 14px; list-style: none; background: var(--warn-band);
+  border-left: 5px solid var(--orange); border-radius: 4px; overflow-wrap: anywhere; }
 .facts, .soft, small { color: var(--soft); }
 .violations { margin: 14px 0 4px; padding: 10px 14px 10px 36px; background: var(--bad-band);
   border-left: 5px solid var(--bad); border-radius: 4px; list-style-position: outside; }
@@ -210,6 +214,17 @@ line.finding { stroke: var(--bad); stroke-width: 2; }
 .fold summary { cursor: pointer; }
 .quiet, .fold summary { color: var(--soft); font-size: 12.5px; padding: 2px 0; }
 .plan { margin-top: 14px; }
+.violations pre { margin: 6px 0; padding: 8px 12px; background: var(--page); }
+.logs ol { list-style: none; margin: 6px 0; padding: 6px 0; max-height: 50vh; overflow-y: auto;
+  background: var(--band); border-radius: 6px; font: 12px/1.5 ui-monospace, monospace; }
+.logs li { display: flex; gap: 12px; padding: 0 10px; content-visibility: auto;
+  contain-intrinsic-size: auto 18px; }
+.logs li:hover { background: var(--rule); } .logs .error { color: var(--bad); }
+.logs time { flex: none; width: 11ch; text-align: right; color: var(--soft); }
+.logs b { flex: none; width: 30ch; font-weight: 500; overflow: hidden; text-overflow: ellipsis;
+  white-space: nowrap; }
+.logs span { min-width: 0; white-space: pre-wrap; overflow-wrap: anywhere; }
+li[hidden] { display: none; }
 .readout { position: sticky; bottom: 0; margin-top: 6px; padding: 6px 8px; min-height: 32px;
   background: var(--band); border-top: 1px solid var(--rule); font-size: 12.5px; z-index: 4; }
 @media (max-width: 700px) { body { padding: 12px 12px 30px; }
@@ -229,7 +244,7 @@ SCRIPT: Final = (
 followChart({
   scroller: document.getElementById("scroll"), told: document.getElementById("readout"),
   events: document.getElementById("events"), find: document.getElementById("find"),
-  zoom: document.getElementById("zoom"),
+  zoom: document.getElementById("zoom"), logs: document.getElementById("logs"),
 });
 """
 )

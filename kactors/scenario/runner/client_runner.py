@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kactors.checking.availability import Availability, most_frequent
-from kactors.checking.linearizability import Failure, check
+from kactors.checking.linearizability import UNDECIDED, Failure, check
 from kactors.checking.model import KeyValue
 from kactors.checking.operation import Operation
 from kactors.scenario.application_clients import Clients, History, RunPhase
@@ -49,7 +49,7 @@ class ClientRunner:
         world = self._environment.world
         for clients in self._environment.scenario.clients:
             kernel = world.simulation.kernel
-            histories = self._histories[clients] = []
+            histories = self._histories[clients] = self._environment.histories[clients.name] = []
             for name in clients.hosts:
                 histories.append(History(name, self._phase, partial(getattr, kernel, "now_ns")))
                 self._running[name] = None
@@ -117,12 +117,14 @@ class ClientRunner:
                 self._report_violation("client", f"{clients.name} got no answer", text)
         for model, operations in by_model.items():
             try:
-                failure = check(operations, model()).failure
+                result = check(operations, model())
             except TypeError as problem:
                 text = f"the history cannot be checked with the model {model.__name__}: {problem}"
                 self._report_violation("client", "an operation is not of the model", text)
                 continue
-            if failure is not None:
+            if result.undecided:
+                self._environment.scene.limits_met.append(UNDECIDED)
+            if (failure := result.failure) is not None:
                 signature = "the history of the application is not linearizable"
                 self._report_violation("linearizability", signature, self._described(failure))
 

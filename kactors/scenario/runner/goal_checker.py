@@ -1,11 +1,11 @@
 """Evaluates the goals of a run in each second."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 import attrs
 
 from kactors.scenario.assertions.goals import Always, Eventually, Goal
-from kactors.scenario.assertions.predicates import Undecided
+from kactors.scenario.assertions.predicates import Undecided, leaves_of
 from kactors.scenario.errors import GoalRaised
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.timeline import GoalOutcome
@@ -23,6 +23,8 @@ class _Standing:
         held_once: its predicate was found to hold at least once.
         met_at_s, broken_at_s: scenario time; None as long as it was not met or broken.
         missing: the predicate's latest answer; empty if it held.
+        unmatched: what the goal names and the run did not have; None until the goal is over.
+        vacuous: whether nothing that the goal names has existed, so that it could not fail.
     """
 
     goal: Goal
@@ -30,6 +32,21 @@ class _Standing:
     met_at_s: float | None = None
     broken_at_s: float | None = None
     missing: str = ""
+    unmatched: tuple[str, ...] | None = None
+    vacuous: bool = False
+
+    def review(self, view: View) -> None:
+        """Find out whether the goal has matched anything until now."""
+        leaves = leaves_of(self.goal.predicate)
+        self.unmatched = tuple(
+            dict.fromkeys(filter(None, (leaf.unmatched(view) for leaf in leaves)))
+        )
+        self.vacuous = all(leaf.tests_nothing(view) for leaf in leaves)
+
+    @property
+    def is_over(self) -> bool:
+        """True if the goal was broken, or has come about."""
+        return self.met_at_s is not None or self.broken_at_s is not None
 
     @property
     def undecided(self) -> bool:
@@ -74,6 +91,11 @@ class GoalChecker:
                 case Eventually() as goal:
                     if standing.met_at_s is None and goal.after <= now_s:
                         self._check_eventually(standing, goal, view)
+            # An object that is created after a goal is over was not watched by it.
+            until_s = getattr(standing.goal, "until", None)
+            is_over = standing.is_over or (until_s is not None and now_s >= until_s)
+            if is_over and standing.unmatched is None:
+                standing.review(view)
 
     def _check_always(self, standing: _Standing, goal: Always, view: View) -> None:
         missing = _evaluate_goal(goal, view)
@@ -129,6 +151,40 @@ class GoalChecker:
                 standing.missing = standing.missing or "the run ended before it was asked"
                 self._report_late(standing, goal, now_s)
 
+    def untested(self, view: View, *, ended_early: bool = False) -> Iterator[tuple[str, str]]:
+        """Yield a key and a sentence for each goal that matched nothing, or was not judged.
+
+        Args:
+            ended_early: whether the run has ended before its time. Then only the goals that are
+                over are described, since the others might have matched something later.
+        """
+        for standing in self._standings:
+            goal, is_open = standing.goal, standing.unmatched is None
+            if is_open and ended_early:
+                continue
+            if is_open:
+                standing.review(view)
+            unmatched = standing.unmatched or ()
+            if is_open:  # `play` asks again while the run goes on
+                standing.unmatched = None
+            for number, text in enumerate(unmatched):
+                problem = "watched nothing" if standing.vacuous else "names what never existed"
+                yield f"goal {goal.name} {number}", f"the goal {goal.name!r} {problem}: {text}"
+            if not unmatched and (text := self._why_not_judged(standing)):
+                yield f"goal {goal.name}", f"the goal {goal.name!r} was not judged: {text}"
+
+    def _why_not_judged(self, standing: _Standing) -> str:
+        goal = standing.goal
+        if goal.after > self._now_s and (not standing.is_over or not self._liveness):
+            return f"it begins at {goal.after:g} s, and the run ended at {self._now_s:g} s"
+        if isinstance(goal, Always):
+            if standing.held_once or standing.is_over:
+                return ""
+            return standing.missing or "goals are checked each whole second, and it has none"
+        if standing.met_at_s is None and not self._liveness:
+            return f"it was not met, which budget='beyond' allows: {standing.missing}"
+        return "" if standing.is_over else standing.missing
+
     def outcomes(self) -> tuple[GoalOutcome, ...]:
         """Return the outcome of each goal."""
         outcomes = []
@@ -139,6 +195,7 @@ class GoalChecker:
             else:
                 met, at_s = standing.met_at_s is not None, standing.met_at_s
                 judged = met or broken
+            judged = judged and not (met and standing.vacuous)
             outcomes.append(GoalOutcome(standing.goal.name, met, at_s, judged))
         return tuple(outcomes)
 

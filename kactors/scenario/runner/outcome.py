@@ -1,17 +1,20 @@
 """The result of a run, and its JSON object."""
 
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Literal
 
 import attrs
 
+from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.faults.injector import Counts
+from kactors.scenario.runner.logs import LogTail, SourceLog
 from kactors.scenario.runner.timeline import GoalOutcome, Timeline
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import replay_command
 from kactors.scenario.why.pods import Explanation
 
-Verdict = Literal["held", "violated", "interrupted"]
+Verdict = Literal["held", "violated", "inconclusive", "interrupted"]
 
 
 @attrs.frozen
@@ -24,6 +27,7 @@ class Violation:
         text: a description of the promise and of its violation.
         at_s: scenario time.
         why: the explanations of the pods that the text names.
+        logs: the last lines of the containers and programs that are involved.
     """
 
     by: str
@@ -31,6 +35,12 @@ class Violation:
     text: str
     at_s: float
     why: tuple[Explanation, ...] = ()
+    logs: tuple[LogTail, ...] = ()
+
+    def details(self) -> list[str]:
+        """Return the explanations and the logs as lines for a terminal."""
+        why = [line for explanation in self.why for line in explanation.lines()]
+        return why + [line for tail in self.logs for line in tail.text_lines()]
 
 
 @attrs.frozen(kw_only=True)
@@ -53,6 +63,10 @@ class Outcome:
         interrupted: the run was ended before its time; it did not hold, even without a violation.
         real_images: the images of pods whose containers were real programs.
         pods: the explanations of pods that ended, restarted or did not run since time 0.
+        simulated_images: the images of the other pods outside ``kube-system``.
+        coverage: what the run has tested.
+        strict: whether warnings make the run inconclusive.
+        logs: the logs of all containers and programs.
     """
 
     scenario: Scenario
@@ -74,6 +88,10 @@ class Outcome:
     real_images: tuple[str, ...] = ()
     explanations: tuple[Explanation, ...] = ()
     pods: tuple[Explanation, ...] = attrs.field(default=(), repr=False)
+    simulated_images: tuple[str, ...] = ()
+    coverage: Coverage = attrs.field(factory=Coverage)
+    strict: bool = False
+    logs: tuple[SourceLog, ...] = attrs.field(default=(), repr=False, eq=False)
 
     @property
     def summary(self) -> str:
@@ -85,7 +103,7 @@ class Outcome:
         """The shell command that repeats the run."""
         scenario = self.scenario
         return self.command or replay_command(
-            self.replay, scenario.name, self.file, scenario.images
+            self.replay, scenario.name, self.file, scenario.image_paths
         )
 
     @property
@@ -95,10 +113,26 @@ class Outcome:
 
     @property
     def verdict(self) -> Verdict:
-        """``held``, ``violated`` or ``interrupted``."""
-        if self.violations:
-            return "violated"
-        return "interrupted" if self.interrupted else "held"
+        """``held``, ``violated`` or ``inconclusive``; ``interrupted`` is a kind of the last."""
+        return "interrupted" if self.interrupted and not self.violations else self.judgement.verdict
+
+    @property
+    def judgement(self) -> Judgement:
+        """The verdict with its reason, its warnings and its exit status."""
+        violated = bool(self.violations)
+        return judge(
+            self.coverage, violated=violated, interrupted=self.interrupted, strict=self.strict
+        )
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """A sentence for each part that was not tested, and for each limit that was met."""
+        return self.coverage.warnings
+
+    def with_warnings(self, warnings: Iterable[str]) -> "Outcome":
+        """Return the outcome with further parts that were not tested."""
+        untested = {warning: warning for warning in warnings} | self.coverage.untested
+        return attrs.evolve(self, coverage=attrs.evolve(self.coverage, untested=untested))
 
     @property
     def signature(self) -> str:
@@ -118,6 +152,7 @@ class Outcome:
             "scenario": self.scenario.name,
             "about": self.summary,
             "seed": self.seed,
+            **self.judgement.as_json(),
             "verdict": self.verdict,
             "violations": [attrs.asdict(violation) for violation in self.violations],
             "goals": [attrs.asdict(goal) for goal in self.goals],
@@ -133,6 +168,7 @@ class Outcome:
             "faults": {kind: attrs.asdict(counts) for kind, counts in self.faults.items()},
             "probes": dict(sorted(self.probes.items())),
             "real_images": list(self.real_images),
+            "simulated_images": list(self.simulated_images),
             "replay": self.replay,
             "replay_command": self.again,
             "plan": self.scenario.plan.to_python(),

@@ -28,6 +28,7 @@ from kactors.scenario.oracles.end_state import EndRecorder, References, SameEnd
 from kactors.scenario.runner.availability import availability_of
 from kactors.scenario.runner.client_runner import ClientRunner
 from kactors.scenario.runner.convergence import Awaited, unsettled
+from kactors.scenario.runner.coverage import coverage_of
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.outcome import Outcome, Violation
@@ -395,7 +396,7 @@ class Course:
                 shown = step.step if len(step.step) <= _STEP_MAX else step.summary
                 text = f"{shown} was not carried out in {step.tries} tries: {step.problem}"
                 signature = f"liveness: step {step.step.partition('(')[0]}"
-                self.violations.append(Violation("liveness", signature, text, step.ended_s))
+                environment.object_to(Violation("liveness", signature, text, step.ended_s))
 
     # -- the end ---------------------------------------------------------------------------
 
@@ -415,6 +416,9 @@ class Course:
             )
         )
         timeline.availability += self.clients.availability()
+        coverage = coverage_of(
+            environment, [self.goal_checker], random_faults=self.scenario.is_drawn
+        )
         timeline.goals = list(self.goal_checker.outcomes())
         digest = world.network.digest
         assert world.probes is not None, "a stage has probes"
@@ -437,4 +441,7 @@ class Course:
             interrupted=environment.interrupted,
             real_images=environment.real_images,
             pods=tuple(troubled(environment.records, _PODS_MAX)),
+            simulated_images=environment.simulated_images,
+            coverage=coverage,
+            logs=environment.logs.sources,
         )

@@ -16,7 +16,7 @@ change.
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager
 from time import perf_counter  # noqa: TID251 - how long a run takes, which nothing in it sees
-from typing import Final, Self
+from typing import TYPE_CHECKING, Final, Self
 
 import attrs
 
@@ -24,7 +24,6 @@ from kactors.actors import Actor
 from kactors.api.codec import paranoid
 from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object
-from kactors.api.pods import all_containers
 from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.manifests import DEFAULT_STORAGE_CLASS, default_storage_class
 from kactors.cluster.simulated import SimulatedCluster
@@ -35,6 +34,7 @@ from kactors.faults.injector import Injector
 from kactors.faults.worlds import SimTarget
 from kactors.runtime.probes import Probes
 from kactors.runtime.sim.garbage import rare_collections
+from kactors.scenario.application_clients import History
 from kactors.scenario.errors import GoalRaised, InvalidScenario, NoSuchPod
 from kactors.scenario.load.clients import LoadRunner
 from kactors.scenario.load.log import LoadLog
@@ -44,6 +44,8 @@ from kactors.scenario.oracle import Finding, Oracle, Scene
 from kactors.scenario.runner.component_failures import ProcessRestarter, bug_of
 from kactors.scenario.runner.convergence import Awaited, core_of, unready, unsettled
 from kactors.scenario.runner.ground_truth import GroundTruth
+from kactors.scenario.runner.known_objects import KnownObjects
+from kactors.scenario.runner.logs import Logs
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.programs import Programs
 from kactors.scenario.runner.timeline import HostSpans, Sampler, Timeline
@@ -57,6 +59,9 @@ from kactors.scenario.why.pods import Explanation, explain, pods_named
 from kactors.scenario.why.records import FaultPeriod, Records
 from kactors.scenario.why.unready import not_created, problem_of
 
+if TYPE_CHECKING:
+    from kactors.images import Images
+
 #: The number of neighbouring seeds that share the start of their cluster.
 SHARED: Final = 10
 #: Time for which a cluster must stay settled before time 0.
@@ -66,6 +71,8 @@ _EXPLAINED_MAX: Final = 3
 #: Seconds before a violation whose overloads it names: nodes are lost with this delay.
 _OVERLOAD_S: Final = 60
 _OVERLOADS_MAX: Final = 6
+#: Maximum logs whose last lines a violation shows.
+_LOGS_MAX: Final = 4
 
 
 def beginning_of(seed: int) -> int:
@@ -93,6 +100,9 @@ class RunEnvironment:
         traffic: calls to Services, by the Service's name.
         load: the results of the requests of each load, by its name.
         records: the records that explain the ends of pods.
+        known: the names of all objects so far.
+        logs: the lines that containers and programs have printed.
+        histories: the histories of each function of `Clients`, by its name.
         connections: the failed connections of programs.
         injectors: the injectors of the started fault plans.
         is_up: the cluster has come up with its workload.
@@ -128,6 +138,7 @@ class RunEnvironment:
         self._observe(scenario, seed, cluster, GroundTruth(cluster), oracles)
         self.keep_going, self._paranoid, self._each_second = keep_going, paranoid, each_second
         self._restarter = ProcessRestarter(self.world)
+        self.logs.follow(cluster, self.truth)
 
     def _observe(
         self,
@@ -163,6 +174,10 @@ class RunEnvironment:
         self._usage = UsageSampler({name: hardware[name] for name in masters if name in hardware})
         self.host_spans = HostSpans(self.world, self.clock, scenario.hosts)
         self.records = self._make_records()
+        self.known = KnownObjects()
+        truth.on_change.append(self.known.add)
+        self.logs = Logs(lambda: self.scene.now_ns)
+        self.histories: dict[str, list[History]] = {}
         self.connections = FailedConnections(self.world.network.tcp, self.records)
         self.admin = Administrator(cluster, self.clock, self.timeline.steps.append)
         self.is_up = False
@@ -232,22 +247,36 @@ class RunEnvironment:
         return (default_storage_class(DEFAULT_STORAGE_CLASS), *manifests)
 
     @property
-    def real_images(self) -> tuple[str, ...]:
-        """The images of the pods so far whose containers are real programs, as pods name them."""
-        if not self.scenario.images:
-            return ()
+    def given_images(self) -> "Images":
+        """The images of the scenario, whose containers are real programs or stand-ins."""
         from kactors.images import load_images
 
-        images, records = load_images(self.scenario.images), self.records
-        names = {
-            container["image"]
-            for namespace, name in records.names("pods")
-            for change in records.history("pods", namespace, name)
-            for container in (all_containers(change.after) if change.after else ())
-        }
-        return tuple(
-            sorted(name for name in names if (image := images.find(name)) and not image.stand_in)
-        )
+        # A simulated cluster has them loaded, with those that a test has added since.
+        return load_images(getattr(self.cluster, "images", None) or self.scenario.images)
+
+    @property
+    def has_images(self) -> bool:
+        """True if any image was given."""
+        return bool(self.scenario.images or getattr(self.cluster, "images", None))
+
+    @property
+    def real_images(self) -> tuple[str, ...]:
+        """The images of the pods so far whose containers are real programs, as pods name them."""
+        find = self.given_images.find if self.has_images else lambda _: None
+        named = sorted(self.known.images)
+        return tuple(name for name in named if (image := find(name)) and not image.stand_in)
+
+    @property
+    def simulated_images(self) -> tuple[str, ...]:
+        """The images of the user's pods so far that were not given, so that nothing of them ran."""
+        find = self.given_images.find if self.has_images else lambda _: None
+        named = sorted(self.known.images.items())
+        return tuple(name for name, place in named if place != "kube-system" and not find(name))
+
+    @property
+    def limits_met(self) -> tuple[str, ...]:
+        """The limits of the simulation and of the oracles that the run has met."""
+        return (*self.world.simulation.limits_met, *self.scene.limits_met)
 
     def target(self) -> FaultTarget:
         """Return the world as the target of faults."""
@@ -312,14 +341,27 @@ class RunEnvironment:
                 held, setup, begins_s = 0, (), self.world.time + scenario.setup_s
             elif held >= _UP_HELD_S and self.world.time >= begins_s:
                 self._begin_scenario_time()
-                self.is_up = True
                 return
         self.object_to_waiting("never came up", waiting)
+
+    def begin_unsettled(self) -> bool:
+        """Start scenario time although the workload has not come up; return whether that can be.
+
+        It cannot if the cluster itself has not come up, has failed, or was interrupted.
+        """
+        has_failed = any(violation.by == "bug" for violation in self.violations)
+        if self.interrupted or has_failed or not self._workload_applied:
+            return False
+        self.violations[:] = [attrs.evolve(violation, at_s=0.0) for violation in self.violations]
+        self._begin_scenario_time()
+        return True
 
     def _begin_scenario_time(self) -> None:
         """Start scenario time; earlier samples get negative times."""
         timeline, now_s = self.timeline, self.clock.now_s
         self.clock.begin()
+        self.logs.begin_scenario_time()
+        self.is_up = True
         timeline.steps.clear()
         timeline.phases["come up"] -= now_s
         timeline.samples = [
@@ -340,7 +382,8 @@ class RunEnvironment:
         Args:
             healed: the failed hosts to restart; all unless given.
         """
-        self.world.run_for(1.0)
+        with self.logs.capturing():
+            self.world.run_for(1.0)
         return self.look(healed)
 
     def look(self, healed: Sequence[str] | None = None) -> View:
@@ -348,6 +391,7 @@ class RunEnvironment:
         if self.admin.refused is not None:
             raise self.admin.refused
         self._restarter.look(healed)
+        self.logs.read_simulated()
         for oracle in self.oracles:
             oracle.look()
         view = self.view()
@@ -386,6 +430,9 @@ class RunEnvironment:
             self.scenario.api_clients.count,
             records=self.records,
             load=self.load,
+            known=self.known,
+            logs=self.logs,
+            histories=self.histories,
         )
 
     @property
@@ -426,11 +473,13 @@ class RunEnvironment:
             explanation.pod: at for at, explanation in enumerate(explanations)
         }.items():
             causes = (*explanations[index].causes, *self.connections.of_pod(name))
-            explanations[index] = attrs.evolve(explanations[index], causes=causes)
+            namespace, _, pod_name = name.rpartition("/")
+            logs = self.logs.tails_of_pod(namespace or "default", pod_name)
+            explanations[index] = attrs.evolve(explanations[index], causes=causes, logs=logs)
         return explanations
 
     def object_to(self, violation: Violation) -> None:
-        """Record a violation, and explain it by the pods that it mentions and by overload."""
+        """Record a violation, with the pods that it mentions, any overload, and the logs."""
         named = pods_named(self.records, violation.text)[:_EXPLAINED_MAX]
         explanations = [
             explanation
@@ -443,7 +492,8 @@ class RunEnvironment:
             explanations.append(
                 Explanation("", "The control plane was overloaded", (*causes,), remedy)
             )
-        self.violations.append(attrs.evolve(violation, why=tuple(explanations)))
+        logs = self.logs.tails_for(violation.text, _LOGS_MAX)
+        self.violations.append(attrs.evolve(violation, why=tuple(explanations), logs=logs))
 
     def object_to_waiting(self, failure: str, waiting: Sequence[Awaited]) -> None:
         """Record a violation for conditions that were not satisfied in time."""

@@ -20,6 +20,11 @@ from kactors.scenario.oracle import Finding
 from kactors.scenario.runner.view import ScenarioClock, View
 from kactors.scenario.script.administrator import Performed
 
+_WORKLOAD_KINDS = {
+    "deployments": "Deployment",
+    "statefulsets": "StatefulSet",
+    "daemonsets": "DaemonSet",
+}
 _BEGINS = {"crash": "down", "pause": "paused"}
 #: The host states that each event ends; a crash also ends a pause.
 _ENDS = {"restart": ("down",), "resume": ("paused",), "crash": ("paused",)}
@@ -32,7 +37,7 @@ class GoalOutcome:
     Attributes:
         met: whether the goal was reached.
         at_s: scenario time at which it came about, or was first broken; None for neither.
-        judged: whether that is known: False if the run ended before.
+        judged: whether that is known: False if the run ended before, or the goal matched nothing.
     """
 
     name: str
@@ -112,6 +117,8 @@ class Sample:
         api: the requests of API clients within the second.
         masters: the use of each simulated master, by name.
         load: the requests of each load within the second, by name.
+        workloads: the ready and the desired pods of each workload outside ``kube-system``, by its
+            kind and name, such as ``Deployment web``.
     """
 
     at_s: float
@@ -126,6 +133,7 @@ class Sample:
     api: ApiSample | None = None
     masters: dict[str, MasterSample] = attrs.field(factory=dict)
     load: dict[str, ApiSample] = attrs.field(factory=dict)
+    workloads: dict[str, tuple[int, int]] = attrs.field(factory=dict)
 
 
 @attrs.frozen
@@ -196,6 +204,8 @@ class Sampler:
         self._pods: dict[str, int] = {}
         self._calls: dict[str, dict[str, int]] = {}
         self._operations = 0
+        self._workloads_changed: list[int] = []
+        self._workloads: dict[str, tuple[int, int]] = {}
 
     def sample(self, view: View) -> Sample:
         """Return the sample of the present second."""
@@ -206,6 +216,9 @@ class Sampler:
             nodes = truth.objects("nodes").values()
             self._nodes_ready = sum(is_true(node, "Ready") for node in nodes)
             self._pods = _pods_by_phase(view)
+        workloads_changed = [truth.changed(resource) for resource in _WORKLOAD_KINDS]
+        if workloads_changed != self._workloads_changed:
+            self._workloads_changed, self._workloads = workloads_changed, _ready_by_workload(view)
         terms = {
             host: status.term
             for host, member in view.cluster.observer.of_kind(EtcdMember)
@@ -222,6 +235,7 @@ class Sampler:
             revision=truth.revision,
             calls=self._new_calls(view),
             api=self._new_operations(view),
+            workloads=self._workloads,
         )
 
     def _new_calls(self, view: View) -> dict[str, dict[str, int]]:
@@ -257,6 +271,24 @@ def _pods_by_phase(view: View) -> dict[str, int]:
     counts = Counter(field(pod, "status", "phase", default="Pending") for pod in pods)
     counts["Ready"] = sum(is_true(pod, "Ready") for pod in pods)
     return dict(sorted(counts.items()))
+
+
+def _ready_by_workload(view: View) -> dict[str, tuple[int, int]]:
+    counts = {}
+    for resource, kind in _WORKLOAD_KINDS.items():
+        for (namespace, name), workload in view.truth.objects(resource).items():
+            if namespace == "kube-system":
+                continue
+            status = workload.get("status") or {}
+            ready, desired = status.get("readyReplicas", 0), workload["spec"].get("replicas", 1)
+            if kind == "DaemonSet":
+                ready, desired = (
+                    status.get("numberReady", 0),
+                    status.get("desiredNumberScheduled", 0),
+                )
+            qualified = name if namespace == "default" else f"{namespace}/{name}"
+            counts[f"{kind} {qualified}"] = ready, desired
+    return counts
 
 
 class HostSpans:

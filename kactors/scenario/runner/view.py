@@ -10,8 +10,11 @@ from kactors.checking.operation import Operation
 from kactors.cluster.observer import RunningContainer
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.traffic import Traffic
+from kactors.scenario.application_clients import History
 from kactors.scenario.load.log import LoadLog
 from kactors.scenario.runner.ground_truth import GroundTruth, Name
+from kactors.scenario.runner.known_objects import KnownObjects
+from kactors.scenario.runner.logs import Logs
 from kactors.scenario.why.records import Records
 
 _NS = 1e9
@@ -72,6 +75,9 @@ class View:
         records: the records from which predicates explain failures; None for clusters without
             records.
         load: the results of the requests of each load, by its name.
+        known: the names of all objects so far, including deleted ones.
+        logs: the lines that containers and programs have printed.
+        histories: the histories of each function of `Clients`, by its name.
     """
 
     cluster: SimulatedCluster
@@ -84,6 +90,9 @@ class View:
     since_s: float = 0.0
     records: Records | None = None
     load: Mapping[str, LoadLog] = attrs.field(factory=dict)
+    known: KnownObjects = attrs.field(factory=KnownObjects)
+    logs: Logs = attrs.field(factory=lambda: Logs(int))
+    histories: Mapping[str, Sequence[History]] = attrs.field(factory=dict)
 
     @property
     def now_s(self) -> float:

@@ -14,7 +14,7 @@ from kactors.apiserver.storage import ETCD_ERRORS
 from kactors.client.errors import ClientError
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.runtime import Event, move_on_after, open_nursery, sleep
-from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.errors import InvalidScenario, StepFailed
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.view import ScenarioClock
 from kactors.scenario.script.etcd_steps import AnyStep, EtcdStep
@@ -39,6 +39,7 @@ class Performed:
         problem: the error of the last attempt, if the step was not executed.
         may_fail: whether the step may remain undone.
         summary: the step in a few words.
+        output: what the command of an `Exec` has printed.
     """
 
     step: str
@@ -49,6 +50,7 @@ class Performed:
     problem: str = ""
     may_fail: bool = False
     summary: str = ""
+    output: str = ""
 
 
 class Administrator:
@@ -120,27 +122,30 @@ class Administrator:
         """Perform a step, with retries, and record it."""
         begun_s = self._clock.now_s
         attempt = self._attempt_of(step)
-        tries, problem, done = 0, "no answer", False
+        tries, text, done = 0, "no answer", False
         with move_on_after(step.patience_s):
             while not done:
                 tries += 1
                 try:
-                    done, problem = await self._try(attempt)
+                    done, text = await self._try(attempt)
+                except StepFailed as failure:
+                    text = str(failure)
+                    break
                 except _WRONG as refusal:
                     if _may_be_early(step, refusal, tries) or self._is_webhooks_fault(
                         step, refusal
                     ):
-                        problem = str(refusal)
+                        text = str(refusal)
                         await sleep(_PAUSE_S)
                         continue
                     if not step.may_fail:
                         shown = repr(step) if len(repr(step)) <= _SHOWN_MAX else step.summary
-                        text = f"{shown} is refused: {refusal}: make it fit the cluster"
-                        self.refused = InvalidScenario(text, literal=_name_of(step))
-                    problem = str(refusal)
+                        message = f"{shown} is refused: {refusal}: make it fit the cluster"
+                        self.refused = InvalidScenario(message, literal=_name_of(step))
+                    text = str(refusal)
                     break
                 if not done:
-                    self.problems[step.summary] = problem
+                    self.problems[step.summary] = text
                     await sleep(_PAUSE_S)
         self.problems.pop(step.summary, None)
         if self.refused is not None:
@@ -155,9 +160,10 @@ class Administrator:
                 ended_s=self._clock.now_s,
                 done=done,
                 tries=tries,
-                problem="" if done else problem,
+                problem="" if done else text,
                 may_fail=step.may_fail,
                 summary=step.summary,
+                output=text if done else "",
             )
         )
 
@@ -173,21 +179,24 @@ class Administrator:
         )
         return self.has_faults or is_repeated
 
-    def _attempt_of(self, step: AnyStep) -> Callable[[], Awaitable[None]]:
+    def _attempt_of(self, step: AnyStep) -> Callable[[], Awaitable[str | None]]:
         """Return a function that tries a step once, always with the same client."""
         if isinstance(step, EtcdStep):
             return partial(step.perform, self._cluster.etcd_client())
         return partial(step.perform, self._cluster.client())
 
-    async def _try(self, attempt: Callable[[], Awaitable[None]]) -> tuple[bool, str]:
-        """Try a step once; return whether it succeeded, or why not. Permanent errors are raised."""
+    async def _try(self, attempt: Callable[[], Awaitable[str | None]]) -> tuple[bool, str]:
+        """Try a step once; return True and its output, or False and why not.
+
+        Permanent errors are raised.
+        """
         try:
-            await attempt()
+            output = await attempt()
         except _WRONG:
             raise
         except (ApiError, ClientError, RequestError, *ETCD_ERRORS) as problem:
             return False, str(problem)
-        return True, ""
+        return True, output if isinstance(output, str) else ""
 
 
 def _may_be_early(step: AnyStep, refusal: Exception, tries: int) -> bool:

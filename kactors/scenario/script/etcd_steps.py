@@ -17,6 +17,7 @@ from kactors.etcd.errors import Compacted, MemberNotFound, MemberNotLearner, Pee
 from kactors.etcd.member_url import MemberUrl
 from kactors.etcd.messages import Alarm, AlarmAction, Range
 from kactors.etcd.messages.cluster import Member
+from kactors.scenario.runner.view import View
 from kactors.scenario.script.steps import ScriptStep, Step
 
 
@@ -42,6 +43,13 @@ class _OfMember(EtcdStep):
     """
 
     host: str
+
+    def unmatched(self, view: View) -> str:
+        """Describe a host that is not a control plane node."""
+        masters = view.cluster.topology.master_names
+        if self.host in masters:
+            return ""
+        return f"no control plane node `{self.host}`; there are {', '.join(masters)}"
 
     async def _find_member(self, etcd: EtcdClient) -> Member | None:
         """Return the present member on the master; None if there is none."""

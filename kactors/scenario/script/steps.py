@@ -4,17 +4,20 @@ To define a step, write a frozen attrs class below `Step` with one coroutine met
 is lost, a step is executed again, which must be harmless.
 """
 
+import shlex
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 import attrs
 
+from kactors.actors.errors import RequestError
 from kactors.api.errors import Conflict, NotFound, TooManyRequests, UnknownKind
 from kactors.api.meta import (
     annotations_of,
     is_being_deleted,
     is_controlled_by,
+    is_true,
     name_of,
     namespace_of,
     owner_of_controller,
@@ -25,11 +28,15 @@ from kactors.client.errors import OutcomeUnknown, Unavailable
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from kactors.client.rest import Client
+from kactors.cluster.components import KUBELET
 from kactors.cluster.manifests import custom_resource, kubectl_apply
 from kactors.faults.checks import as_call
-from kactors.runtime import sleep
-from kactors.scenario.errors import InvalidScenario
+from kactors.node.messages import Execute
+from kactors.runtime import current_time_ns, sleep
+from kactors.scenario.errors import InvalidScenario, StepFailed
+from kactors.scenario.runner.view import View
 from kactors.scenario.workload import behaviour_annotations
+from kactors.transport.envelope import Address
 
 _KUBECTL: Final = "kubectl"
 _REVISION: Final = "deployment.kubernetes.io/revision"
@@ -37,6 +44,10 @@ _REVISION: Final = "deployment.kubernetes.io/revision"
 _EVICT_AGAIN_S: Final = 5.0
 #: ... and between two looks whether an evicted one is gone.
 _LOOK_AGAIN_S: Final = 1.0
+_DEFAULT_CONTAINER: Final = "kubectl.kubernetes.io/default-container"
+#: The end of a command's output that is kept, in bytes, and the part that a failure shows.
+_OUTPUT_MAX: Final = 1 << 16
+_OUTPUT_SHOWN: Final = 300
 
 
 @attrs.frozen(repr=False, kw_only=True)
@@ -68,14 +79,19 @@ class ScriptStep:
         targets = (getattr(self, name, "") for name in ("name", "node", "host"))
         return f"{type(self).__name__} {next(filter(None, targets), '')}".strip()
 
+    def unmatched(self, view: View) -> str:
+        """Describe what the step names and the run has never had; empty if there is nothing."""
+        del view
+        return ""
+
 
 @attrs.frozen(repr=False, kw_only=True)
 class Step(ScriptStep, ABC):
     """A step that uses the Kubernetes API."""
 
     @abstractmethod
-    async def perform(self, client: Client) -> None:
-        """Execute the step. Raises the client's errors."""
+    async def perform(self, client: Client) -> str | None:
+        """Execute the step, and return its output if it has any. Raises the client's errors."""
 
 
 def _object_tuple(objects: Object | Iterable[Object]) -> tuple[Object, ...]:
@@ -122,6 +138,10 @@ class _OfObject(Step):
     name: str
     kind: str = attrs.field(default="deployments", kw_only=True)
     namespace: str = attrs.field(default="default", kw_only=True)
+
+    def unmatched(self, view: View) -> str:
+        """Describe an object that has never existed."""
+        return view.known.never_existed(self.kind, self.namespace, self.name)
 
     async def _client_and_namespace(self, client: Client) -> tuple[ResourceClient, str]:
         """Return the client of the object's kind, and the object's namespace, if it has one."""
@@ -242,6 +262,10 @@ class RollBack(Step):
     name: str
     namespace: str = attrs.field(default="default", kw_only=True)
 
+    def unmatched(self, view: View) -> str:
+        """Describe a Deployment that has never existed."""
+        return view.known.never_existed("deployments", self.namespace, self.name)
+
     async def perform(self, client: Client) -> None:
         """Restore the template of the previous ReplicaSet."""
         deployments = client.resource("deployments")
@@ -272,10 +296,19 @@ async def _set_unschedulable(client: Client, node: str, *, unschedulable: bool) 
 
 
 @attrs.frozen(repr=False)
-class Cordon(Step):
-    """``kubectl cordon``: no further pods on a node."""
+class _OfNode(Step):
+    """A step for one node."""
 
     node: str
+
+    def unmatched(self, view: View) -> str:
+        """Describe a node that has never existed."""
+        return view.known.never_existed("nodes", "", self.node)
+
+
+@attrs.frozen(repr=False)
+class Cordon(_OfNode):
+    """``kubectl cordon``: no further pods on a node."""
 
     async def perform(self, client: Client) -> None:
         """Mark the node as unschedulable."""
@@ -283,10 +316,8 @@ class Cordon(Step):
 
 
 @attrs.frozen(repr=False)
-class Uncordon(Step):
+class Uncordon(_OfNode):
     """``kubectl uncordon``: pods may come again."""
-
-    node: str
 
     async def perform(self, client: Client) -> None:
         """Mark the node as schedulable."""
@@ -294,10 +325,8 @@ class Uncordon(Step):
 
 
 @attrs.frozen(repr=False)
-class Drain(Step):
+class Drain(_OfNode):
     """``kubectl drain --ignore-daemonsets``: cordon a node, evict its pods, wait until they go."""
-
-    node: str
 
     async def perform(self, client: Client) -> None:
         """Cordon the node, and evict all pods except for static ones and those of DaemonSets."""
@@ -330,3 +359,78 @@ def _stays_on_node(pod: Object) -> bool:
     owner = owner_of_controller(pod)
     is_of_daemon_set = owner is not None and owner.get("kind") == "DaemonSet"
     return is_of_daemon_set or "kubernetes.io/config.mirror" in annotations_of(pod)
+
+
+def _command_words(command: str | Iterable[str]) -> tuple[str, ...]:
+    try:
+        words = tuple(shlex.split(command) if isinstance(command, str) else map(str, command))
+    except (TypeError, ValueError) as problem:
+        raise InvalidScenario(f"{command!r} is not a command line: {problem}") from None
+    if not words:
+        raise InvalidScenario("the command is empty: give one, such as 'redis-cli flushall'")
+    return words
+
+
+@attrs.frozen(repr=False)
+class Exec(Step):
+    """``kubectl exec``: run a command in a container; the step fails if its exit status is not 0.
+
+    The step waits for a running pod. Once the command was sent it is not repeated, since that may
+    not be harmless.
+
+    Attributes:
+        name: the name of a pod, or of a workload, of which a ready pod is taken.
+        command: a command line, or its words. No shell reads it; use ``sh -c`` for one.
+        container: the name of the container; by default the pod's first.
+    """
+
+    name: str
+    command: tuple[str, ...] = attrs.field(converter=_command_words)
+    container: str = attrs.field(default="", kw_only=True)
+    namespace: str = attrs.field(default="default", kw_only=True)
+
+    @property
+    def summary(self) -> str:
+        """The pod and the program."""
+        return f"Exec {self.command[0]} in {self.name}"
+
+    def unmatched(self, view: View) -> str:
+        """Describe a name that no pod has had."""
+        return view.known.no_pod_named(self.namespace, self.name)
+
+    async def perform(self, client: Client) -> str:
+        """Run the command, and return the end of its output.
+
+        Raises:
+            StepFailed: the command has failed, or its result is unknown.
+        """
+        pod = await self._running_pod(client)
+        names = [container["name"] for container in pod["spec"]["containers"]]
+        container = self.container or annotations_of(pod).get(_DEFAULT_CONTAINER) or names[0]
+        session = f"step-{current_time_ns()}-{self.at_s}-{shlex.join(self.command)}"
+        request = Execute(session, uid_of(pod), container, self.command, stdin=False)
+        kubelet = Address(pod["spec"]["nodeName"], KUBELET)
+        output, status, problem = b"", None, ""
+        try:
+            async with client.session.requester.open_stream(kubelet, request) as events:
+                async for event in events:
+                    output = (output + event.data)[-_OUTPUT_MAX:]
+                    status, problem = event.status, event.problem or problem
+        except RequestError as error:
+            problem = f"the connection to the kubelet was lost, so the result is unknown: {error}"
+        text = output.decode(errors="replace")
+        if status != 0:
+            problem = problem or f"exit status {status}: {text.strip()[-_OUTPUT_SHOWN:]}"
+            raise StepFailed(f"in pod {name_of(pod)}: {problem.rstrip(': ')}")
+        return text
+
+    async def _running_pod(self, client: Client) -> Object:
+        """Return the pod with the name, or else a pod of the workload, preferably a ready one."""
+        pods = (await client.resource("pods").list(self.namespace)).items
+        named = [pod for pod in pods if name_of(pod) == self.name] or [
+            pod for pod in pods if name_of(pod).startswith(f"{self.name}-")
+        ]
+        running = [pod for pod in named if field(pod, "status", "phase") == "Running"]
+        if not running:
+            raise NotFound("running pods", self.name)
+        return min(running, key=lambda pod: (is_being_deleted(pod), not is_true(pod, "Ready")))

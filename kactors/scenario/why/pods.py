@@ -18,6 +18,7 @@ from kactors.cluster.pod_query import PodQuery
 from kactors.faults.services import KillContainers, KillProcess, OutOfMemory
 from kactors.scenario.errors import NoSuchPod
 from kactors.scenario.runner.ground_truth import Change
+from kactors.scenario.runner.logs import LogLine, LogTail
 from kactors.scenario.why.nodes import gone, host_down, node_trouble, taints
 from kactors.scenario.why.objects import Cause, at_text, author_text, deletion, marks
 from kactors.scenario.why.records import Records
@@ -41,6 +42,7 @@ class Explanation:
         remedy: a recommended action; empty if none is necessary or known.
         known: False if there was no such pod: the text then says so.
         fine: whether the pod is ready or has completed, so that there is nothing to explain.
+        logs: the last lines of the pod's containers, if they were asked for.
     """
 
     pod: str
@@ -49,6 +51,7 @@ class Explanation:
     remedy: str = ""
     known: bool = True
     fine: bool = False
+    logs: tuple[LogTail, ...] = ()
 
     def lines(self) -> Iterator[str]:
         """Yield lines for a terminal."""
@@ -58,6 +61,7 @@ class Explanation:
             yield f"  {at}  {cause.text}"
         if self.remedy:
             yield f"  To do: {self.remedy}"
+        yield from (f"  {line}" for tail in self.logs for line in tail.text_lines())
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON object of one explanation; see the manual."""
@@ -67,7 +71,11 @@ class Explanation:
 def explanation_of(document: Mapping[str, Any]) -> Explanation:
     """Return the explanation from a JSON object."""
     causes = tuple(Cause(**cause) for cause in document["causes"])
-    return Explanation(**{**document, "causes": causes})
+    logs = tuple(
+        LogTail(tail["source"], tuple(LogLine(**line) for line in tail["lines"]))
+        for tail in document.get("logs", ())
+    )
+    return Explanation(**{**document, "causes": causes, "logs": logs})
 
 
 @attrs.frozen

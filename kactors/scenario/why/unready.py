@@ -118,7 +118,7 @@ def reason_of(records: Records, pod: Object) -> tuple[str, str]:
             ended = termination(status)
             again = waiting.get("reason") == "CrashLoopBackOff"
             if ended and (again or (part.startswith("init") and "exit code 0" not in ended)):
-                remedy = remedy_for(ended) or "see what its log says before the end"
+                remedy = remedy_for(ended) or "see the last lines of its log"
                 return f"CrashLoopBackOff: {ended}" if again else ended, remedy
     for event in reversed(records.events("Pod", namespace_of(pod), name_of(pod))):
         # What the kubelet repeats after that says less: "Error: ImagePullBackOff".

@@ -14,7 +14,8 @@ else, so that two runs of a schedule are equal. The rest is the same for every s
 To test something new, inherit from `Subject`.
 
 `subject` has the interface, `workers` the processes that share the runs, `campaign` what is known
-of many runs, and `journal` the file from which an interrupted hunt goes on.
+of many runs, `junit` its form for CI, and `journal` the file from which an interrupted hunt
+goes on.
 """
 
 from kactors.testing.engine.subject import Hunt as Hunt

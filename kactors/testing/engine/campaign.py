@@ -1,23 +1,19 @@
 """The combined results of many runs of any subject: failures by signature, faults, probes, sums."""
 
-import re
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from shlex import quote
 from time import perf_counter, process_time  # noqa: TID251 - how long a run takes, which it cannot see
-from typing import Any, Final
-from xml.etree import ElementTree as ET
+from typing import Any
 
 import attrs
 
 from kactors.checking.availability import Availability, merge
+from kactors.evidence.verdict import Coverage, Judgement, judge
 from kactors.faults.injector import Counts
 from kactors.runtime.probes import is_rare
 from kactors.testing.cpu_limit import endless_loops_end
 from kactors.testing.engine.subject import Subject, plus
-
-#: Characters that XML cannot hold.
-_UNFIT: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 @attrs.frozen(kw_only=True)
@@ -37,6 +33,7 @@ class Run:
         faults, probes: the results of the faults, and the hits of probes, by name.
         availability: the availability of Services and of the API.
         sums: further numbers, by name, of which a campaign has the sum.
+        coverage: what the run has tested.
         page: HTML page of a run that failed; empty if all held, or if it was not asked for.
         outcome: the whole outcome, if the run failed, to be shrunk and explained.
     """
@@ -56,6 +53,7 @@ class Run:
     availability: tuple[Availability, ...] = ()
     sums: dict[str, float] = attrs.field(factory=dict)
     why: str = ""
+    coverage: Coverage = attrs.field(factory=Coverage)
     page: str = attrs.field(default="", eq=False, repr=False)
     outcome: Any = attrs.field(default=None, eq=False, repr=False)
 
@@ -87,13 +85,22 @@ def run_schedules(
 def run_of(subject: Subject[Any, Any], number: int, outcome: Any) -> Run:
     """Return the summary of a schedule's run for a campaign."""
     failed = outcome.violation is not None
+    faults: dict[str, Counts] = getattr(outcome, "faults", {})
+    coverage = Coverage(
+        faults_listed=sum(counts.armed for counts in faults.values()),
+        faults_started=sum(counts.fired for counts in faults.values()),
+        random_faults=True,
+        limits=tuple(getattr(outcome, "limits", ())),
+        ended_early=failed,
+    )
     return Run(
         scenario=subject.name,
         seed=number,
         signature=str(subject.signature(outcome)) if failed else "",
         text=str(outcome.violation) if failed else "",
         virtual_s=getattr(outcome, "virtual_s", 0.0),
-        faults=getattr(outcome, "faults", {}),
+        faults=faults,
+        coverage=getattr(outcome, "coverage", coverage),
         sums={name: getattr(outcome, name) for name in subject.sums},
         outcome=outcome if failed or subject.returns_outcomes else None,
     )
@@ -169,6 +176,7 @@ class Campaign:
         probes, sums: the probes and sums of all runs together.
         complete: whether it was not interrupted, and no run was lost.
         availability: the availability over all runs, by scenario and service.
+        coverage: what all runs together have tested, by scenario.
     """
 
     alike: int = 1
@@ -180,6 +188,7 @@ class Campaign:
     sums: dict[str, float] = attrs.field(factory=dict)
     complete: bool = True
     availability: dict[tuple[str, str], Availability] = attrs.field(factory=dict)
+    coverage: dict[str, Coverage] = attrs.field(factory=dict)
 
     def add(self, run: Run) -> Failure | None:
         """Add a run; return its failure if the signature is new."""
@@ -188,6 +197,8 @@ class Campaign:
         self.faults = plus(self.faults, run.faults)
         self.probes = plus(self.probes, run.probes)
         self.sums = plus(self.sums, run.sums)
+        earlier = self.coverage.get(run.scenario)
+        self.coverage[run.scenario] = earlier.combined(run.coverage) if earlier else run.coverage
         for row in run.availability:
             seeded = attrs.evolve(row, gap_from=row.gap_from and f"{row.gap_from}, seed {run.seed}")
             key = run.scenario, row.service
@@ -203,6 +214,16 @@ class Campaign:
             return None
         failure = self.failures[run.scenario, run.signature] = Failure(run, starts={start})
         return failure
+
+    @property
+    def judgement(self) -> Judgement:
+        """The verdict by the runs alone; a command also knows why runs are missing."""
+        return judge(self.coverage, violated=bool(self.failures), interrupted=not self.complete)
+
+    @property
+    def faults_without_effect(self) -> list[str]:
+        """The kinds of faults that were planned, and had no effect in any run."""
+        return [kind for kind, counts in self.faults.items() if counts.armed and not counts.felt]
 
     @property
     def runs(self) -> int:
@@ -284,40 +305,3 @@ class Campaign:
             "probes_never_hit": self.probes_never_hit,
             "complete": self.complete,
         }
-
-
-def as_junit(campaign: Campaign, command: str = "kactors hunt") -> str:
-    """Return JUnit's XML: a suite for each scenario, with a test for each seed."""
-    root = ET.Element("testsuites", name=command)
-    for scenario, results in campaign.by_scenario().items():
-        suite = ET.SubElement(
-            root,
-            "testsuite",
-            name=_replace_invalid_characters(scenario),
-            tests=str(len(results)),
-            failures=str(sum(bool(result.signature) for result in results)),
-            time=f"{sum(result.wall_s for result in results):.3f}",
-        )
-        for result in results:
-            case = ET.SubElement(
-                suite,
-                "testcase",
-                classname=_replace_invalid_characters(scenario),
-                name=f"{campaign.unit} {result.seed}",
-                time=f"{result.wall_s:.3f}",
-            )
-            if result.signature:
-                failure = campaign.failures[result.scenario, result.signature]
-                again = failure.again
-                if result.seed != failure.run.seed:
-                    again = f"{campaign.unit} {failure.run.seed} fails alike: {again}"
-                element = ET.SubElement(
-                    case, "failure", message=_replace_invalid_characters(result.signature)
-                )
-                element.text = _replace_invalid_characters(f"{result.text}\n{again}")
-    ET.indent(root)
-    return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
-
-
-def _replace_invalid_characters(text: str) -> str:
-    return _UNFIT.sub("�", text)

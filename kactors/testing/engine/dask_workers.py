@@ -3,11 +3,14 @@
 Each series of jobs is one Dask task. It runs as it would locally, in a process of its own
 (`kactors.testing.engine.workers`), so that a crash does not end the worker. If a worker is lost,
 Dask repeats its series at another one. Python files that a job's arguments name are sent with it,
-and the modules beside them that they import. Clusters are built by the workers, and never sent.
+and so are the modules and packages beside them that they import. Clusters are built by the workers,
+and never sent.
 """
 
 import ast
+import os
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from concurrent.futures import CancelledError
 from contextlib import suppress
 from importlib import import_module
 from itertools import islice
@@ -22,10 +25,16 @@ from kactors.errors import KactorsError
 _CONNECT_WITHIN_S: Final = 10
 #: Series that are queued at the workers for each core; the others wait here.
 _AHEAD: Final = 3
+#: The folder below which a worker keeps its copies of files, at their absolute paths.
+_MIRROR: Final = "kactors-sent-files"
 
 
 class EngineError(KactorsError):
     """The workers cannot be used; the message contains a remedy."""
+
+
+class SchedulerLost(EngineError):
+    """The connection to the Dask scheduler ended while jobs were running."""
 
 
 @attrs.frozen
@@ -60,8 +69,12 @@ class DaskWorkers:
 
         The outcomes are those of `kactors.testing.engine.workers.run_series`, numbered from 0, or a
         text with the reason why there are none.
+
+        Raises:
+            SchedulerLost: the scheduler has gone away.
         """
         client = self._connect_client()
+        lost = SchedulerLost(f"the Dask scheduler at {self.address} has gone away")
         try:
             places: dict[str, tuple[int, int]] = {}
             waiting = iter(_with_first_numbers(series))
@@ -69,8 +82,10 @@ class DaskWorkers:
 
             def submit_more(count: int) -> None:
                 for first, arguments, size in islice(waiting, count):
+                    if client.status != "running":
+                        raise lost
                     future = client.submit(
-                        _work, function, arguments, size, tuple(preload), _file_contents(arguments),
+                        _work, function, arguments, size, tuple(preload), _files_of(arguments),
                         pure=False,
                     )  # fmt: skip
                     places[future.key] = first, size
@@ -79,9 +94,15 @@ class DaskWorkers:
             submit_more(_AHEAD * _count_cores(client, self.address))
             for future in running:
                 first, size = places.pop(future.key)
+                if future.status == "cancelled":  # a client that loses its scheduler cancels all
+                    raise lost
                 problem = future.exception() if future.status == "error" else None
                 if problem is None:
-                    yield first, size, future.result()
+                    try:
+                        outcomes = future.result()
+                    except (CancelledError, OSError) as cause:
+                        raise lost from cause
+                    yield first, size, outcomes
                 elif type(problem).__name__ == "KilledWorker":
                     yield first, size, "was lost with several workers, one after the other"
                 else:
@@ -129,24 +150,66 @@ def _with_first_numbers(
         first += size
 
 
-def _file_contents(arguments: tuple[Any, ...]) -> dict[str, bytes]:
-    """Return the contents of files among the arguments, by path."""
-    files: dict[str, bytes] = {}
+@attrs.define
+class _Files:
+    """The Python files that are sent with a job.
+
+    Attributes:
+        arguments: the absolute path of each argument that names a file.
+        contents: the contents of these files and of what they import, by absolute path.
+    """
+
+    arguments: dict[str, Path] = attrs.Factory(dict)
+    contents: dict[Path, bytes] = attrs.Factory(dict)
+
+    def add(self, path: Path, folder: Path) -> None:
+        """Add a file, and the modules and packages in a folder that it imports, directly or not."""
+        self.contents[path] = content = path.read_bytes()
+        for module in _imported_modules(content):
+            name = module.partition(".")[0]
+            for imported in (folder / f"{name}.py", *sorted((folder / name).rglob("*.py"))):
+                if imported not in self.contents and imported.is_file():
+                    self.add(imported, folder)
+
+    def write_below(self, root: Path) -> dict[str, str]:
+        """Write the files to their paths below a root; return the new path of each argument.
+
+        Everything else that this machine has in their folders is linked there, so that a scenario
+        finds ``Path(__file__).parent / "app.yaml"``. Python files are not, as they may be outdated.
+        """
+        for path, content in self.contents.items():
+            copy = root / path.relative_to(path.anchor)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            copy.write_bytes(content)
+        for folder in {folder: None for path in self.contents for folder in path.parents}:
+            with suppress(OSError):  # this machine does not have the folder
+                for entry in folder.iterdir():
+                    link = root / entry.relative_to(entry.anchor)
+                    if entry.suffix != ".py" and not os.path.lexists(link):
+                        link.symlink_to(entry)
+        return {
+            argument: str(root / path.relative_to(path.anchor))
+            for argument, path in self.arguments.items()
+        }
+
+
+def original_path(path: Path) -> Path:
+    """Return the sender's path for a worker's copy of a file; any other path is unchanged."""
+    if _MIRROR not in path.parts:
+        return path
+    return Path(path.anchor, *path.parts[path.parts.index(_MIRROR) + 1 :])
+
+
+def _files_of(arguments: tuple[Any, ...], files: _Files | None = None) -> _Files:
+    """Return the Python files that the arguments of a job name."""
+    files = files or _Files()
     for argument in arguments:
         if isinstance(argument, tuple):
-            files |= _file_contents(argument)
+            _files_of(argument, files)
         elif isinstance(argument, str) and argument.endswith(".py") and Path(argument).is_file():
-            _add_file(Path(argument), argument, files)
+            path = files.arguments[argument] = Path(argument).resolve()
+            files.add(path, path.parent)
     return files
-
-
-def _add_file(path: Path, name: str, files: dict[str, bytes]) -> None:
-    """Add a file, and the modules in its folder that it imports, directly or not."""
-    files[name] = content = path.read_bytes()
-    for module in _imported_modules(content):
-        beside = path.with_name(f"{module}.py")
-        if str(beside) not in files and beside.is_file():
-            _add_file(beside, str(beside), files)
 
 
 def _imported_modules(source: bytes) -> Iterator[str]:
@@ -157,7 +220,7 @@ def _imported_modules(source: bytes) -> Iterator[str]:
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
-        elif isinstance(node, ast.ImportFrom) and node.module:
+        elif isinstance(node, ast.ImportFrom) and node.module and not node.level:
             yield node.module
 
 
@@ -179,7 +242,7 @@ def _work(
     arguments: tuple[Any, ...],
     size: int,
     preload: tuple[str, ...],
-    files: dict[str, bytes],
+    files: _Files,
 ) -> list[Any]:
     """Execute one series of jobs on a worker."""
     from multiprocessing import current_process
@@ -188,12 +251,7 @@ def _work(
 
     current_process().daemon = False  # or it may have no processes of its own
     with TemporaryDirectory() as folder:
-        copies = {}
-        for name, content in files.items():
-            copy = Path(folder, Path(name).name)
-            copy.write_bytes(content)
-            copies[name] = str(copy)
-        here = _with_copies(arguments, copies)
+        here = _with_copies(arguments, files.write_below(Path(folder, _MIRROR)))
         return sorted(
             run_series(function, [(here, size)], 1, preload), key=lambda done: done.number
         )

@@ -16,8 +16,10 @@ ScheduleT = TypeVar("ScheduleT", bound=Hashable)
 class SubjectOutcome(Protocol):
     """The outcome of a run.
 
-    Besides what a subject's sums name it may have ``virtual_s``, how long the run was, and
-    ``faults``, a `kactors.faults.injector.Counts` for each kind of fault.
+    Besides the numbers that a subject's sums name, it may have ``virtual_s``, the duration of the
+    run; ``faults``, a `kactors.faults.injector.Counts` for each kind of fault; and ``limits``,
+    sentences that become warnings, such as those of `Simulation.limits_met`. An outcome that knows
+    more about what it has tested gives a whole `kactors.evidence.verdict.Coverage` as ``coverage``.
     """
 
     @property

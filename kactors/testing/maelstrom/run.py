@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import attrs
 import orjson
 
+from kactors.evidence.verdict import Coverage
 from kactors.faults import FaultPlan, to_yaml
 from kactors.runtime.random import stream
 from kactors.testing.engine import Subject, items_of
@@ -17,6 +18,7 @@ from kactors.testing.maelstrom.workloads.workload import Finding, OperationHisto
 
 if TYPE_CHECKING:
     from kactors.checking.events import Event
+    from kactors.faults.injector import Counts
     from kactors.testing.maelstrom.settings import Settings
 
 
@@ -31,6 +33,8 @@ class MaelstromOutcome:
         events: the history.
         virtual_s: how long it took in virtual time.
         real_time: whether the programs had the machine's clocks, so that the test took as long.
+        faults: the numbers of planned, started and effective faults by kind.
+        limits: the limits of the simulation and of the checker that the test has met.
     """
 
     settings: Settings
@@ -40,6 +44,29 @@ class MaelstromOutcome:
     plan: FaultPlan
     virtual_s: float
     real_time: bool
+    faults: dict[str, Counts] = attrs.field(factory=dict)
+    limits: tuple[str, ...] = ()
+
+    @property
+    def coverage(self) -> Coverage:
+        """What the test has tested."""
+        given = self.settings.plan
+        started = sum(counts.fired for counts in self.faults.values())
+        untested = {}
+        if self.settings.nemesis and given is None and not started:
+            untested["nemesis"] = (
+                "the nemesis started no fault: give a longer --time-limit, or a shorter "
+                "--nemesis-interval"
+            )
+        return Coverage(
+            faults_listed=len(self.plan) or len(untested),
+            faults_started=started,
+            random_faults=given is None,
+            idle="" if self.requests else "the clients made no request",
+            untested=untested,
+            limits=self.limits,
+            ended_early=bool(self.problems),
+        )
 
     @property
     def schedule(self) -> Settings:
@@ -107,6 +134,7 @@ def run_test(settings: Settings) -> MaelstromOutcome:
     cluster = Cluster(settings, workload)
     try:
         cluster.run()
+        faults = {} if cluster.injector is None else cluster.injector.counts()
     finally:
         cluster.close()
     events = tuple(cluster.clients.history)
@@ -139,6 +167,8 @@ def run_test(settings: Settings) -> MaelstromOutcome:
         plan=FaultPlan() if cluster.injector is None else cluster.injector.plan,
         virtual_s=cluster.world.time,
         real_time=cluster.real_time,
+        faults=faults,
+        limits=(*cluster.world.simulation.limits_met, *finding.limits),
     )
 
 

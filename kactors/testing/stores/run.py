@@ -12,6 +12,7 @@ import attrs
 
 from kactors.actors import World
 from kactors.checking import Cas, Get, Operation, Put, Verdict, check
+from kactors.checking.linearizability import UNDECIDED
 from kactors.errors import KactorsError
 from kactors.faults import (
     At,
@@ -31,6 +32,7 @@ from kactors.faults import (
     to_json,
 )
 from kactors.faults.fault import Fault
+from kactors.faults.injector import Counts
 from kactors.runtime import Random, stream
 from kactors.testing.engine import Subject, items_of, milder
 from kactors.testing.stores.store import BrokenPromise, Refused, Store, StoreError
@@ -107,6 +109,8 @@ class StoreOutcome:
         answered, unknown: operations of clients.
         history: all of them.
         logs: the last lines that each member has written.
+        faults: the numbers of planned, started and effective faults by kind.
+        limits: the limits of the simulation and of the checker that the run has met.
     """
 
     schedule: Schedule
@@ -116,6 +120,8 @@ class StoreOutcome:
     unknown: int
     history: tuple[Operation, ...] = attrs.field(repr=False, eq=False)
     logs: Mapping[str, str] = attrs.field(repr=False, eq=False)
+    faults: dict[str, Counts] = attrs.field(factory=dict, repr=False, eq=False)
+    limits: tuple[str, ...] = ()
 
 
 class _Clients:
@@ -296,7 +302,9 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
             if clients.mistake:
                 raise StoreError(clients.mistake)
             logs = {name: _last_lines(program.output) for name, program in programs}
-        return self._build_outcome(schedule, clients, logs)
+            faults, limits = injector.counts(), world.simulation.limits_met
+        outcome = self._build_outcome(schedule, clients, logs)
+        return attrs.evolve(outcome, faults=faults, limits=(*limits, *outcome.limits))
 
     def _start_members(self, world: World) -> Iterator[tuple[str, Any]]:
         for member in self.store.members:
@@ -342,9 +350,9 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         result = check(judged)
         if result.verdict is Verdict.NOT_LINEARIZABLE:
             kind, violation = self.store.promise, f"not {self.store.promise}: {result.failure}"
-        return StoreOutcome(
-            schedule, violation, kind, *_count_answered_and_unknown(history), history, logs
-        )
+        limits = (UNDECIDED,) if result.verdict is Verdict.UNKNOWN else ()
+        counts = _count_answered_and_unknown(history)
+        return StoreOutcome(schedule, violation, kind, *counts, history, logs, limits=limits)
 
     def signature(self, outcome: StoreOutcome) -> Hashable:
         """Return the violated property, without values and times."""

@@ -94,7 +94,7 @@ def test_probes_that_were_never_hit_are_one_line() -> None:
 
 @pytest.mark.parametrize(
     ("complete", "signature", "verdict"),
-    [(True, "", "✓ held"), (False, "", "○ incomplete"), (False, "goal: x", "✗ violated")],
+    [(True, "", "✓ held"), (False, "", "○ inconclusive"), (False, "goal: x", "✗ violated")],
 )
 def test_a_verdict_is_given_for_the_whole(complete: bool, signature: str, verdict: str) -> None:
     """An incomplete campaign has not held."""
@@ -105,7 +105,7 @@ def test_a_verdict_is_given_for_the_whole(complete: bool, signature: str, verdic
 
 def test_a_campaign_without_runs_can_be_drawn() -> None:
     made = Campaign(complete=False)
-    assert "0 of 0 runs held" in draw_campaign(made, 0.0)
+    assert "0 of 0 runs had no violation" in draw_campaign(made, 0.0)
 
 
 def test_equal_campaigns_have_equal_pages() -> None:

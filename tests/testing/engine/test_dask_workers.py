@@ -5,11 +5,12 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
-from kactors.testing.engine.dask_workers import DaskWorkers, EngineError
+from kactors.testing.engine.dask_workers import DaskWorkers, EngineError, SchedulerLost
 from kactors.testing.engine.workers import JobResult
 from tests.testing.engine.test_workers import die, double, fail, run_jobs
 
@@ -18,10 +19,10 @@ pytestmark = [pytest.mark.live, pytest.mark.slow]
 pytest.importorskip("distributed")
 
 
-@pytest.fixture(scope="module")
-def workers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DaskWorkers]:
+@contextmanager
+def dask_cluster(folder: Path) -> Iterator[tuple[DaskWorkers, subprocess.Popen[str]]]:
     """Give a cluster of one worker, whose address the scheduler writes into a file."""
-    file = tmp_path_factory.mktemp("dask") / "scheduler.json"
+    file = folder / "scheduler.json"
     tools = Path(sys.executable).parent / "dask"
     common = ("--scheduler-file", str(file), "--host", "127.0.0.1", "--no-dashboard")
     # Scheduler and workers import the functions that they are given, those of this file too.
@@ -44,10 +45,18 @@ def workers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DaskWorkers]:
     )
     assert worker.stderr is not None
     next(line for line in worker.stderr if "Registered to" in line)
-    yield DaskWorkers(address)
-    for process in (worker, scheduler):
-        process.send_signal(signal.SIGTERM)
-        process.communicate()
+    try:
+        yield DaskWorkers(address), scheduler
+    finally:
+        for process in (worker, scheduler):
+            process.send_signal(signal.SIGTERM)
+            process.communicate()
+
+
+@pytest.fixture(scope="module")
+def workers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DaskWorkers]:
+    with dask_cluster(tmp_path_factory.mktemp("dask")) as (workers, _):
+        yield workers
 
 
 def test_jobs_are_done_there_as_here(workers: DaskWorkers) -> None:
@@ -89,6 +98,34 @@ def test_the_modules_that_a_file_imports_travel_with_it(
     (done,) = run_jobs(files_beside, [(str(tmp_path / "scenario.py"),)], workers)
 
     assert done.result == ["_a.py", "_b.py", "scenario.py"]
+
+
+def test_a_file_finds_its_packages_and_the_manifests_beside_it(workers, tmp_path):
+    (tmp_path / "shop").mkdir()
+    (tmp_path / "shop/__init__.py").write_text("from shop.parts import NAME")
+    (tmp_path / "shop/parts.py").write_text("NAME = 'a.yaml'")
+    (tmp_path / "a.yaml").write_text("kind: Pod")
+    source = "import pathlib, shop; print(pathlib.Path(__file__).with_name(shop.NAME).read_text())"
+    (tmp_path / "scenario.py").write_text(source)
+
+    (done,) = run_jobs(output_of, [(str(tmp_path / "scenario.py"),)], workers)
+
+    assert done.result == "kind: Pod\n"
+
+
+def output_of(name: str) -> str:
+    """Return what a Python file prints."""
+    return subprocess.check_output([sys.executable, name], text=True)
+
+
+def test_the_loss_of_the_scheduler_is_an_error_of_its_own(tmp_path):
+    with dask_cluster(tmp_path) as (workers, scheduler):
+        results = run_jobs(double, [(number,) for number in range(500)], workers)
+        next(results)
+        scheduler.send_signal(signal.SIGTERM)
+
+        with pytest.raises(SchedulerLost):
+            list(results)
 
 
 def files_beside(name: str) -> list[str]:

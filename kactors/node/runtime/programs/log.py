@@ -8,6 +8,9 @@ from typing import Final
 
 from kactors.node.runtime.log import Line
 
+OnOutput = Callable[[tuple[str, str, str], list[str], bool], None]
+"""Takes a container's namespace, pod and name, its new lines, and whether it has then ended."""
+
 #: A kubelet's ``containerLogMaxSize``; at this size the older half of the lines is dropped.
 _BYTES_MAX: Final = 10 << 20
 #: Bytes that a line's timestamp and stream name add to a runtime's log file.
@@ -22,12 +25,18 @@ class ProgramLog:
 
     Args:
         wall_ns: reads the wall clock of the node.
+        on_lines: called with new lines, and whether the container has ended after them.
 
     Attributes:
         end_ns: the end of the container; infinite while it runs.
     """
 
-    def __init__(self, wall_ns: Callable[[], int]) -> None:
+    def __init__(
+        self,
+        wall_ns: Callable[[], int],
+        on_lines: Callable[[list[str], bool], None] = lambda _lines, _ended: None,
+    ) -> None:
+        self._on_lines = on_lines
         self.end_ns: float = inf
         self._wall_ns = wall_ns
         self._lines: list[Line] = []
@@ -40,7 +49,9 @@ class ProgramLog:
         if len(self._unfinished) >= _LINE_MAX:
             texts, self._unfinished = [*texts, self._unfinished], b""
         now = self._now()
-        self._lines += [Line(now, text.decode(errors="replace")) for text in texts]
+        lines = [text.decode(errors="replace") for text in texts]
+        self._lines += [Line(now, line) for line in lines]
+        self._on_lines(lines, False)
         self._size += sum(map(len, texts)) + _LINE_BYTES * len(texts)
         while self._size > _BYTES_MAX:
             del self._lines[: (len(self._lines) + 1) // 2]
@@ -51,8 +62,9 @@ class ProgramLog:
         if self.end_ns < inf:
             return int(self.end_ns)
         now = self.end_ns = self._now()
-        if self._unfinished:
-            self._lines.append(Line(now, self._unfinished.decode(errors="replace")))
+        lines = [self._unfinished.decode(errors="replace")] if self._unfinished else []
+        self._lines += [Line(now, line) for line in lines]
+        self._on_lines(lines, True)
         return now
 
     def _now(self) -> int:

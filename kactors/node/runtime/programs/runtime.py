@@ -28,7 +28,7 @@ from kactors.node.runtime.programs.access import ID_PREFIX, ProgramAccess
 from kactors.node.runtime.programs.container import ProgramContainer
 from kactors.node.runtime.programs.launch import launch_of, stop_signal_of
 from kactors.node.runtime.programs.limits import watch_limits
-from kactors.node.runtime.programs.log import ProgramLog
+from kactors.node.runtime.programs.log import OnOutput, ProgramLog
 from kactors.node.runtime.programs.probes import run_hook, run_probe
 from kactors.node.runtime.programs.root import make_root
 from kactors.node.runtime.programs.stand_ins import RunningStandIns, as_server, response_of, serve
@@ -71,6 +71,7 @@ class ProgramRuntime(SimulatedRuntime):
         disk: the files that the node's earlier lives have left.
         shared: the volumes that belong to no node, by a name of their storage.
         running: the stand-ins on all nodes.
+        on_output: called with the lines that containers print.
     """
 
     def __init__(
@@ -82,6 +83,7 @@ class ProgramRuntime(SimulatedRuntime):
         disk: NodeDisk,
         shared: dict[str, Volume],
         running: RunningStandIns,
+        on_output: OnOutput,
     ) -> None:
         super().__init__(host, *node_ip.split(","))
         self.disk = disk
@@ -89,6 +91,7 @@ class ProgramRuntime(SimulatedRuntime):
         self._services = services
         self._known = images
         self._shared = shared
+        self._on_output = on_output
         self._cluster_stand_ins = running
         self._stand_ins: dict[str, StandIn] = {}  # by ID
         self._contents: Mapping[str, Mapping[str, VolumeDir]] = {}
@@ -265,7 +268,10 @@ class ProgramRuntime(SimulatedRuntime):
             folder=folder,
             volumes=own.folders,
             launch=launch,
-            log=ProgramLog(self._clock.wall_ns),
+            log=ProgramLog(
+                self._clock.wall_ns,
+                partial(self._on_output, (namespace_of(pod), name_of(pod), name)),
+            ),
             stop_signal=stop_signal_of(container, image),
             cpu_milli=fate.cpu_milli,
             node_memory=self.node_memory,
@@ -442,7 +448,7 @@ def _limits_storage(pod: Object) -> bool:
     )
 
 
-def programs(images: Images) -> Callable[[str], MakeRuntime]:
+def programs(images: Images, on_output: OnOutput) -> Callable[[str], MakeRuntime]:
     """Return the factory of the runtimes of one cluster's nodes, for `Blueprint.runtime_of`."""
     shared: dict[str, Volume] = {}
     latest: dict[str, ProgramRuntime] = {}
@@ -456,7 +462,9 @@ def programs(images: Images) -> Callable[[str], MakeRuntime]:
                 disk = earlier.disk
             else:
                 earlier.disk.wipe()
-        latest[host.name] = ProgramRuntime(host, node_ip, services, images, disk, shared, running)
+        latest[host.name] = ProgramRuntime(
+            host, node_ip, services, images, disk, shared, running, on_output
+        )
         return latest[host.name]
 
     return lambda _node: make_runtime

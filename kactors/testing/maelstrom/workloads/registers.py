@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kactors.checking.any_history import history_of
 from kactors.checking.events import invocations
-from kactors.checking.linearizability import Verdict, check
+from kactors.checking.linearizability import UNDECIDED, Verdict, check
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory, Workload
 
 if TYPE_CHECKING:
@@ -54,6 +54,6 @@ class Registers(Workload):
         outcome = check(operations.operations)
         facts = {"operations": outcome.operations, "keys": outcome.parts}
         if outcome.verdict is Verdict.UNKNOWN:
-            return Finding((), {**facts, "undecided keys": outcome.undecided})
+            return Finding((), {**facts, "undecided keys": outcome.undecided}, (UNDECIDED,))
         problems = () if outcome.failure is None else (f"not linearizable: {outcome.failure}",)
         return Finding(problems, facts)

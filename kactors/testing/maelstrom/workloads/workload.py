@@ -64,10 +64,12 @@ class Finding:
     Attributes:
         problems: the problems, one sentence each; empty if there are none.
         facts: numbers about the run.
+        limits: the limits of the checker that were met, one sentence each.
     """
 
     problems: tuple[str, ...]
     facts: dict[str, Any] = attrs.field(factory=dict)
+    limits: tuple[str, ...] = ()
 
 
 class Workload(ABC):

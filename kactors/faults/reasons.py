@@ -1,0 +1,55 @@
+"""Explains in words why a fault of a plan did not start, or started and had no effect."""
+
+from collections.abc import Mapping
+from difflib import get_close_matches
+from typing import Final
+
+from kactors.actors.world_host import WorldHost
+from kactors.faults.disk import LoseDisk
+from kactors.faults.fault import SYMBOL, Fault
+from kactors.faults.host import Bounce, Crash, KillActor, Pause, Reboot, Restart
+from kactors.faults.message import Drop, Hold
+from kactors.faults.network import NetworkFault
+from kactors.faults.services import ServiceFault
+from kactors.faults.when import At, Until
+
+OF_HOSTS: Final = (Bounce, Crash, LoseDisk, Pause, Reboot, Restart)
+"""Faults whose effect is that a host was down or stood still, whatever ran there."""
+
+
+def why_not_started(fault: Fault, hosts: Mapping[str, WorldHost]) -> str:
+    """Return why a fault could not start at its time or trigger, as a sentence in lower case."""
+    symbols = [name for name in fault.hosts() if name.startswith(SYMBOL)]
+    opening = "its time came" if isinstance(fault.start, At) else "its trigger came"
+    match fault:
+        case _ if symbols:
+            return f"{opening} when no host was {' or '.join(symbols)}"
+        case KillActor(address=address):
+            host, _, name = address.partition("/")
+            # The hosts of a live cluster have their actors in other processes.
+            names = list(getattr(getattr(hosts.get(host), "system", None), "cells", ()))
+            near = get_close_matches(name, names, n=3, cutoff=0.4) or sorted(names)[:10]
+            others = f"; there are {', '.join(near)}" if near else ""
+            return f"{opening} when no actor {name} ran on {host}{others}"
+        case Restart(host=host):
+            return f"{opening} when {host} was up"
+        case _ if isinstance(fault.end, Until) and not isinstance(fault.start, At):
+            return f"{opening} too late: {fault.end!r} was over by then"
+        case _ if isinstance(fault, OF_HOSTS):
+            return f"{opening} when {fault.hosts()[0]} was down"
+        case ServiceFault():
+            return f"{opening} when there was nothing that it could concern"
+    return f"{opening} when its target was not there"
+
+
+def why_no_effect(fault: Fault) -> str:
+    """Return why a fault that has started had no effect, to follow the words "It began, but"."""
+    match fault:
+        case Drop() | Hold():
+            return "met no message"
+        case NetworkFault():
+            return "nothing was sent over these links while it lasted"
+        case ServiceFault():
+            return "no call has met it while it lasted"
+    lasted = " while it lasted" if fault.lasting else ""
+    return f"nothing has met it on {', '.join(fault.hosts())}{lasted}"

@@ -1,0 +1,137 @@
+"""Predicates about what containers do: the lines that they log, and their restarts."""
+
+import re
+
+import attrs
+
+from kactors.actors.supervision import at_least
+from kactors.api.meta import uid_of
+from kactors.api.objects import Object, field
+from kactors.scenario.assertions.predicates import Predicate
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.runner.known_objects import did_you_mean
+from kactors.scenario.runner.logs import SourceLog
+from kactors.scenario.runner.view import View
+from kactors.scenario.why.unready import termination
+
+_LINE_SHOWN = 200
+
+
+@attrs.frozen(repr=False)
+class Logged(Predicate):
+    """A container or program has printed a matching line since the goal is judged.
+
+    A goal that is judged from time 0 also sees the lines that were printed while the cluster came
+    up. Use `Not` to forbid a line.
+
+    Attributes:
+        prefix: the beginning of the names of the pods, or the name of a program or client.
+        pattern: a regular expression that is searched in each line.
+        container: the name of the container; any by default.
+    """
+
+    prefix: str
+    pattern: str = attrs.field()
+    container: str = attrs.field(default="", kw_only=True)
+    namespace: str = attrs.field(default="default", kw_only=True)
+
+    @pattern.validator
+    def _check_pattern(self, attribute: object, value: str) -> None:
+        del attribute
+        try:
+            re.compile(value)
+        except (re.error, TypeError) as problem:
+            raise InvalidScenario(
+                f"{value!r} is not a regular expression ({problem}): for plain text, use "
+                "re.escape(text)",
+                literal=str(value),
+            ) from None
+
+    def _selects(self, log: SourceLog) -> bool:
+        return (
+            log.namespace in ("", self.namespace)
+            and log.owner.startswith(self.prefix)
+            and self.container in ("", log.container)
+        )
+
+    def _first_match(self, view: View) -> tuple[SourceLog, str] | None:
+        return view.logs.search(self, self._selects, self.pattern, view.since_s).first
+
+    def missing(self, view: View) -> str:
+        """Say that no such line was printed."""
+        if self._first_match(view) is not None:
+            return ""
+        return f"no line of {self.prefix}* matches {self.pattern!r}"
+
+    def evidence(self, view: View) -> str:
+        """Return the first matching line."""
+        match = self._first_match(view)
+        return "" if match is None else f"{match[0].name} printed: {match[1][:_LINE_SHOWN]}"
+
+    def unmatched(self, view: View) -> str:
+        """Describe a name that nothing has, or containers that have printed nothing at all."""
+        logs = view.logs.sources
+        if any(map(self._selects, logs)):
+            return ""
+        if any(host.startswith(self.prefix) for host in view.cluster.world.hosts):
+            return f"`{self.prefix}` has printed nothing"
+        if no_pod := view.known.no_pod_named(self.namespace, self.prefix):
+            return no_pod
+        containers = [log.container for log in logs if log.owner.startswith(self.prefix)]
+        if containers:
+            return f"no log of a container `{self.container}`" + did_you_mean(
+                self.container, containers
+            )
+        return (
+            f"the pods of `{self.prefix}` have printed nothing; a container has a log only if it "
+            "runs from its image, or has the behaviour `log`"
+        )
+
+
+@attrs.frozen(repr=False)
+class Restarts(Predicate):
+    """Containers have been restarted at most a number of times since the goal is judged.
+
+    The restarts of all the pods are added up. A pod that replaces a deleted one is no restart.
+
+    Attributes:
+        prefix: the beginning of the names of the pods.
+        at_most: the highest acceptable number of restarts.
+    """
+
+    prefix: str
+    at_most: int = attrs.field(default=0, kw_only=True, validator=at_least(0))
+    namespace: str = attrs.field(default="default", kw_only=True)
+
+    def missing(self, view: View) -> str:
+        """Describe the restarts, with the end of the container that was restarted last."""
+        assert view.records is not None, "every run of a scenario has records"
+        count, latest = 0, (0, "")
+        for namespace, name in view.known.names("pods"):
+            if namespace != self.namespace or not name.startswith(self.prefix):
+                continue
+            counted: dict[tuple[str, str], int] = {}
+            for change in view.records.history("pods", namespace, name):
+                for status in _container_statuses(change.after or {}):
+                    key = uid_of(change.after or {}), status["name"]
+                    new = status.get("restartCount", 0) - counted.get(key, 0)
+                    counted[key] = counted.get(key, 0) + max(new, 0)
+                    if new > 0 and view.clock.seconds(change.at_ns) >= view.since_s:
+                        count += new
+                        latest = max(latest, (change.at_ns, f"pod {name}: {termination(status)}"))
+        if count <= self.at_most:
+            return ""
+        times = "once" if count == 1 else f"{count} times"
+        return (
+            f"containers of {self.prefix}* were restarted {times}, and at most {self.at_most} may "
+            f"be; the latest was in {latest[1].removesuffix(': ')}"
+        )
+
+    def unmatched(self, view: View) -> str:
+        """Describe a prefix that no pod has had."""
+        return view.known.no_pod_named(self.namespace, self.prefix)
+
+
+def _container_statuses(pod: Object) -> list[Object]:
+    parts = ("initContainerStatuses", "containerStatuses")
+    return [status for part in parts for status in field(pod, "status", part, default=())]

@@ -1,0 +1,219 @@
+"""Finds out what a run has tested, and describes each part of its scenario that it has not."""
+
+from collections.abc import Iterator, Sequence
+from fnmatch import fnmatchcase
+from ipaddress import ip_address
+from typing import Final
+
+from kactors.cluster.pod_query import PodQuery
+from kactors.evidence.verdict import Coverage
+from kactors.faults.fault import Fault
+from kactors.faults.injector import WithoutEffect
+from kactors.faults.reasons import OF_HOSTS, why_no_effect, why_not_started
+from kactors.faults.services import VolumeFault
+from kactors.faults.when import At
+from kactors.scenario.runner.goal_checker import GoalChecker
+from kactors.scenario.runner.known_objects import KnownObjects, did_you_mean
+from kactors.scenario.runner.run_environment import RunEnvironment
+from kactors.scenario.scenario import POD
+from kactors.scenario.why.records import fault_text
+
+Untested = Iterator[tuple[str, str]]
+"""Parts that were not tested: a key that is equal for all seeds, and a sentence."""
+
+_NAMED_MAX: Final = 4
+
+
+def coverage_of(
+    environment: RunEnvironment,
+    checkers: Sequence[GoalChecker],
+    *,
+    random_faults: bool = False,
+    programs: Sequence[str] = (),
+) -> Coverage:
+    """Return what a run has tested so far.
+
+    A run that has ended early gets no warnings about the parts that it did not reach.
+
+    Args:
+        random_faults: whether a storm has drawn the faults. The user did not ask for any single
+            one of them, so only a storm without any is worth a warning.
+        programs: the hosts of the programs under test, besides those of the scenario.
+    """
+    view, early = environment.view(), environment.ends or not environment.is_up
+    missed = [fault for injector in environment.injectors for fault in injector.without_effect()]
+    listed = sum(len(injector.plan) for injector in environment.injectors)
+    started = listed - sum(not _has_struck(fault, environment.known) for fault in missed)
+    untested = dict(part for goals in checkers for part in goals.untested(view, ended_early=early))
+    unused = dict(_unused_images(environment))
+    idle = ""
+    is_simulated = unused and environment.simulated_images
+    if is_simulated and not any(map(environment.given_images.find, environment.known.images)):
+        idle = "all containers were simulated: no pod used any of the images"
+    if not early:
+        untested |= dict((*_untested_steps(environment), *_untested_clients(environment)))
+        if not random_faults:
+            untested |= dict(_untested_faults(environment, missed))
+        elif not started:
+            untested["storm"] = "the storm started no fault"
+        hosts = (*programs, *(program.name for program in environment.scenario.programs))
+        silent = [host for host in hosts if not environment.world.network.tcp.stack(host).segments]
+        untested |= {
+            host: f"the program `{host}` never made or received a connection" for host in silent
+        }
+        if hosts and len(silent) == len(hosts):
+            idle = "the program under test never did anything"
+    outcomes = [outcome for goals in checkers for outcome in goals.outcomes()]
+    return Coverage(
+        faults_listed=max(listed, int(random_faults)),
+        faults_started=started,
+        random_faults=random_faults,
+        goals_listed=len(outcomes),
+        goals_judged=sum(goal.judged for goal in outcomes),
+        idle=idle,
+        untested=untested | unused,
+        limits=environment.limits_met,
+        ended_early=early,
+    )
+
+
+# -- faults ----------------------------------------------------------------------------------------
+
+
+def _has_struck(missed: WithoutEffect, known: KnownObjects) -> bool:
+    """Return whether a fault without an effect has started, at a target that exists."""
+    # Faults of pods and volumes begin whether or not their selector matches anything.
+    if hasattr(missed.fault, "pods"):
+        return False
+    return missed.began and not _missing_volume(missed.fault, known)
+
+
+def _untested_faults(environment: RunEnvironment, missed: Sequence[WithoutEffect]) -> Untested:
+    for entry in missed:
+        fault = entry.fault
+        if entry.began and isinstance(fault, OF_HOSTS):
+            continue
+        if _has_struck(entry, environment.known):
+            text = f"had no effect: it began, but {why_no_effect(fault)}"
+        else:
+            text = f"never started: {_why_never_started(environment, entry)}"
+        yield f"fault {fault.key}", f"the fault {fault_text(fault)} {text}"
+
+
+def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> str:
+    fault, known = missed.fault, environment.known
+    if not missed.due and not isinstance(fault.start, At):
+        return f"its trigger {fault.start!r} never came"
+    if not missed.due and isinstance(fault.start, At):
+        end_s = environment.timeline.phases.get("converge", environment.clock.now_s)
+        return (
+            f"it begins at {fault.start.seconds:g} s, but the faults end at {end_s:g} s; begin it "
+            "earlier, or give a longer chaos_s"
+        )
+    if query := getattr(fault, "pods", ""):
+        parts = [getattr(fault, name, "") for name in ("container", "process")]
+        narrower = [part for part in parts if part not in ("", "*")]
+        hint = _similar_pods(query, known)
+        if narrower and not hint:
+            return f"no pod of `{query}` was running `{'` and `'.join(narrower)}`"
+        return f"no running pod matched `{query}`{hint}"
+    if missing := _missing_volume(fault, known):
+        return missing
+    queries = [name.removeprefix(POD) for name in fault.hosts() if name.startswith(POD)]
+    hints = "".join(_similar_pods(query.partition("#")[0], known) for query in queries)
+    return why_not_started(fault, environment.world.hosts) + hints
+
+
+def _similar_pods(text: str, known: KnownObjects) -> str:
+    """Return a suggestion for the first part of a pod query that no pod has ever had."""
+    query = PodQuery.parse(text)
+    namespaces = {namespace: None for namespace, _ in known.names("pods")}
+    pods = {name: None for _, name in known.names("pods")}
+    labels = [part.strip() for part in query.labels.split(",") if part.count("=") == 1]
+    parts = ((query.namespaces, namespaces), (query.names, pods), (labels, known.pod_labels))
+    hints = (
+        did_you_mean(name, existing)
+        for names, existing in parts
+        for name in names
+        if name not in existing
+    )
+    return next(filter(None, hints), "")
+
+
+def _missing_volume(fault: Fault, known: KnownObjects) -> str:
+    """Describe the PVC that a fault names, if the run has never had it."""
+    if not isinstance(fault, VolumeFault):
+        return ""
+    claims = ["/".join(name) for name in known.names("persistentvolumeclaims")]
+    if any(fnmatchcase(claim, fault.claim) for claim in claims):
+        return ""
+    return f"no PersistentVolumeClaim `{fault.claim}`{did_you_mean(fault.claim, claims)}"
+
+
+# -- steps, clients and images ---------------------------------------------------------------------
+
+
+def _untested_steps(environment: RunEnvironment) -> Untested:
+    view, scenario = environment.view(), environment.scenario
+    performed = {record.step: record for record in environment.timeline.steps}
+    for step in scenario.script:
+        record = performed.get(repr(step))
+        if unmatched := step.unmatched(view):
+            text = f"matched nothing: {unmatched}"
+        elif record is None:
+            text = "had not finished at the end of the run"
+        elif (
+            not (record.done or record.may_fail) and scenario.budget == "beyond"
+        ):  # else a violation
+            text = f"was not carried out: {record.problem}"
+        else:
+            continue
+        yield f"step {step.summary} {step.at_s}", f"the step {step.summary} {text}"
+
+
+def _untested_clients(environment: RunEnvironment) -> Untested:
+    for calls in environment.scenario.calls:
+        traffic = environment.traffic.get(calls.service)
+        if traffic is None or traffic.served_by:
+            continue
+        name, _, rest = calls.service.partition(".")
+        namespace = rest.partition(".")[0] or "default"
+        missing = environment.known.never_existed("services", namespace, name)
+        if not missing or _is_address(calls.service):
+            was_called = any(traffic.counts.values())
+            missing = f"no pod answered on port {calls.port}" if was_called else "none was made"
+        yield f"calls {calls.service}", f"no call of `{calls.service}` was served: {missing}"
+    for name, histories in environment.histories.items():
+        if not any(history.operations for history in histories):
+            text = f"the client `{name}` recorded no operation, so its history was not checked"
+            yield f"client {name}", text
+
+
+def _is_address(text: str) -> bool:
+    try:
+        ip_address(text)
+    except ValueError:
+        return False
+    return True
+
+
+def _unused_images(environment: RunEnvironment) -> Untested:
+    if not environment.has_images:
+        return
+    images, named = environment.given_images, environment.known.images
+    used = [images.find(name) for name in named]
+    simulated = environment.simulated_images
+    for image in images:
+        if any(image is other for other in used):
+            continue
+        name = image.names[0] if image.names else "without a name"
+        text = f"the image `{name}` was given, but no pod used it"
+        last_part = name.rpartition("/")[2].partition(":")[0]
+        similar = [other for other in simulated if last_part in other] or simulated
+        if similar:
+            shown = ", ".join(f"`{other}`" for other in similar[:_NAMED_MAX])
+            text += (
+                f"; {shown} {'was' if len(similar) == 1 else 'were'} simulated. To run it under "
+                f"another name, give --images {similar[0]}=PATH"
+            )
+        yield f"image {name}", text

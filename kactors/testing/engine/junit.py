@@ -1,0 +1,79 @@
+"""The results of a campaign as JUnit XML, which CI systems display."""
+
+import re
+from typing import Final
+from xml.etree import ElementTree as ET
+
+from kactors.evidence.verdict import Judgement
+from kactors.testing.engine.campaign import Campaign, Result
+
+#: Characters that XML cannot hold.
+_UNFIT: Final = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+
+
+def as_junit(
+    campaign: Campaign, command: str = "kactors hunt", judgement: Judgement | None = None
+) -> str:
+    """Return JUnit XML with a suite for each scenario, and a test in it for each seed.
+
+    If there are warnings, or the verdict is inconclusive, a last suite named ``not tested`` has a
+    skipped test for each warning and an error for the verdict.
+    """
+    root = ET.Element("testsuites", name=command)
+    for scenario, results in campaign.by_scenario().items():
+        suite = ET.SubElement(
+            root,
+            "testsuite",
+            name=_replace_invalid_characters(scenario),
+            tests=str(len(results)),
+            failures=str(sum(bool(result.signature) for result in results)),
+            time=f"{sum(result.wall_s for result in results):.3f}",
+        )
+        for result in results:
+            _add_run(suite, campaign, result)
+    if judgement is not None and (judgement.warnings or judgement.reason):
+        _add_untested(root, judgement)
+    ET.indent(root)
+    return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
+
+
+def _add_run(suite: ET.Element, campaign: Campaign, result: Result) -> None:
+    case = ET.SubElement(
+        suite,
+        "testcase",
+        classname=_replace_invalid_characters(result.scenario),
+        name=f"{campaign.unit} {result.seed}",
+        time=f"{result.wall_s:.3f}",
+    )
+    if not result.signature:
+        return
+    failure = campaign.failures[result.scenario, result.signature]
+    parts = [result.text, failure.run.why, failure.again]
+    if result.seed != failure.run.seed:
+        parts[1:] = [f"{campaign.unit} {failure.run.seed} fails alike: {failure.again}"]
+    element = ET.SubElement(case, "failure", message=_replace_invalid_characters(result.signature))
+    element.text = _replace_invalid_characters("\n".join(filter(None, parts)))
+
+
+def _add_untested(root: ET.Element, judgement: Judgement) -> None:
+    # Properties and system-out would also hold the warnings, but most CI systems hide both.
+    entries = [("skipped", f"warning: {warning}") for warning in judgement.warnings]
+    if judgement.reason:
+        entries.insert(0, ("error", f"inconclusive: {judgement.reason}"))
+    suite = ET.SubElement(
+        root,
+        "testsuite",
+        name="not tested",
+        tests=str(len(entries)),
+        failures="0",
+        errors=str(int(bool(judgement.reason))),
+        skipped=str(len(judgement.warnings)),
+    )
+    for tag, sentence in entries:
+        text = _replace_invalid_characters(sentence)
+        case = ET.SubElement(suite, "testcase", classname="not tested", name=text)
+        ET.SubElement(case, tag, message=text)
+
+
+def _replace_invalid_characters(text: str) -> str:
+    return _UNFIT.sub("\ufffd", text)

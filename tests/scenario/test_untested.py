@@ -1,0 +1,212 @@
+"""Whatever a scenario aims at something that does not exist gives an error or a warning."""
+
+import inspect
+
+import attrs
+import pytest
+
+import kactors.scenario as vocabulary
+from kactors.faults import FAULTS
+from kactors.scenario import (
+    Always,
+    At,
+    Bounce,
+    Calls,
+    Clients,
+    Delete,
+    DeletePods,
+    Eventually,
+    FaultPlan,
+    For,
+    Gone,
+    Leads,
+    Messages,
+    NoPodsDeleted,
+    Not,
+    Predicate,
+    Ready,
+    Sent,
+    Storm,
+    Topology,
+    When,
+    deployment,
+)
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.reference_texts import EXAMPLES
+from kactors.scenario.script.steps import Apply, ScriptStep
+from tests.scenario.tiny import tiny
+
+NOWHERE = "nowhere"
+#: The fields in which goals, steps and faults name their targets.
+TARGETS = ("name", "prefix", "service", "node", "host", "source", "pods", "claim", "writer")
+#: The kinds that concern only what every cluster has, or that combine others.
+WITHOUT_TARGET = {
+    "AllOf", "AnyOf", "Not", "Leads", "NoTwoLead", "NothingWritten", "NoOutOfMemory",
+    "CompactHistory", "Defragment", "DisarmAlarms",
+}  # fmt: skip
+
+
+def kinds_of(base):
+    return sorted(
+        name
+        for name, kind in vars(vocabulary).items()
+        if isinstance(kind, type)
+        and issubclass(kind, base)
+        and not inspect.isabstract(kind)
+        and name not in WITHOUT_TARGET
+    )
+
+
+def aimed_nowhere(kind):
+    """Return the reference's example of a kind, with a target that does not exist.
+
+    A kind without such a field concerns what the scenario below lacks: nodes, clients, a cloud.
+    """
+    example = eval(EXAMPLES[kind], vars(vocabulary))
+    changes = {name: NOWHERE for name in TARGETS if isinstance(getattr(example, name, 0), str)}
+    if hasattr(example, "messages"):
+        changes["messages"] = Messages(NOWHERE)
+    return attrs.evolve(example, **changes)
+
+
+GOALS = kinds_of(Predicate)
+STEPS = [kind for kind in kinds_of(ScriptStep) if kind != "Apply"]
+
+
+@pytest.fixture(scope="module")
+def outcome():
+    """One run of a cluster without nodes, with all goals, steps and faults that it accepts."""
+    faults = [aimed_nowhere(kind.__name__) for kind in FAULTS]
+    steps = [aimed_nowhere(kind) for kind in STEPS]
+    scenario = tiny(
+        topology=Topology.of(1, 0, dns_replicas=0),
+        workload=(),
+        goals=[Always(kind, Not(aimed_nowhere(kind))) for kind in GOALS],
+        script=[attrs.evolve(step, at_s=0, patience_s=2, may_fail=True) for step in steps],
+        faults=FaultPlan(tuple(attrs.evolve(f, start=At(1)) for f in faults if not f.hosts())),
+        budget="beyond",
+        converge_s=3,
+        chaos_s=3,
+    )
+    return scenario.run(keep_going=True)
+
+
+@pytest.mark.parametrize("kind", GOALS)
+def test_a_goal_that_matches_nothing_gets_a_warning(outcome, kind):
+    beginnings = (f"the goal {kind!r} watched nothing", f"the goal {kind!r} names what never")
+    assert any(text.startswith(beginnings) for text in outcome.warnings), outcome.warnings
+
+
+@pytest.mark.parametrize("kind", STEPS)
+def test_a_step_that_matches_nothing_gets_a_warning(outcome, kind):
+    expected = f"the step {aimed_nowhere(kind).summary} matched nothing"
+    assert any(text.startswith(expected) for text in outcome.warnings), outcome.warnings
+
+
+def test_an_object_for_a_namespace_that_does_not_exist_fails_its_step():
+    lost = deployment("web", 1)
+    lost["metadata"]["namespace"] = NOWHERE
+    script = [Apply(lost, at_s=0, patience_s=2)]
+
+    outcome = tiny(workload=(), goals=(), script=script).run()
+
+    assert f'namespaces "{NOWHERE}" not found' in outcome.violations[0].text
+
+
+@pytest.mark.parametrize("kind", [kind.__name__ for kind in FAULTS])
+def test_a_fault_that_matches_nothing_gets_an_error_or_a_warning(outcome, kind):
+    fault = aimed_nowhere(kind)
+    if fault.hosts():
+        elsewhere = fault.resolved(lambda name: f"{NOWHERE}-{name}")
+        with pytest.raises(InvalidScenario, match=NOWHERE):
+            tiny(faults=FaultPlan((elsewhere,)))
+    else:
+        assert any(text.startswith(f"the fault {kind}(") for text in outcome.warnings)
+
+
+def idle(history):
+    """Do nothing."""
+
+
+@pytest.fixture(scope="module")
+def misspelt():
+    return tiny(
+        goals=(
+            Always("kept", NoPodsDeleted("wbe")),
+            Always("down", Not(Ready("wbe"))),
+            Eventually("deleted", Gone("deployments", "web")),
+            Always("never made", Gone("secrets", "token", "default")),
+            Always("rightly never made", Gone("secrets", "token", "default", may_never_exist=True)),
+            Always("late", Ready("web"), after=900),
+            Always("led", Leads("etcd")),
+        ),
+        script=(Delete("wbe", at_s=1),),
+        calls=(Calls("wbe"),),
+        clients=(Clients(idle),),
+        faults=FaultPlan(
+            (
+                Bounce("n1", start=At(1), end=For(1)),
+                Bounce("n1", start=At(90), end=For(1)),
+                Bounce("m1", start=When(Sent("no.such.tag")), end=For(1)),
+                Bounce("@pod:default/app=wbe", start=At(1), end=For(1)),
+                DeletePods("default/app=wbe", start=At(1)),
+            )
+        ),
+    ).run()
+
+
+@pytest.mark.parametrize(
+    "warning",
+    [
+        "the goal 'kept' watched nothing: no pod whose name begins with `wbe`; did you mean `web`?",
+        "the goal 'down' watched nothing: no Deployment `wbe`; did you mean `web`?",
+        "no Deployment `web` without a namespace; did you mean namespace `default`?",
+        "no Secret `token`; if it must never be created, give may_never_exist=True",
+        "the goal 'late' was not judged: it begins at 900 s",
+        "the step Delete wbe matched nothing: no Deployment `wbe`; did you mean `web`?",
+        "no call of `wbe` was served: no Service `wbe`; did you mean `web`?",
+        "the client `idle` recorded no operation",
+        "Bounce('n1') never started: it begins at 90 s, but the faults end at 8 s",
+        "Bounce('m1') never started: its trigger When(Sent(tag='no.such.tag')) never came",
+        "when no host was @pod:default/app=wbe; did you mean `app=web`?",
+        "never started: no running pod matched `default/app=wbe`; did you mean `app=web`?",
+    ],
+)
+def test_a_warning_names_the_part_and_the_reason(misspelt, warning):
+    assert any(warning in text for text in misspelt.warnings), misspelt.warnings
+
+
+def test_a_run_that_tested_something_holds_with_its_warnings(misspelt):
+    assert misspelt.verdict == "held"
+    assert len(misspelt.warnings) == 12
+    assert attrs.evolve(misspelt, strict=True).verdict == "inconclusive"
+
+
+def test_a_goal_that_watched_nothing_is_not_judged(misspelt):
+    unjudged = [goal.name for goal in misspelt.goals if goal.standing == "not judged"]
+    assert unjudged == ["kept", "down", "deleted", "late"]
+
+
+@pytest.mark.parametrize(
+    ("changes", "reason"),
+    [
+        ({"goals": [Always("kept", NoPodsDeleted("wbe"))]}, "none of the goals was judged"),
+        (
+            {"faults": FaultPlan((Bounce("n1", start=At(90), end=For(1)),))},
+            "none of the faults started",
+        ),
+        ({"programs": [lambda: None]}, "the program under test never did anything"),
+    ],
+)
+def test_a_run_that_tested_nothing_is_inconclusive(changes, reason):
+    judgement = tiny(**changes).run().judgement
+
+    assert (judgement.verdict, judgement.reason) == ("inconclusive", reason)
+
+
+def test_a_seed_of_a_storm_that_draws_no_fault_holds():
+    drawn = tiny(faults=Storm()).drawn(0)
+
+    outcome = attrs.evolve(drawn, faults=FaultPlan(), topology=tiny().topology).run()
+
+    assert (outcome.verdict, outcome.warnings) == ("held", ("the storm started no fault",))
