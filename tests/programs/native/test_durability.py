@@ -158,6 +158,21 @@ def test_a_fault_is_counted_and_no_later_sync_saves_its_page(start, fault, steps
         assert pages_after_power_failure(world, machine)[1] != "x"
 
 
+@pytest.mark.parametrize(
+    ("successor", "page"), [("say 0", "."), ("write 2 fsync 0", "."), ("write 1 fsync 0", "x")]
+)
+def test_a_page_of_a_failed_sync_stays_lost_after_a_restart(start, c_program, successor, page):
+    """Unless it is written again; that it can still be read proves nothing."""
+    with start("sleep 2 write 1 fsync 0 exit 1") as (world, machine, _):
+        machine.disk.faults.sync_error_per_million = 1_000_000
+        world.run_for(2.0)
+        machine.disk.faults.heal()
+        world.hosts["a"].run_program(f"{c_program('pages')} {successor}", name="successor")
+        world.run_for(1.0)
+
+        assert pages_after_power_failure(world, machine)[1] == page
+
+
 def test_a_torn_page_is_counted(start):
     counts = {}
     for seed in range(10):

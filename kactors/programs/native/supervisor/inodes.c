@@ -18,6 +18,9 @@ static dev_t *devices, base_device; /* of the host's mounts; of volumes */
 static size_t device_count;
 static uint64_t host_number, machine_number;
 static struct stat output_file;
+static char *table_path;
+
+const char *inodes_path(void) { return table_path; }
 
 void open_inodes(const struct launch *launch, int output) {
   char path[PATH];
@@ -25,6 +28,7 @@ void open_inodes(const struct launch *launch, int output) {
   int file = open(launch->inodes, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
   if (file < 0 || ftruncate(file, sizeof *shared) || fstat(file, &about)) fail("cannot open the table of files");
   base_device = about.st_dev;
+  table_path = strdup(launch->inodes);
   shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_NORESERVE, file, 0);
   own = mmap(NULL, sizeof *own, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
   if (shared == MAP_FAILED || own == MAP_FAILED) fail("cannot map the table of files: raise the limit of virtual memory (ulimit -v)");

@@ -10,6 +10,7 @@
 #define WRITE_BACK_NS (30 * SECOND) /* vm.dirty_expire_centisecs */
 #define PAGE 4096
 #define SECTOR 512
+#define MOST_DIRTY_BYTES (512L << 20) /* of overwritten content that is kept, like vm.dirty_bytes */
 
 enum fate { PENDING, LOST, DROPPED }; /* LOST by a fault of the disk, or DROPPED by a sync that has failed: no later sync saves them */
 
@@ -20,7 +21,7 @@ struct change { uint64_t number; int64_t time; enum name_change kind; struct fil
 
 static struct file *files;
 static struct change *names;
-static size_t file_count, name_count, name_room;
+static size_t file_count, name_count, name_room, dirty_bytes;
 static int64_t stalled_since = NEVER, collected_at;
 
 void set_stalled(bool stalled) { if (!stalled) stalled_since = NEVER; else if (stalled_since == NEVER) stalled_since = clocks[NOW]; }
@@ -50,11 +51,13 @@ static void forget_saved(int64_t before) {
     if (synced || change->time < before) release_change(change); else names[kept++] = *change;
   }
   name_count = kept;
+  dirty_bytes = 0;
   for (struct file **link = &files, *file; (file = *link);) {
     uint64_t synced = last_sync(file->inode, file->own_range_sync != file->inode->range_synced);
     kept = 0;
     for (struct write *write = file->writes; write < file->writes + file->count; write++) {
       bool saved = write->fate == PENDING && (synced > write->number || write->time < before);
+      if (!saved && write->fate == PENDING) dirty_bytes += write->before_size;
       if (saved) free(write->before); else file->writes[kept++] = *write;
     }
     file->count = kept;
@@ -73,6 +76,7 @@ static int64_t written_back_before(int64_t now) { return (now < stalled_since ? 
 /* Bounds the descriptors and the memory that are held, as Linux writes back early when much is waiting. */
 static void write_back(void) {
   if (file_count > 1500 || name_count > 6000) forget_saved(name_count > 750 ? names[name_count / 2].time : NEVER);
+  if (dirty_bytes > MOST_DIRTY_BYTES) forget_saved(NEVER);
   if (clocks[NOW] - collected_at < SECOND) return;
   collected_at = clocks[NOW];
   forget_saved(written_back_before(clocks[NOW]));
@@ -102,11 +106,52 @@ void note_sync(struct inode *inode, uint64_t number, off_t begin, off_t end) {
   forget_saved(written_back_before(clocks[NOW]));
 }
 
-/* Returns whether a power failure could take back changes of a program that has ended. Not if a fault has
- * lost some: later programs may write to these places again, and their syncs would not count. */
+/* Writes that a fault has lost stay readable, and missing from the disk, after their program has ended. Whoever changes
+ * the file next may write the same pages again, so that program takes them over, from a file beside the table of inodes. */
+static FILE *open_bequest(const struct inode *inode, const char *mode) {
+  char path[PATH];
+  snprintf(path, sizeof path, "%s-%u", inodes_path(), inode->number);
+  FILE *bequest = fopen(path, mode);
+  if (mode[0] == 'r') unlink(path);
+  return bequest;
+}
+
+static void bequeath(struct file *file) {
+  FILE *bequest = open_bequest(file->inode, "ae");
+  size_t kept = 0;
+  if (!bequest) fail("cannot note the lost writes of a program");
+  for (struct write *write = file->writes; write < file->writes + file->count; write++) {
+    if (write->fate == PENDING) { file->writes[kept++] = *write; continue; }
+    fwrite(write, sizeof *write, 1, bequest);
+    fwrite(write->before, 1, write->before_size, bequest);
+    free(write->before);
+  }
+  fclose(bequest);
+  file->count = kept;
+  file->unsaved = 0;
+  file->uses++; /* it takes them back itself if the power fails first */
+  file->inode->has_bequest = true;
+}
+
+/* The inherited writes come first, as they are older. */
+static void inherit(struct file *file) {
+  FILE *bequest = file->inode->has_bequest ? open_bequest(file->inode, "re") : NULL;
+  struct write write;
+  file->inode->has_bequest = false;
+  for (size_t at = 0; bequest && fread(&write, sizeof write, 1, bequest) == 1; at++) {
+    if (!(write.before = malloc(write.before_size + 1)) || fread(write.before, 1, write.before_size, bequest) != write.before_size) fail("no memory left");
+    file->writes = with_room(file->writes, file->count, &file->room, sizeof write);
+    memmove(file->writes + at + 1, file->writes + at, (file->count++ - at) * sizeof write);
+    file->writes[at] = write;
+    file->unsaved++;
+  }
+  if (bequest) fclose(bequest);
+}
+
+/* Returns whether a power failure could take back changes of a program that has ended. */
 bool leaves_unsynced(void) {
   for (struct file *file = files; file; file = file->next)
-    if (file->unsaved) return false;
+    if (file->unsaved) bequeath(file);
   return files;
 }
 
@@ -126,12 +171,13 @@ static struct file *hold(int fd, struct stat *about) {
   struct inode *inode = inode_of(about);
   struct file *file = files;
   while (file && file->inode != inode) file = file->next;
-  if (file) return file;
+  if (file) { inherit(file); return file; }
   /* O_PATH: a file that is open for writing could not be executed, and locks belong to open files. */
   int own = reopen(fd, O_PATH);
   if (own < 0 || !(file = malloc(sizeof *file))) fail("cannot hold a changed file: raise the limit of open files (ulimit -Hn)");
   *file = (struct file){.next = files, .inode = inode, .fd = own, .reader = -1};
   file_count++;
+  inherit(file);
   return files = file;
 }
 
@@ -160,6 +206,8 @@ static struct write *keep_content(int fd, off_t at, off_t size) {
   if (size > 0) revive(file, at, at + size, write.number);
   if (size > 0 && at < about.st_size) {
     write.before_size = (size_t)(size < about.st_size - at ? size : about.st_size - at);
+    if (write.before_size > MOST_DIRTY_BYTES) { note_sync(file->inode, next_change(), 0, NEVER); return NULL; }
+    dirty_bytes += write.before_size;
     if (file->reader < 0) file->reader = reopen(file->fd, O_RDONLY);
     write.before = malloc(write.before_size);
     if (!write.before || pread(file->reader, write.before, write.before_size, at) < 0) write.before_size = 0;
@@ -188,6 +236,7 @@ void note_mapped_page(int fd, off_t at, const char *before, size_t size, uint64_
   file->writes[file->count++] = (struct write){.number = number, .time = time, .fate = lost ? LOST : PENDING, .is_mapped = true, .at = at, .size = (off_t)size,
                                                .old_length = about.st_size, .before = memcpy(content, before, size), .before_size = size};
   file->unsaved += lost;
+  dirty_bytes += size;
 }
 
 /* Notes a change of a file's length, or the clearing of a part; `size` bytes at `from` are lost by it. */
@@ -332,7 +381,7 @@ bool take_back(uint64_t seed, int64_t now, bool tears) {
   uint64_t chance = seed * 0x9E3779B97F4A7C15ULL | 1;
   if (!files) return false;
   forget_saved(written_back_before(now));
-  for (struct file *file = files; file; file = file->next) undo_writes(file, &chance, tears);
+  for (struct file *file = files; file; file = file->next) { inherit(file); undo_writes(file, &chance, tears); }
   for (size_t kept = draw(&chance) % (name_count + 1), i = name_count; i > kept; i--) undo_change(&names[i - 1]);
   return has_torn;
 }
