@@ -144,6 +144,8 @@ def as_call(value: Any) -> str:
     by_name: list[str] = []
     for field in attrs.fields(type(value)):
         field_value = getattr(value, field.name)
+        if not field.eq:  # it is no part of the value
+            continue
         if field.kw_only or field.default is not attrs.NOTHING:
             if field_value != field.default:
                 by_name.append(f"{field.name}={_field_repr(field, field_value)}")

@@ -106,7 +106,7 @@ def test_an_interrupt_leaves_what_is_known(tmp_path: Path, signal: str) -> None:
          "100000", "--jobs", "1", "--json", str(out)],
         check=False, capture_output=True, text=True, timeout=120,
     )  # fmt: skip
-    assert done.returncode == 1, done.stderr
+    assert done.returncode == 3, done.stderr
     assert "Interrupted: the result below" in done.stderr
     found = json.loads(out.read_text())
     assert not found["complete"]

@@ -96,7 +96,7 @@ def test_ctrl_c_ends_a_run_with_a_result(folder: Path) -> None:
     text = LINES.replace("\nSCENARIO", f"\n{press}\nSCENARIO").replace('Ready("web")', "Press()")
     (folder / "tiny.py").write_text(text.replace("after=5", "after=2"))
     done = call("run", folder / "tiny.py", "--json", folder / "out.json", "--report", "out.html")
-    assert done.exit_code == 1
+    assert done.exit_code == 3
     assert "tiny, seed 0: INTERRUPTED" in done.stdout
     assert "not judged  up again" in done.stdout
     assert read(folder / "out.json")["verdict"] == "interrupted"

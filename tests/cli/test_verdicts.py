@@ -165,12 +165,14 @@ def test_an_image_that_no_pod_used_is_named_beside_the_simulated_one(others, sta
     fields = f"""images={["localhost/web:1=busybox", *others]}, workload=[
         deployment("web", 1, image="web:1", container={{"command": ["false"]}}),
         deployment("db", 1, image="db:1", container={{"command": ["sleep", "999"]}}),
+        autoscaler("db", 1, 2),
     ]"""
 
     done = call("run", file(CONTAINERS.format(fields)))
 
     assert done.exit_code == status
     assert "`localhost/web:1` was given, but no pod used it; `web:1` was simulated" in done.stdout
+    assert ("HorizontalPodAutoscaler default/db sees the CPU" in done.stdout) == bool(others)
 
 
 @pytest.mark.usefixtures("busybox")

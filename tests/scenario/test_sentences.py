@@ -18,9 +18,11 @@ from kactors.scenario import (
     ApiAnswers,
     ApiFasterThan,
     Completed,
+    FasterThan,
     Gone,
     Leads,
     LoadServed,
+    Logged,
     NodesReady,
     NoOutOfMemory,
     NoPodsDeleted,
@@ -32,6 +34,7 @@ from kactors.scenario import (
     Pending,
     Predicate,
     Ready,
+    Restarts,
     RolloutFailed,
     Running,
     Served,
@@ -118,6 +121,11 @@ _SENTENCES: tuple[tuple[Predicate, str], ...] = (
     (Gone("deployments", "web", "default"), "Deployment web still exists"),
     (NoTwoLead(), "2 schedulers lead at the same time, on m1 and m2"),
     (Served("web"), "5 of 5 calls of web were not served; the latest, from n1: refused"),
+    (
+        FasterThan("web", 0.05),
+        "of 5 calls of web, 5 got no answer in time; 99% should take at most 0.05 s",
+    ),
+    (Logged("web", "ready"), "no line of web* matches 'ready'"),
     (ApiAnswers(2), "the API answered 1 requests in 5 s, and should answer 2"),
     (NoWriteAcknowledged(), "the API told client-0 that put 'k' = 'v' succeeded, and should not"),
     (ApiFasterThan(1), "of 1 requests to the API in 5 s, 1 took up to 7 s"),
@@ -142,9 +150,10 @@ def test_a_kill_for_lack_of_memory_is_quoted(view: View) -> None:
 
 
 def test_every_condition_is_in_the_table() -> None:
+    """`Restarts` needs the records of a run: test_logs.py has its sentence."""
     kinds = {
         var
         for var in vars(kactors.scenario).values()
         if isinstance(var, type) and issubclass(var, Predicate) and var is not Predicate
     }
-    assert kinds == {NoOutOfMemory, *(type(predicate) for predicate, _ in _SENTENCES)}
+    assert kinds - {Restarts} == {NoOutOfMemory, *(type(predicate) for predicate, _ in _SENTENCES)}

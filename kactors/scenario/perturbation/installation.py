@@ -17,7 +17,7 @@ from kactors.cluster.manifests import (
     default_storage_class,
 )
 from kactors.controllers.certificates.authority import SigningAuthority
-from kactors.images.names import invalid_reference
+from kactors.images.names import invalid_reference, without_tag
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import files_in, leaves_of, objects_in, texts_in
 
@@ -396,7 +396,7 @@ def _pod_spec(workload: Object) -> Object | None:
 def _runs(workload: Object, executable: str) -> bool:
     """Return whether a Deployment's command or image is named after an executable."""
     container = workload["spec"]["template"]["spec"]["containers"][0]
-    image = str(container.get("image", "")).rpartition("/")[2].partition(":")[0]
+    image = without_tag(str(container.get("image", ""))).rpartition("/")[2]
     return any(name.endswith(executable) for name in (*(container.get("command") or ())[:1], image))
 
 

@@ -5,6 +5,7 @@ from fnmatch import fnmatchcase
 from ipaddress import ip_address
 from typing import Final
 
+from kactors.api.objects import field
 from kactors.cluster.pod_query import PodQuery
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
@@ -12,8 +13,9 @@ from kactors.faults.injector import WithoutEffect
 from kactors.faults.reasons import OF_HOSTS, why_no_effect, why_not_started
 from kactors.faults.services import VolumeFault
 from kactors.faults.when import At
+from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.goal_checker import GoalChecker
-from kactors.scenario.runner.known_objects import KnownObjects, did_you_mean
+from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_you_mean
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
 from kactors.scenario.why.records import fault_text
@@ -72,7 +74,7 @@ def coverage_of(
         goals_judged=sum(goal.judged for goal in outcomes),
         idle=idle,
         untested=untested | unused,
-        limits=environment.limits_met,
+        limits=(*environment.limits_met, *_blind_autoscalers(environment)),
         ended_early=early,
     )
 
@@ -217,3 +219,25 @@ def _unused_images(environment: RunEnvironment) -> Untested:
                 f"another name, give --images {similar[0]}=PATH"
             )
         yield f"image {name}", text
+
+
+def _blind_autoscalers(environment: RunEnvironment) -> Iterator[str]:
+    """Yield a warning for each autoscaler that scales real containers by their use of CPU."""
+    real = environment.real_images
+    # A live cluster has real processors, and its truth has no autoscalers.
+    if not real or not environment.world.network.tcp:
+        return
+    truth = environment.truth
+    for (namespace, name), autoscaler in truth.objects("horizontalpodautoscalers").items():
+        spec = autoscaler["spec"]
+        resource = f"{spec['scaleTargetRef']['kind'].lower()}s"
+        if resource not in WORKLOADS:
+            continue
+        workload = truth.get(resource, namespace, spec["scaleTargetRef"]["name"]) or {}
+        containers = field(workload, "spec", "template", "spec", "containers", default=())
+        is_real = any(container["image"] in real for container in containers)
+        if is_real and "cpu" in texts_in(spec.get("metrics")):
+            yield (
+                f"the HorizontalPodAutoscaler {namespace}/{name} sees the CPU usage of the pods' "
+                "annotations, not that of the real programs, so its reaction to load was not tested"
+            )

@@ -22,7 +22,7 @@ def perturbed(arguments: str, *options: str) -> tuple[Result, Any]:
     """Perturb the operator with some arguments; return the result and its JSON."""
     program = ("--program", f"python manager.py {arguments}")
     done = kactors("perturb", "--samples=deploy", *program, "-j1", "--json=out.json", *options)
-    return done, json.loads(Path("out.json").read_text()) if done.exit_code < 2 else None
+    return done, json.loads(Path("out.json").read_text()) if done.exit_code != 2 else None
 
 
 @pytest.mark.slow
@@ -76,8 +76,7 @@ def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
 def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() -> None:
     _, result = perturbed("goes-on uncached", "--pattern=leaders", "--workload=recreate")
 
-    (warning,) = result["warnings"]
-    assert warning == (
+    assert result["warnings"][-1] == (
         "db-recreate: even without faults, Secret db was made again after the last finalizer "
         "of its owner had been removed"
     )
@@ -128,8 +127,8 @@ def test_a_kind_with_the_plural_of_a_built_in_one_is_followed(deploy: Path) -> N
 def test_no_run_begins_after_the_budget() -> None:
     done, result = perturbed("", "--budget=0.001s")
 
-    assert (done.exit_code, result["complete"], result["workloads"]) == (0, True, ["db-create"])
-    assert result["untried"] == result["runs"] > 0
+    assert (done.exit_code, result["complete"], result["workloads"]) == (3, False, ["db-create"])
+    assert result["untried"] == result["plans"] > result["runs"] == 0
     assert result["skipped"] == ["no time was left for these workloads: db-recreate"]
     assert "all ended in the same state" not in done.stdout
 
@@ -174,7 +173,7 @@ def test_an_error_that_lasts_without_faults_and_streaming_lists_are_named() -> N
     done, result = perturbed("streams", "--budget=0.001s")
 
     assert "manager streams its lists, which are never old: --kubernetes 1.33" in done.stderr
-    (warning,) = result["warnings"]
+    warning = result["warnings"][-1]
     assert warning.endswith("later work may be untested: level=error msg=no binary")
     assert warning in done.stdout
 

@@ -251,7 +251,7 @@ _ENDS = {
         "To do: create the StorageClass fast",
     ),
     "no-image": ("pod no-image is pending: Failed: Failed to pull image", "To do: push the image"),
-    "no-init": ("CrashLoopBackOff: container i ended with Error, exit code 1", "To do: see what"),
+    "no-init": ("CrashLoopBackOff: container i ended with Error, exit code 1", "To do: see the"),
     "no-config": ('configmap "settings" not found', "To do: create the ConfigMap"),
 }
 
