@@ -12,6 +12,8 @@ from hypothesis import HealthCheck, settings
 
 from kactors.evidence.forked_process import in_copy
 
+WORLD_KINDS = ("sim", "trio", "asyncio")
+
 # A busy machine is no failure. Examples are new each time: what one run misses the next may find.
 settings.register_profile(
     "kactors",
@@ -134,3 +136,17 @@ def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
             yield JobResult(number, result)
 
     monkeypatch.setattr(hunting, "run_series", run_here)
+
+
+@pytest.fixture(params=WORLD_KINDS)
+def world_kind(request: pytest.FixtureRequest) -> str:
+    """Run a test in the simulation, on trio and on asyncio; see `tests.loops`."""
+    kind: str = request.param
+    return kind
+
+
+@pytest.fixture(params=WORLD_KINDS[1:])
+def live_loop(request: pytest.FixtureRequest) -> str:
+    """Run a test of something that only the live world has on trio and on asyncio."""
+    loop: str = request.param
+    return loop

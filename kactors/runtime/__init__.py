@@ -1,7 +1,7 @@
 """Time, tasks and random numbers: one interface, with a simulated and a live implementation.
 
 Components import only from this package. `kactors.runtime.sim` runs them in virtual time from one
-seed; `kactors.runtime.live` runs them on trio.
+seed; `kactors.runtime.live` runs them on asyncio or trio.
 """
 
 from kactors.runtime.channel import ChannelStatistics as ChannelStatistics
@@ -16,6 +16,7 @@ from kactors.runtime.errors import ClosedResourceError as ClosedResourceError
 from kactors.runtime.errors import EndOfChannel as EndOfChannel
 from kactors.runtime.errors import NoRuntimeError as NoRuntimeError
 from kactors.runtime.errors import RuntimeInterfaceError as RuntimeInterfaceError
+from kactors.runtime.errors import StrayCancellationError as StrayCancellationError
 from kactors.runtime.errors import TooSlowError as TooSlowError
 from kactors.runtime.errors import WouldBlock as WouldBlock
 from kactors.runtime.functions import cancel_scope as cancel_scope

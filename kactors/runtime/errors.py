@@ -29,3 +29,7 @@ class ClosedResourceError(RuntimeInterfaceError):
 
 class BrokenResourceError(RuntimeInterfaceError):
     """The resource can no longer be used, because of a fault or another task."""
+
+
+class StrayCancellationError(RuntimeInterfaceError):
+    """A task has raised `asyncio.CancelledError`, although nothing has cancelled it."""

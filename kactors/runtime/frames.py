@@ -1,10 +1,12 @@
 """The source line at which a suspended coroutine waits."""
 
 import linecache
+from pathlib import Path
 from types import CoroutineType, FrameType, GeneratorType
 from typing import Any, Final
 
 _RUNTIME_FOLDER: Final = "/kactors/runtime/"
+_ASYNCIO: Final = str(Path(linecache.__file__).with_name("asyncio"))
 
 
 def where(coroutine: object) -> str:
@@ -26,7 +28,7 @@ def where(coroutine: object) -> str:
         if frame is not None:
             outermost = outermost or frame
             file = frame.f_code.co_filename
-            if _RUNTIME_FOLDER not in file and "/trio/" not in file:
+            if _RUNTIME_FOLDER not in file and "/trio/" not in file and _ASYNCIO not in file:
                 innermost = frame
     frame = innermost or outermost
     if frame is None:

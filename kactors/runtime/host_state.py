@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
 from kactors.runtime.hardware import UNLIMITED_HARDWARE
@@ -12,8 +13,12 @@ from kactors.runtime.random import Random, small_stream
 if TYPE_CHECKING:
     from kactors.runtime.disk import Disk
     from kactors.runtime.interface import AsyncFunction
+    from kactors.runtime.live.host import LiveHost
 
 Hook = Callable[[], None]
+
+LIVE_HOST: ContextVar[LiveHost] = ContextVar("LIVE_HOST")
+"""The live host that a task runs on; its children inherit it."""
 
 
 class HostState(ABC):

@@ -205,8 +205,23 @@ class _Nobody:
     def __getattr__(self, name: str) -> Any:
         raise NoRuntimeError(
             f"{name} was called where no world is running: call it from a task of "
-            "kactors.runtime.sim.run(...) or kactors.runtime.live.run(...)"
+            "kactors.runtime.sim.run(...) or kactors.runtime.live.run(...), or within "
+            "`async with LiveWorld()`"
         )
+
+
+class RuntimeChoice:
+    """Stands for several live runtimes in one process, and passes each call to the caller's own.
+
+    Args:
+        choose: returns the runtime of the event loop on which the caller runs.
+    """
+
+    def __init__(self, choose: Callable[[], Runtime]) -> None:
+        self.choose = choose
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.choose(), name)
 
 
 class _Current:
@@ -221,6 +236,11 @@ class _Current:
         """Set the running world's runtime; return the previous one, which must be restored."""
         before, self.runtime = self.runtime, runtime
         return before
+
+    def resolve(self) -> Runtime:
+        """Return the caller's runtime, to be kept and used from other contexts as well."""
+        runtime = self.runtime
+        return runtime.choose() if isinstance(runtime, RuntimeChoice) else runtime
 
 
 current = _Current()

@@ -9,9 +9,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, Self, TypeVar
 
-import trio  # noqa: TID251 - live only: real files are synced in trio's threads
-
 from kactors.runtime.errors import ClosedResourceError
+from kactors.runtime.live.backend import current_backend
 from kactors.storage.errors import DiskInUseError, DiskPathError, check_directory, check_path
 
 T = TypeVar("T")
@@ -200,7 +199,7 @@ class LiveFile:
             sync_place.note(_sync(descriptor))
             # The others have just waited for the disk; a turn for them here would cost a third of
             # what the thread did, and a task that syncs waits for its next message anyway.
-            await trio.lowlevel.checkpoint_if_cancelled()
+            await current_backend().checkpoint_if_cancelled()
             return
         seconds = await self._in_thread(lambda: _sync(descriptor))
         if unsynced <= INLINE_BYTES:  # the time for much data does not predict that of small syncs
@@ -267,7 +266,7 @@ class LiveFile:
 
 
 async def _in_thread(function: Callable[[], T]) -> T:
-    return await trio.to_thread.run_sync(function)
+    return await current_backend().run_in_thread(function)
 
 
 def _lock(root: Path) -> int:

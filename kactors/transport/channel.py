@@ -9,8 +9,8 @@ import socket
 from typing import Any, Final, NamedTuple
 
 import msgpack
-import trio  # noqa: TID251 - live-only module
 
+from kactors.runtime.live.backend import current_backend
 from kactors.transport.errors import (
     ConnectionEnded,
     EndOfStream,
@@ -45,11 +45,12 @@ class Channel:
         written_bytes: the number of bytes that the kernel has accepted so far.
     """
 
-    __slots__ = ("_session", "_socket", "_unsent", "written_bytes")
+    __slots__ = ("_session", "_socket", "_unsent", "_watch", "written_bytes")
 
     def __init__(self, connected: socket.socket, session: TlsSession | None = None) -> None:
         connected.setblocking(False)
         self._socket = connected
+        self._watch = current_backend().watch(connected)
         self._session = session
         self._unsent: bytes | memoryview = b""
         self.written_bytes = 0
@@ -80,17 +81,13 @@ class Channel:
             await self.wait_writable()
 
     async def _receive_some(self) -> bytes:
-        while True:
-            await trio.lowlevel.wait_readable(self._socket)
-            try:
-                data = self._socket.recv(READ_BYTES)
-            except BlockingIOError:
-                continue
-            except OSError as error:
-                raise ended_by(error) from error
-            if not data:
-                raise EndOfStream("the peer closed the connection without a goodbye")
-            return data
+        try:
+            data = await self._watch.receive(READ_BYTES)
+        except OSError as error:
+            raise ended_by(error) from error
+        if not data:
+            raise EndOfStream("the peer closed the connection without a goodbye")
+        return data
 
     async def receive(self) -> bytes:
         """Wait for bytes from the peer and return them; at least one.
@@ -144,7 +141,7 @@ class Channel:
 
     async def wait_writable(self) -> None:
         """Wait until the socket is writable."""
-        await trio.lowlevel.wait_writable(self._socket)
+        await self._watch.wait_writable()
 
     async def send(self, data: bytes) -> None:
         """Push ``data`` and wait until the kernel has all of it.
@@ -158,9 +155,7 @@ class Channel:
 
     def close(self) -> None:
         """Close the socket; closing twice does nothing."""
-        if self._socket.fileno() != -1:
-            trio.lowlevel.notify_closing(self._socket)
-            self._socket.close()
+        self._watch.close()
 
 
 MAGIC: Final = "kactors"
@@ -254,7 +249,7 @@ async def introduce(
     Raises:
         ConnectionEnded: the handshake failed; the class gives the reason.
     """
-    with trio.move_on_after(seconds):
+    with current_backend().cancel_scope(seconds):
         certified = await channel.secure()
         if certified is not None and me.target not in certified:
             raise WrongHost(
@@ -279,7 +274,7 @@ async def welcome(
     Raises:
         ConnectionEnded: the handshake failed; the class gives the reason.
     """
-    with trio.move_on_after(seconds):
+    with current_backend().cancel_scope(seconds):
         certified = await channel.secure()
         try:
             heard = await _receive_hello(channel, frame_bytes_max)

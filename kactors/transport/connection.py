@@ -5,10 +5,10 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 import attrs
-import trio  # noqa: TID251 - live-only module
 from attrs.validators import gt
 
 from kactors.runtime.interface import current
+from kactors.runtime.live.backend import ParkingLot, current_backend
 from kactors.transport.channel import Channel, Handshake
 from kactors.transport.envelope import Deliver
 from kactors.transport.errors import (
@@ -243,11 +243,13 @@ class Connection:
         self._deliver = deliver
         self._counts = statistics.counts
         self._options = options
-        self._scope = trio.CancelScope()
+        self._backend = current_backend()
+        self._now = self._backend.clock()
+        self._scope = self._backend.cancel_scope()
         # Control frames that go before the outbox's; flags, so that no peer can pile them up.
         self._ping_due = self._pong_due = self._goodbye_due = False
         self._goodbye_said = False
-        self._writer_lot = trio.lowlevel.ParkingLot()
+        self._writer_lot = ParkingLot()
         self._writer_awake = True  # so that it needs no nudge; False only while it is parked
         self._wrote_at = 0.0  # when a nudge last wrote by itself
         self._at_end = False  # of the open batch, something is to be written
@@ -262,7 +264,7 @@ class Connection:
         self.send_queue.nudge = self._ensure_sending
         try:
             with self._scope:
-                async with trio.open_nursery() as nursery:
+                async with self._backend.open_nursery() as nursery:
                     nursery.start_soon(self._write_loop)
                     await self._read_loop()
         finally:
@@ -317,7 +319,7 @@ class Connection:
             self._at_end = True
             batch.at_end(self._write_batch)
             return
-        now = trio.current_time()
+        now = self._now()
         if now - self._wrote_at >= BURST_SECONDS:
             self._wrote_at = now
             if self._write_some():
@@ -332,7 +334,7 @@ class Connection:
 
     def _wake_writer(self) -> None:
         self._writer_awake = True
-        self._writer_lot.unpark()
+        self._writer_lot.unpark_all()
 
     async def _write_loop(self) -> None:
         while True:

@@ -18,10 +18,12 @@ class MemoryHub:
 
     def __init__(self) -> None:
         self.listening: dict[str, MemoryTransport] = {}
+        self.starting: dict[str, MemoryTransport] = {}
 
     def transport(self, host: str, *, inbox_max: int = INBOX_MAX) -> "MemoryTransport":
-        """Return a transport for a host; it is found by its name once it is started."""
-        return MemoryTransport(self, host, inbox_max=inbox_max)
+        """Return a transport for a host; envelopes for it wait in its inbox until it is started."""
+        transport = self.starting[host] = MemoryTransport(self, host, inbox_max=inbox_max)
+        return transport
 
 
 class MemoryTransport:
@@ -49,13 +51,15 @@ class MemoryTransport:
     async def start(self, deliver: Deliver, nursery: Nursery) -> None:
         """Start listening, replacing an earlier transport of this host at the hub."""
         self._hub.listening[self._host] = self
+        self._leave(self._hub.starting)
         self._scope = cancel_scope()
         nursery.start_soon(self._empty, deliver, self._scope, name=f"inbox of {self._host}")
 
     def send(self, envelope: Envelope) -> None:
         """Put an envelope into its receiver's inbox."""
         self._sent += 1
-        receiver = self._hub.listening.get(envelope.target.host)
+        host = envelope.target.host
+        receiver = self._hub.listening.get(host) or self._hub.starting.get(host)
         if self._closed:
             self._dropped["closed"] += 1
         elif receiver is None:
@@ -85,13 +89,17 @@ class MemoryTransport:
         """Stop listening; sent envelopes are already in their receivers' inboxes."""
         del drain_seconds
         self._closed = True
-        if self._hub.listening.get(self._host) is self:
-            del self._hub.listening[self._host]
+        self._leave(self._hub.listening)
+        self._leave(self._hub.starting)
         self._dropped["closed"] += len(self._inbox)
         self._inbox.clear()
         if self._scope is not None:
             self._scope.cancel()
             await self._ended.wait()
+
+    def _leave(self, transports: dict[str, "MemoryTransport"]) -> None:
+        if transports.get(self._host) is self:
+            del transports[self._host]
 
     async def _empty(self, deliver: Deliver, scope: CancelScope) -> None:
         """Deliver the envelopes of the inbox until the scope is cancelled."""

@@ -3,8 +3,8 @@
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import Final, Protocol
 
-import trio  # noqa: TID251 - live-only module
-
+from kactors.runtime.interface import CancelScope
+from kactors.runtime.live.backend import ParkingLot, current_backend
 from kactors.runtime.random import Random
 from kactors.transport.connection import Connection, SendQueue, Statistics, StreamOptions
 from kactors.transport.envelope import Envelope, Kind, LifeOver
@@ -72,8 +72,8 @@ class Peer:
         self._failed_at = 0.0  # when the last of them has failed
         self._out_of_reach_since: float | None = None
         self._reached_at: float | None = None
-        self._lot = trio.lowlevel.ParkingLot()
-        self._scope = trio.CancelScope()
+        self._lot = ParkingLot()
+        self._scope: CancelScope | None = None
         send_queue.nudge = self._wake_all
 
     def move(self, endpoint: str | None) -> None:
@@ -91,13 +91,13 @@ class Peer:
             self.connection.end(
                 EndpointChanged(f"the address book now has {self.host!r} at {endpoint!r}")
             )
-        else:
+        elif self._scope is not None:
             self._scope.cancel()
 
     def reached(self, connection: Connection) -> None:
         """Note that the handshake is done and that ``connection`` serves the outbox."""
         self.connection = connection
-        self._reached_at = trio.current_time()
+        self._reached_at = _now()
         self._out_of_reach_since = None
         self._missed = False
         before, self._life = self._life, connection.incarnation
@@ -112,9 +112,9 @@ class Peer:
     async def run(self, serve: Serve) -> None:
         """Keep the peer connected while there is something to send, until it is removed."""
         while (endpoint := self._endpoint) is not None:
-            with trio.CancelScope() as self._scope:
+            with current_backend().cancel_scope() as self._scope:
                 await self._wait_for_work()
-                await trio.sleep(self._redial_delay())
+                await current_backend().sleep(self._redial_delay())
                 self._reached_at = None
                 try:
                     await serve(self, endpoint)
@@ -143,11 +143,11 @@ class Peer:
         # The exponent is bounded lest the float overflow; the maximum is long reached then.
         longest = options.backoff_seconds * 2.0 ** min(self._failures - 1, 64)
         pause = min(longest, options.backoff_seconds_max) * (1.0 - 0.5 * self._chance.random())
-        return max(0.0, self._failed_at + pause - trio.current_time())
+        return max(0.0, self._failed_at + pause - _now())
 
     def _update_backoff(self) -> None:
         """Update the backoff after a connection, or an attempt at one, has ended."""
-        now = trio.current_time()
+        now = _now()
         reached_at = self._reached_at
         if reached_at is not None:
             lasted = now - reached_at
@@ -331,3 +331,7 @@ def requests_in(frames: Iterable[bytes]) -> frozenset[int]:
         if envelope.kind == Kind.REQUEST:
             numbers.append(envelope.id)
     return frozenset(numbers)
+
+
+def _now() -> float:
+    return current_backend().clock()()

@@ -337,6 +337,7 @@ class SimTransport:
         self._deliver: Deliver | None = None
         self._closed = False
         self._routes: dict[str, Route] = {}
+        self._open_routes = self._routes  # none after closing, so that `send` needs no other check
         self._dropped: Counter[str] = Counter()
 
     async def start(self, deliver: Deliver, nursery: Nursery) -> None:
@@ -346,7 +347,7 @@ class SimTransport:
 
     def send(self, envelope: Envelope) -> None:
         """Queue an envelope for delivery."""
-        route = self._routes.get(envelope[3][0])
+        route = self._open_routes.get(envelope[3][0])
         if route is None:
             if self._closed:
                 self._dropped["closed"] += 1
@@ -389,6 +390,7 @@ class SimTransport:
         """Stop listening; sent envelopes are already in transit."""
         del drain_seconds
         self._closed = True
+        self._open_routes = {}
         # The host's next life may be listening already.
         if self._port.deliver is self._deliver:
             self._port.deliver = None

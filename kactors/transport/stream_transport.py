@@ -12,9 +12,8 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import closing
 from contextvars import copy_context
 
-import trio  # noqa: TID251 - live-only module
-
-from kactors.runtime.interface import Nursery
+from kactors.runtime.interface import CancelScope, Nursery
+from kactors.runtime.live.backend import Flag, ParkingLot, current_backend
 from kactors.runtime.random import stream
 from kactors.transport.channel import Channel, Handshake, Hello, introduce, welcome
 from kactors.transport.connection import Connection, Ending, SendQueue, Statistics, StreamOptions
@@ -77,11 +76,11 @@ class StreamTransport(ABC):
             self._accept, connections_max=options.connections_max, statistics=self._statistics
         )
         self._deliver: Deliver | None = None
-        self._changed = trio.lowlevel.ParkingLot()  # where draining waits for news
-        self._scope = trio.CancelScope()  # around all tasks
-        self._tasks: trio.Nursery | None = None
+        self._changed = ParkingLot()  # where draining waits for news
+        self._scope: CancelScope  # around all tasks; exists once started
+        self._tasks: Nursery | None = None
         self._context = copy_context()  # of the tasks: another host's may call `set_peer`
-        self._ended: trio.Event | None = None  # exists once started; set when no task is left
+        self._ended: Flag | None = None  # exists once started; set when no task is left
         for peer, endpoint in peers.items():
             self.set_peer(peer, endpoint)
 
@@ -129,7 +128,8 @@ class StreamTransport(ABC):
         if listening:
             self._endpoint = self._name(listening[0])
         self._deliver = deliver
-        self._ended = trio.Event()
+        self._scope = current_backend().cancel_scope()
+        self._ended = Flag()
         nursery.start_soon(self._run, listening, name=f"transport of {self.host}")
 
     def send(self, envelope: Envelope) -> None:
@@ -211,10 +211,10 @@ class StreamTransport(ABC):
             return
         self._listener.stop()
         if drain_seconds > 0:
-            with trio.move_on_after(drain_seconds):
+            with current_backend().cancel_scope(drain_seconds):
                 await self._drain()
         self._scope.cancel()
-        with trio.CancelScope(shield=True):  # short: all that is waited for is cancelled
+        with current_backend().cancel_scope(shield=True):  # short: the tasks are cancelled
             await self._ended.wait()
 
     async def _drain(self) -> None:
@@ -231,7 +231,7 @@ class StreamTransport(ABC):
         assert self._ended is not None, "start makes the event"
         try:
             with self._scope:
-                async with trio.open_nursery() as nursery:
+                async with current_backend().open_nursery() as nursery:
                     self._tasks, self._context = nursery, copy_context()
                     for peer in self._routes.peers():
                         self._start_peer_task(peer)
@@ -255,7 +255,7 @@ class StreamTransport(ABC):
         """
         seconds = self._options.ping_seconds
         while True:
-            await trio.sleep(seconds)
+            await current_backend().sleep(seconds)
             for connection in self._routes.connections():
                 connection.beat(seconds)
 
@@ -286,14 +286,12 @@ class StreamTransport(ABC):
     async def _connect_in_time(self, endpoint: str) -> Channel:
         seconds = self._options.handshake_seconds
         try:
-            with trio.fail_after(seconds):
-                connected = await self._connect(endpoint)
+            with current_backend().cancel_scope(seconds):
+                return self._new_channel(await self._connect(endpoint), server_side=False)
         except OSError as error:
             kind = NoListener if _is_refusal(error) else Unreachable
             raise kind(f"nothing can be reached at {endpoint}: {error}") from error
-        except trio.TooSlowError as error:
-            raise Unreachable(f"nothing answered at {endpoint} within {seconds} s") from error
-        return self._new_channel(connected, server_side=False)
+        raise Unreachable(f"nothing answered at {endpoint} within {seconds} s")
 
     async def _accept(self, accepted: socket.socket) -> None:
         """Run the handshake of an accepted connection, and serve it to its end."""
@@ -397,40 +395,52 @@ class Listener:
         self._connections_max = connections_max
         self._statistics = statistics
         self._open = 0
-        self._accepting = trio.CancelScope()
+        self._stopped = False
+        self._accepting: CancelScope | None = None
 
     def stop(self) -> None:
         """Accept no further connections; accepted ones stay open."""
-        self._accepting.cancel()
+        self._stopped = True
+        if self._accepting is not None:
+            self._accepting.cancel()
 
-    async def run(self, listening: Sequence[socket.socket], connections: trio.Nursery) -> None:
+    async def run(self, listening: Sequence[socket.socket], connections: Nursery) -> None:
         """Accept until stopped or cancelled; the connections are tasks of ``connections``."""
-        with self._accepting:
-            async with trio.open_nursery() as nursery:
+        if self._stopped:
+            return
+        with current_backend().cancel_scope() as self._accepting:
+            async with current_backend().open_nursery() as nursery:
                 for listener in listening:
                     nursery.start_soon(self._accept, listener, connections)
 
-    async def _accept(self, listener: socket.socket, connections: trio.Nursery) -> None:
+    async def _accept(self, listener: socket.socket, connections: Nursery) -> None:
         """Accept connections, and serve each in a task."""
-        while True:
-            await trio.lowlevel.wait_readable(listener)
-            try:
-                accepted, _ = listener.accept()
-            except OSError as error:
-                await self._pause_after_error(error)
-                continue
-            if self._open >= self._connections_max:
-                accepted.close()
-                self._statistics.failed("?", self._too_many_connections_error())
-                continue
-            self._open += 1
-            connections.start_soon(self._serve, accepted)
+        watch = current_backend().watch(listener)
+        try:
+            while True:
+                await watch.wait_readable()
+                await self._accept_one(listener, connections)
+        finally:
+            watch.release()
+
+    async def _accept_one(self, listener: socket.socket, connections: Nursery) -> None:
+        try:
+            accepted, _ = listener.accept()
+        except OSError as error:
+            await self._pause_after_error(error)
+            return
+        if self._open >= self._connections_max:
+            accepted.close()
+            self._statistics.failed("?", self._too_many_connections_error())
+            return
+        self._open += 1
+        connections.start_soon(self._serve, accepted)
 
     async def _pause_after_error(self, error: OSError) -> None:
         """Wait a little after an error that would occur again at once."""
         if error.errno in _OUT_OF_RESOURCES:
             self._statistics.counts[f"failed: accept: {errno.errorcode[error.errno]}"] += 1
-            await trio.sleep(_PAUSE_SECONDS)
+            await current_backend().sleep(_PAUSE_SECONDS)
         # Anything else concerns a connection that was gone before we got to it.
 
     async def _serve(self, accepted: socket.socket) -> None:

@@ -3,8 +3,7 @@
 import socket
 from collections.abc import Mapping
 
-import trio  # noqa: TID251 - live-only module
-
+from kactors.runtime.live.backend import current_backend
 from kactors.transport.connection import StreamOptions
 from kactors.transport.endpoint import join_endpoint, split_endpoint
 from kactors.transport.errors import EndpointError
@@ -61,17 +60,16 @@ class TcpTransport(StreamTransport):
     async def _listen(self, endpoint: str) -> list[socket.socket]:
         host, port = split_endpoint(endpoint)
         try:
-            listeners = await trio.open_tcp_listeners(port, host=host, backlog=_BACKLOG)
+            return await current_backend().listen_tcp(host, port, _BACKLOG)
         except OSError as error:
             raise EndpointError(
                 f"cannot listen at {endpoint}: {error}; choose another endpoint, or end "
                 "whatever has it"
             ) from error
-        return [_detached(listener.socket) for listener in listeners]
 
     async def _connect(self, endpoint: str) -> socket.socket:
         host, port = split_endpoint(endpoint)
-        return _detached((await trio.open_tcp_stream(host, port)).socket)
+        return await current_backend().connect_tcp(host, port)
 
     def _tune(self, connected: socket.socket) -> None:
         """Set the TCP options of a new connection."""
@@ -90,10 +88,3 @@ class TcpTransport(StreamTransport):
 
     def _unlisten(self, listening: socket.socket) -> None:
         listening.close()
-
-
-def _detached(trio_socket: trio.socket.SocketType) -> socket.socket:
-    """Return the plain socket of a trio socket; the caller has to close it."""
-    plain = socket.socket(fileno=trio_socket.detach())
-    plain.setblocking(False)
-    return plain

@@ -8,8 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-import trio  # noqa: TID251 - live-only module
-
+from kactors.runtime.live.backend import current_backend
 from kactors.transport.connection import StreamOptions
 from kactors.transport.errors import EndpointError, OtherUser
 from kactors.transport.stream_transport import StreamTransport
@@ -97,9 +96,7 @@ class UnixTransport(StreamTransport):
         return [listening]
 
     async def _connect(self, endpoint: str) -> socket.socket:
-        connected = socket.socket(fileno=(await _open_unix_socket(socket_path(endpoint))).detach())
-        connected.setblocking(False)
-        return connected
+        return await current_backend().connect_unix(str(socket_path(endpoint)))
 
     def _tune(self, connected: socket.socket) -> None:
         """Refuse a peer that runs as another user."""
@@ -117,10 +114,6 @@ class UnixTransport(StreamTransport):
         path = Path(listening.getsockname())
         listening.close()
         _remove_stale(path)
-
-
-async def _open_unix_socket(path: Path) -> trio.socket.SocketType:
-    return (await trio.open_unix_socket(str(path))).socket
 
 
 def _remove_stale(path: Path) -> None:

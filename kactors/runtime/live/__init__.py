@@ -1,4 +1,4 @@
-"""The live world: tasks on trio, with real time, files and sockets.
+"""The live world: tasks on asyncio or trio, with real time, files and sockets.
 
 Only modules of this package, and the few live-only ones of other packages, may import trio.
 """

@@ -2,15 +2,14 @@
 
 import time  # noqa: TID251 - live-only module: the wall clock of the machine
 
-import trio  # noqa: TID251 - live-only module
-
 from kactors.runtime.clock import NANOSECONDS, Clock
+from kactors.runtime.live.backend import current_backend
 
 
 class LiveClock(Clock):
-    """The clocks of one live host; must be created within a trio run.
+    """The clocks of one live host; must be created on a running event loop.
 
-    Monotonic time equals trio's, so that deadlines need no conversion unless the clock is given
+    Monotonic time equals the loop's, so that deadlines need no conversion unless the clock is given
     a drift. Wall time is the machine's, including its corrections, plus the jumps and the drift
     that this host was given.
     """
@@ -18,10 +17,8 @@ class LiveClock(Clock):
     __slots__ = ("_jumped_ns",)
 
     def __init__(self, *, drift_ppm: int = 0) -> None:
-        clock = trio.lowlevel.current_clock()  # may be read outside of tasks, and in threads
-        super().__init__(
-            lambda: round(clock.current_time() * NANOSECONDS), offset_ns=0, drift_ppm=drift_ppm
-        )
+        now = current_backend().clock()
+        super().__init__(lambda: round(now() * NANOSECONDS), offset_ns=0, drift_ppm=drift_ppm)
         self._jumped_ns = 0
 
     @property
@@ -38,14 +35,16 @@ class LiveClock(Clock):
         """Change the wall clock by ``by_ns``, which may be negative."""
         self._jumped_ns += by_ns
 
-    def trio_deadline(self, deadline: float) -> float:
-        """Convert this clock's monotonic time to trio's, in seconds."""
+    def loop_deadline(self, deadline: float) -> float:
+        """Convert this clock's monotonic time to the loop's, in seconds."""
         if not self.skewed or abs(deadline) == float("inf"):
             return deadline
         return self.true_ns_of(round(deadline * NANOSECONDS)) / NANOSECONDS
 
+    trio_deadline = loop_deadline  # its earlier name
+
     def local_deadline(self, deadline: float) -> float:
-        """Convert trio's time to this clock's monotonic time, in seconds."""
+        """Convert the loop's time to this clock's monotonic time, in seconds."""
         if not self.skewed or abs(deadline) == float("inf"):
             return deadline
         return self.local_ns(round(deadline * NANOSECONDS)) / NANOSECONDS

@@ -1,19 +1,38 @@
 """The live world inside an asyncio program.
 
-For programs that use asyncio and host actors: trio runs in the same thread, alternating
-with the asyncio loop (`trio.lowlevel.start_guest_run`).
+For asyncio programs whose actors use trio: trio runs in the same thread, alternating with the
+asyncio loop (`trio.lowlevel.start_guest_run`). Other programs open a `LiveWorld` on asyncio itself.
 """
 
 import asyncio
-from collections.abc import Generator
-from typing import Any, Protocol
+from collections.abc import Awaitable, Callable, Generator
+from typing import Any, Protocol, TypeVar, TypeVarTuple
 
 import trio  # noqa: TID251 - live-only module
 
+from kactors.runtime.aio.bridge import run_on_loop
 from kactors.runtime.disk import Disk
 from kactors.runtime.interface import AsyncFunction, current, name_of
+from kactors.runtime.live.asyncio_backend import backend_of
 from kactors.runtime.live.host import LiveHost
-from kactors.runtime.live.world import run_on_first_host
+from kactors.runtime.live.world import GUEST_LOOP, IN_USE, run_on_first_host
+
+ResultT = TypeVar("ResultT")
+ArgsT = TypeVarTuple("ArgsT")
+
+
+async def run_beside_guest(
+    loop: asyncio.AbstractEventLoop, async_fn: AsyncFunction, *args: Any
+) -> Any:
+    """From a guest run, run ``async_fn(*args)`` as a task of the asyncio loop itself."""
+    if not trio.lowlevel.in_trio_task():
+        return await async_fn(*args)
+    backend = backend_of(loop)
+    IN_USE.add(backend)
+    try:
+        return await run_on_loop(backend.runtime, async_fn, *args)
+    finally:
+        IN_USE.remove(backend)
 
 
 class TrioOutcome(Protocol):
@@ -22,6 +41,24 @@ class TrioOutcome(Protocol):
     def unwrap(self) -> Any:
         """Return the value, or raise the exception."""
         ...
+
+
+class _LoopClock(trio.abc.Clock):
+    """Gives trio the time of the asyncio loop, so that deadlines mean the same on both."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._now = backend_of(loop).clock()
+
+    def start_clock(self) -> None:
+        """Do nothing: the clock is running."""
+
+    def current_time(self) -> float:
+        """Return the loop's time."""
+        return self._now()
+
+    def deadline_to_sleep_time(self, deadline: float) -> float:
+        """Return the seconds until a deadline."""
+        return deadline - self._now()
 
 
 class GuestRun:
@@ -45,7 +82,9 @@ class GuestRun:
         """Cancel the main task, which ends the world."""
         self._scope.cancel()
 
-    async def call(self, async_fn: AsyncFunction, *args: Any) -> Any:
+    async def call(
+        self, async_fn: Callable[[*ArgsT], Awaitable[ResultT]], *args: *ArgsT
+    ) -> ResultT:
         """Run ``async_fn(*args)`` on the world's first host, from asyncio; return its result.
 
         Cancelling the calling asyncio task also cancels the call.
@@ -55,7 +94,7 @@ class GuestRun:
             asyncio.CancelledError: the call or the world was cancelled.
         """
         host = await asyncio.shield(self._host)
-        answer: asyncio.Future[Any] = self._loop.create_future()
+        answer: asyncio.Future[ResultT] = self._loop.create_future()
         if self._over:
             raise asyncio.CancelledError("the live world has ended")
         try:
@@ -85,6 +124,7 @@ class GuestRun:
             self._host.set_result(live_host)
             return await async_fn(*args)
 
+        GUEST_LOOP.set(self._loop)
         try:
             with self._scope:
                 return await run_on_first_host(first, args, host, disk, seed)
@@ -132,6 +172,7 @@ def start_guest_run(
         run_sync_soon_threadsafe=loop.call_soon_threadsafe,
         run_sync_soon_not_threadsafe=loop.call_soon,
         done_callback=guest.finish,
+        clock=_LoopClock(loop),
         host_uses_signal_set_wakeup_fd=True,
     )
     return guest

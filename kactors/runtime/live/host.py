@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable
-from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, TypeVar
 
-import trio  # noqa: TID251 - live-only module
-
-from kactors.runtime.host_state import HostState
+from kactors.runtime.host_state import LIVE_HOST, HostState
 from kactors.runtime.interface import name_of
+from kactors.runtime.live.backend import Flag, ParkingLot, current_backend
 from kactors.runtime.live.clock import LiveClock
 
 if TYPE_CHECKING:
@@ -19,8 +17,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-HOST: ContextVar[LiveHost] = ContextVar("HOST")
-"""The host that a task runs on; its children inherit it."""
+HOST = LIVE_HOST
 
 
 class LiveTask:
@@ -38,8 +35,8 @@ class LiveTask:
     def __init__(self, name: str, host: LiveHost) -> None:
         self.name = name
         self.host = host
-        self.scope = trio.CancelScope()
-        self.ended = trio.Event()
+        self.scope = host.world.backend.cancel_scope()
+        self.ended = Flag()
         self.done = self.doomed = False
         self.value: Any = None
 
@@ -70,7 +67,7 @@ class LiveHost(HostState):
         self.tasks: dict[LiveTask, None] = {}
         self._dying: dict[LiveTask, None] = {}  # doomed tasks that have not ended yet
         self._crashes = 0
-        self._resumed = trio.Event()
+        self._held = ParkingLot()
 
     @property
     def seed(self) -> int:
@@ -169,16 +166,16 @@ class LiveHost(HostState):
     async def wait_resumed(self) -> None:
         """Wait while the host is paused, even if the calling task is cancelled."""
         crashes = self._crashes
-        with trio.CancelScope(shield=True):
+        backend = current_backend()
+        with backend.cancel_scope(shield=True):
             while self.paused:
-                await self._resumed.wait()
+                await self._held.park()
         if self._crashes != crashes:  # what was held is dropped
-            await trio.lowlevel.checkpoint_if_cancelled()
+            await backend.checkpoint_if_cancelled()
 
     def _unpause(self) -> None:
         self.paused = False
-        self._resumed.set()
-        self._resumed = trio.Event()
+        self._held.unpark_all()
 
 
 async def until_resumed(waiting: Awaitable[T]) -> T:

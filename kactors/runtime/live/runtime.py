@@ -8,7 +8,8 @@ import trio  # noqa: TID251 - live-only module
 from kactors.runtime.batch import Batch
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.errors import NoRuntimeError
-from kactors.runtime.interface import Nursery, Runtime, current
+from kactors.runtime.interface import Nursery
+from kactors.runtime.live.backend import trio_backend
 from kactors.runtime.live.clock import LiveClock
 from kactors.runtime.live.host import HOST, LiveHost, until_resumed
 from kactors.runtime.live.nursery import LiveNursery
@@ -84,26 +85,22 @@ class LiveRuntime:
     Tasks that trio has started without a host can use it, too; their time is trio's.
     """
 
-    __slots__ = ("_before", "_users", "batch")
+    __slots__ = ("batch",)
 
     def __init__(self) -> None:
         self.batch = Batch()
-        self._users = 0
-        self._before: Runtime | None = None
 
     def acquire(self) -> None:
-        """Become the current runtime, if no other live world is running."""
-        if self._users == 0:
-            self._before = current.use(self)
-        self._users += 1
+        """Become a current runtime, as when a live world is entered on trio."""
+        from kactors.runtime.live.world import IN_USE
+
+        IN_USE.add(trio_backend())
 
     def release(self) -> None:
-        """Restore the previous runtime, if no other live world is running."""
-        self._users -= 1
-        if self._users == 0:
-            assert self._before is not None
-            current.use(self._before)
-            self._before = None
+        """Undo one call of `acquire`."""
+        from kactors.runtime.live.world import IN_USE
+
+        IN_USE.remove(trio_backend())
 
     async def sleep(self, seconds: float) -> None:
         """Wait for ``seconds`` of the host's monotonic time."""
@@ -119,7 +116,7 @@ class LiveRuntime:
         """Wait until the host's monotonic clock shows ``deadline``, in seconds."""
         clock = _skewed_clock()
         if clock is not None:
-            deadline = clock.trio_deadline(deadline)
+            deadline = clock.loop_deadline(deadline)
         await until_resumed(trio.sleep_until(deadline))
 
     async def sleep_forever(self) -> None:
@@ -178,7 +175,7 @@ class LiveRuntime:
         host = HOST.get(None)
         clock = None if host is None else host.clock
         if clock is not None:
-            deadline = clock.trio_deadline(deadline)
+            deadline = clock.loop_deadline(deadline)
         return LiveCancelScope(trio.CancelScope(deadline=deadline, shield=shield), clock)
 
     def waiter(self) -> LiveWaiter:

@@ -28,7 +28,7 @@ class LiveCancelScope:
 
     @deadline.setter
     def deadline(self, value: float) -> None:
-        self._scope.deadline = value if self._clock is None else self._clock.trio_deadline(value)
+        self._scope.deadline = value if self._clock is None else self._clock.loop_deadline(value)
 
     @property
     def shield(self) -> bool:

@@ -1,25 +1,70 @@
-"""The live world: hosts in real time, on trio."""
+"""The live world: hosts in real time, on asyncio or trio."""
 
 from __future__ import annotations
 
+import asyncio
 import secrets  # noqa: TID251 - live-only module: the seed comes from the machine
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager
+from contextvars import ContextVar
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, TypeVarTuple
 
 import trio  # noqa: TID251 - live-only module
 
 from kactors.runtime.disk import NoDisk
+from kactors.runtime.interface import Runtime, RuntimeChoice, current
+from kactors.runtime.live.backend import Backend, current_backend, trio_backend
 from kactors.runtime.live.clock import LiveClock
 from kactors.runtime.live.host import LiveHost
-from kactors.runtime.live.runtime import RUNTIME
 
 if TYPE_CHECKING:
     from kactors.runtime.disk import Disk
     from kactors.runtime.interface import AsyncFunction
 
+ResultT = TypeVar("ResultT")
+ArgsT = TypeVarTuple("ArgsT")
+
+GUEST_LOOP: ContextVar[asyncio.AbstractEventLoop] = ContextVar("GUEST_LOOP")
+"""Within a guest run, the asyncio loop that trio is a guest of."""
+
+
+class _BackendsInUse:
+    """Keeps the current runtime that of the running live worlds, which may be on several loops."""
+
+    def __init__(self) -> None:
+        self._backends: list[Backend] = []
+        self._before: Runtime = current.runtime
+
+    def add(self, backend: Backend) -> None:
+        """Record one more user of a backend."""
+        if not self._backends:
+            self._before = current.runtime
+        self._backends.append(backend)
+        self._choose()
+
+    def remove(self, backend: Backend) -> None:
+        """Record that a user of a backend has ended."""
+        self._backends.remove(backend)
+        if backend not in self._backends:
+            backend.release_threads()
+        self._choose()
+
+    def _choose(self) -> None:
+        backends = self._backends
+        if not backends:
+            current.use(self._before)
+        elif backends.count(backends[0]) == len(backends):
+            current.use(backends[0].runtime)
+        else:
+            current.use(RuntimeChoice(lambda: current_backend().runtime))
+
+
+IN_USE: Final = _BackendsInUse()
+
 
 class LiveWorld:
-    """A group of hosts in real time; an async context manager within a trio run.
+    """A group of hosts in real time; an async context manager on asyncio or trio.
 
     When its body ends, all tasks are cancelled. If a root task of a host fails, the
     body is cancelled and the exception is raised; several exceptions are raised as a group.
@@ -29,13 +74,17 @@ class LiveWorld:
 
     Attributes:
         nursery: contains the hosts' root tasks.
+        backend: the event loop that the world runs on.
+        guest_loop: the asyncio loop, if the world runs on trio as its guest.
     """
 
     def __init__(self, seed: int | None = None) -> None:
         self.seed = secrets.randbits(64) if seed is None else seed
         self.hosts: dict[str, LiveHost] = {}
-        self.nursery: trio.Nursery
-        self._manager = trio.open_nursery(strict_exception_groups=True)
+        self.nursery: Any
+        self.backend: Backend
+        self.guest_loop: asyncio.AbstractEventLoop | None = None
+        self._manager: AbstractAsyncContextManager[Any]
 
     def add_host(
         self, name: str, *, zone: str = "", disk: Disk | None = None, drift_ppm: int = 0
@@ -52,8 +101,11 @@ class LiveWorld:
         return host
 
     async def __aenter__(self) -> Self:
+        self.backend = current_backend()
+        self.guest_loop = GUEST_LOOP.get(None) if self.backend is trio_backend() else None
+        self._manager = self.backend.open_nursery()
         self.nursery = await self._manager.__aenter__()
-        RUNTIME.acquire()
+        IN_USE.add(self.backend)
         return self
 
     async def __aexit__(
@@ -75,18 +127,18 @@ class LiveWorld:
             finally:
                 only.__context__ = context
         finally:
-            RUNTIME.release()
+            IN_USE.remove(self.backend)
 
 
 def run(
-    async_fn: AsyncFunction,
-    *args: Any,
+    async_fn: Callable[[*ArgsT], Awaitable[ResultT]],
+    *args: *ArgsT,
     host: str = "main",
     disk: Disk | None = None,
     seed: int | None = None,
     clock: trio.abc.Clock | None = None,
-) -> Any:
-    """Run ``async_fn(*args)`` on the first host of a live world; return its result.
+) -> ResultT:
+    """Run ``async_fn(*args)`` on the first host of a live world, on trio; return its result.
 
     Args:
         async_fn: the main function. Further hosts can be added to ``current_host().world``.
@@ -97,7 +149,8 @@ def run(
     Raises:
         BaseException: the exception of ``async_fn`` or of another root task.
     """
-    return trio.run(run_on_first_host, async_fn, args, host, disk, seed, clock=clock)
+    result: ResultT = trio.run(run_on_first_host, async_fn, args, host, disk, seed, clock=clock)
+    return result
 
 
 async def run_on_first_host(
@@ -107,6 +160,6 @@ async def run_on_first_host(
     disk: Disk | None,
     seed: int | None,
 ) -> Any:
-    """Do the same as `run`, but within an existing trio run."""
+    """Do the same as `run`, but on the running event loop, of asyncio or of trio."""
     async with LiveWorld(seed) as world:
         return await world.add_host(host, disk=disk).spawn(async_fn, *args).wait()

@@ -33,6 +33,7 @@ import attrs
 
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.hardware import UNLIMITED_PROCESS, Hardware, Process
+from kactors.runtime.interface import current
 
 if TYPE_CHECKING:
     from kactors.runtime.interface import Waiter
@@ -146,14 +147,14 @@ class SimProcess(Process):
         if self.try_work(seconds, purpose):
             return
         hardware = self._hardware
-        kernel = hardware.host.kernel
+        runtime = current.runtime  # not the kernel itself: the caller may be an asyncio task
         seconds /= hardware.speed
         hardware.demand[purpose] = hardware.demand.get(purpose, 0.0) + seconds
         if queued_s := hardware.prospect(self)[0]:
-            await kernel.sleep(queued_s)
+            await runtime.sleep(queued_s)
         if self.ended:  # the actor is about to be cancelled, and must not answer before
-            await kernel.sleep_forever()
-        waiter = kernel.waiter()
+            await runtime.sleep_forever()
+        waiter = runtime.waiter()
         job = hardware.add_job(self, seconds, waiter)
         try:
             await waiter.wait()

@@ -29,6 +29,7 @@ class SimHost(HostState):
     Attributes:
         tasks: the running tasks in the order of their creation.
         limits_met: the sentences of `report_limit`, in the order of their first report.
+        asyncio_process: runs the actors that use asyncio; see `kactors.programs.host_loop`.
     """
 
     def __init__(self, kernel: Kernel, name: str, zone: str, clock: Clock, disk: Disk) -> None:
@@ -37,6 +38,7 @@ class SimHost(HostState):
         self.clock = clock
         self.tasks: dict[Task, None] = {}
         self.limits_met: dict[str, None] = {}
+        self.asyncio_process: object | None = None
         self._held: list[Task] = []
         self._ties: dict[str, int] = {}
         self.reseed()

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import weakref
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Self
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any, Self, TypeVar, TypeVarTuple
 
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.disk import NoDisk
@@ -15,7 +15,9 @@ from kactors.runtime.sim.kernel import Kernel
 
 if TYPE_CHECKING:
     from kactors.runtime.disk import Disk
-    from kactors.runtime.interface import AsyncFunction
+
+ResultT = TypeVar("ResultT")
+ArgsT = TypeVarTuple("ArgsT")
 
 EPOCH_NS = 1_767_225_600 * NANOSECONDS
 """The wall-clock time at the beginning of a run: 2026-01-01T00:00:00Z."""
@@ -154,7 +156,9 @@ def _close_world(kernel: Kernel, hosts: dict[str, SimHost]) -> None:
     kernel.close()
 
 
-def run(async_fn: AsyncFunction, *args: Any, seed: int = 0, **limits: Any) -> Any:
+def run(
+    async_fn: Callable[[*ArgsT], Awaitable[ResultT]], *args: *ArgsT, seed: int = 0, **limits: Any
+) -> ResultT:
     """Run ``async_fn(*args)`` on the only host of a simulated world; return its result.
 
     Raises:
@@ -163,4 +167,5 @@ def run(async_fn: AsyncFunction, *args: Any, seed: int = 0, **limits: Any) -> An
     """
     with Simulation(seed, **limits) as simulation:
         host = simulation.add_host("main")
-        return simulation.run_until_done(host.spawn(async_fn, *args))
+        result: ResultT = simulation.run_until_done(host.spawn(async_fn, *args))
+    return result

@@ -1,17 +1,15 @@
-"""Streams of the live world: TCP through trio."""
+"""Streams of the live world: TCP on asyncio or trio."""
 
 from __future__ import annotations
 
 import errno
-import os
 import socket
 import ssl
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager, suppress
 from typing import Final
 
-import trio  # noqa: TID251 - live-only module
-
+from kactors.runtime.live.backend import current_backend
 from kactors.runtime.live.host import LiveHost, until_resumed
 from kactors.transport.endpoint import join_endpoint
 from kactors.transport.streams.base import (
@@ -34,12 +32,8 @@ from kactors.transport.streams.tls import TlsListener, connect_tls
 LOOPBACK: Final = "127.0.0.1"
 BACKLOG: Final = 1024
 _PAUSE_SECONDS: Final = 0.05
-_TROUBLE: Final = (
-    trio.ClosedResourceError,
-    trio.BusyResourceError,
-    trio.BrokenResourceError,
-    OSError,
-)
+_UNSENT_BYTES_MAX: Final = 16 * 1024
+"""The kernel takes no more than this beyond what the network can carry, so that senders notice."""
 _OUT_OF_RESOURCES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 
 
@@ -50,7 +44,7 @@ class LiveStreamNetwork:
     """
 
     def __init__(self, host: LiveHost) -> None:
-        self._open: dict[trio.abc.AsyncResource, None] = {}
+        self._open: dict[_OpenSocket, None] = {}
         host.on_crash.append(self._close_all)
 
     async def connect(
@@ -63,7 +57,7 @@ class LiveStreamNetwork:
     ) -> ByteStream:
         """Open a connection; see `StreamNetwork.connect`."""
         with _converting_errors(join_endpoint(host, port)):
-            connected = await until_resumed(trio.open_tcp_stream(host, port))
+            connected = await until_resumed(current_backend().connect_tcp(host, port))
         stream = LiveStream(connected, self._open)
         return stream if tls is None else await connect_tls(stream, tls, server_name or host)
 
@@ -75,36 +69,55 @@ class LiveStreamNetwork:
         with _converting_errors(join_endpoint(host, port)):
             listeners = await self._listeners(port, host)
         for further in listeners[1:]:  # `localhost` may have several addresses
-            await further.aclose()
+            further.close()
         listener = LiveListener(listeners[0], self._open)
         return listener if tls is None else TlsListener(listener, tls)
 
-    async def _listeners(self, port: int, host: str) -> Sequence[trio.SocketListener]:
-        return await trio.open_tcp_listeners(port, host=host, backlog=BACKLOG)
+    async def _listeners(self, port: int, host: str) -> Sequence[socket.socket]:
+        return await current_backend().listen_tcp(host, port, BACKLOG)
 
     async def connect_unix(self, path: str) -> ByteStream:
         """Open a connection to a socket in the file system; see `connect` for the errors."""
         with _converting_errors(path):
-            connected = await until_resumed(trio.open_unix_socket(path))
+            connected = await until_resumed(current_backend().connect_unix(path))
         return LiveStream(connected, self._open)
 
     def _close_all(self) -> None:
         for resource in tuple(self._open):
-            if isinstance(resource, trio.SocketListener | trio.SocketStream):
-                resource.socket.close()
-        self._open.clear()
+            resource.close()
 
 
-class LiveListener:
+class _OpenSocket:
+    """A socket that is registered with its host's network until it is closed."""
+
+    __slots__ = ("_backend", "_reading", "_resources", "_socket", "_watch")
+
+    def __init__(self, opened: socket.socket, resources: dict[_OpenSocket, None]) -> None:
+        opened.setblocking(False)
+        self._socket = opened
+        self._backend = current_backend()
+        self._watch = self._backend.watch(opened)
+        self._reading = False
+        self._resources = resources
+        resources[self] = None
+
+    def close(self) -> None:
+        """Close the socket at once."""
+        self._resources.pop(self, None)
+        self._watch.close()
+
+    async def aclose(self) -> None:
+        """Close the socket, even if the task is cancelled."""
+        self.close()
+        await self._backend.sleep(0)
+
+
+class LiveListener(_OpenSocket):
     """Accepts the connections to one port of this machine."""
 
-    def __init__(
-        self, listener: trio.SocketListener, resources: dict[trio.abc.AsyncResource, None]
-    ) -> None:
-        self._listener = listener
-        self._resources = resources
-        resources[listener] = None
-        self._port: int = listener.socket.getsockname()[1]
+    def __init__(self, listening: socket.socket, resources: dict[_OpenSocket, None]) -> None:
+        super().__init__(listening, resources)
+        self._port: int = listening.getsockname()[1]
 
     @property
     def port(self) -> int:
@@ -113,52 +126,76 @@ class LiveListener:
 
     async def accept(self) -> ByteStream:
         """Wait for a connection; see `Listener.accept`."""
+        if self._reading:
+            raise _busy_error(f"port {self.port}")
+        self._reading = True
+        try:
+            with _converting_errors(f"port {self.port}"):
+                return LiveStream(await self._accept(), self._resources)
+        finally:
+            self._reading = False
+
+    async def _accept(self) -> socket.socket:
         while True:
+            await until_resumed(self._watch.wait_readable())
             try:
-                with _converting_errors(f"port {self.port}"):
-                    accepted = await until_resumed(self._listener.accept())
-                return LiveStream(accepted, self._resources)
+                return self._socket.accept()[0]
             except OSError as error:
-                if error.errno not in _OUT_OF_RESOURCES:
+                if error.errno in (errno.EBADF, errno.EINVAL):
                     raise
-                await trio.sleep(_PAUSE_SECONDS)  # others will close some
-
-    async def aclose(self) -> None:
-        """Stop listening."""
-        self._resources.pop(self._listener, None)
-        await self._listener.aclose()
+                if error.errno in _OUT_OF_RESOURCES:
+                    await self._backend.sleep(_PAUSE_SECONDS)  # others will close some
+                # Anything else concerns a connection that was gone before it was accepted.
 
 
-class LiveStream:
+class LiveStream(_OpenSocket):
     """A TCP connection of this machine; see `ByteStream`."""
 
-    __slots__ = ("_resources", "_stream", "peer")
+    __slots__ = ("_sending", "_sent_eof", "peer")
 
     certificate: bytes | None = None
     alpn: str | None = None
 
-    def __init__(
-        self, stream: trio.SocketStream, resources: dict[trio.abc.AsyncResource, None]
-    ) -> None:
-        self._stream = stream
-        self._resources = resources
-        resources[stream] = None
-        self.peer = _peer_address_text(stream.socket)
+    def __init__(self, connected: socket.socket, resources: dict[_OpenSocket, None]) -> None:
+        super().__init__(connected, resources)
+        self._sending = self._sent_eof = False
+        self.peer = _peer_address_text(connected)
+        with suppress(OSError, AttributeError):  # unix sockets have no options of TCP
+            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _UNSENT_BYTES_MAX)
 
     def __repr__(self) -> str:
         return f"<stream to {self.peer}>"
 
     async def do_handshake(self) -> None:
         """Do nothing: there is no TLS."""
-        await trio.lowlevel.checkpoint()
+        await self._backend.sleep(0)
 
     async def send_all(self, data: bytes) -> None:
         """Send ``data``; see `ByteStream.send_all`."""
+        if self._sending:
+            raise _busy_error(self.peer)
+        if self._sent_eof:
+            raise StreamClosed(f"{self.peer}: this side was closed")
+        self._sending = True
         try:  # what `_converting_errors` does, without its cost for each piece
-            await until_resumed(self._stream.send_all(data))
-        except _TROUBLE:
+            await until_resumed(self._send_all(memoryview(data)))
+        except OSError:
             with _converting_errors(self.peer):
                 raise
+        finally:
+            self._sending = False
+
+    async def _send_all(self, unsent: memoryview) -> None:
+        await self._backend.checkpoint_if_cancelled()
+        while True:
+            try:
+                unsent = unsent[self._socket.send(unsent) :]
+            except BlockingIOError:
+                await self._watch.wait_writable()
+            if not unsent:
+                break
+        await self._backend.pass_turn()
 
     def send_nowait(self, data: bytes) -> int:
         """Send as many bytes as possible without waiting; return their number.
@@ -166,37 +203,39 @@ class LiveStream:
         This is only allowed while no task is sending. `send_all` reports errors.
         """
         try:
-            return os.write(self._stream.socket.fileno(), data)
+            return self._socket.send(data)
         except OSError:
             return 0
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
         """Return what has arrived; see `ByteStream.receive_some`."""
-        most, descriptor = max_bytes or MAX_BYTES, self._stream.socket.fileno()
+        if self._reading:
+            raise _busy_error(self.peer)
+        self._reading = True
         try:
-            if descriptor >= 0:
-                # trio would try to read first, in vain: what had come was read before.
-                await until_resumed(trio.lowlevel.wait_readable(descriptor))
-                if self._stream.socket.fileno() == descriptor:
-                    with suppress(BlockingIOError):
-                        return os.read(descriptor, most)
-            return bytes(await until_resumed(self._stream.receive_some(most)))
-        except _TROUBLE:
+            return await until_resumed(self._watch.receive(max_bytes or MAX_BYTES))
+        except OSError:
             with _converting_errors(self.peer):
                 raise
+        finally:
+            self._reading = False
 
     async def send_eof(self) -> None:
         """End the sending direction; the peer reads the end of the stream."""
-        with _converting_errors(self.peer):
-            await self._stream.send_eof()
+        if self._sending:
+            raise _busy_error(self.peer)
+        await self._backend.sleep(0)
+        if not self._sent_eof:
+            with _converting_errors(self.peer):
+                self._socket.shutdown(socket.SHUT_WR)
+            self._sent_eof = True
 
-    async def aclose(self) -> None:
-        """Close; see `ByteStream.aclose`."""
-        self._resources.pop(self._stream, None)
-        await self._stream.aclose()
+
+def _busy_error(peer: str) -> StreamBusy:
+    return StreamBusy(f"{peer}: another task does the same; let one do so")
 
 
-def _peer_address_text(connected: trio.socket.SocketType) -> str:
+def _peer_address_text(connected: socket.socket) -> str:
     try:
         if connected.family == socket.AF_UNIX:
             return str(connected.getpeername())
@@ -208,16 +247,12 @@ def _peer_address_text(connected: trio.socket.SocketType) -> str:
 
 @contextmanager
 def _converting_errors(peer: str) -> Generator[None]:
-    """Convert errors of trio and the system to those of `kactors.transport.streams`."""
+    """Convert errors of the system to those of `kactors.transport.streams`."""
     try:
         yield
-    except trio.ClosedResourceError as error:
-        raise StreamClosed(f"{peer}: this side was closed") from error
-    except trio.BusyResourceError as error:
-        raise StreamBusy(f"{peer}: another task does the same; let one do so") from error
-    except trio.BrokenResourceError as error:
-        raise _convert_error(error.__cause__, peer) from error
     except OSError as error:
+        if error.errno == errno.EBADF:
+            raise StreamClosed(f"{peer}: this side was closed") from error
         if error.errno in _OUT_OF_RESOURCES:
             raise
         raise _convert_error(error, peer) from error

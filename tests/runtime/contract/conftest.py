@@ -1,22 +1,18 @@
-"""Every test of the contract runs in both worlds.
+"""Every test of the contract runs in the simulation, on trio and on asyncio.
 
-The live one runs on trio's `MockClock`, which jumps to the next deadline when all tasks
-wait: the same code as in real time, without the waiting. A few tests in
-``tests/runtime/live`` use the machine's clock.
+The live loops have a clock that jumps to the next deadline when all tasks wait: the same code as in
+real time, without the waiting. A few tests in ``tests/runtime/live`` use the machine's clock.
 """
 
+from functools import partial
 from typing import Any
 
 import pytest
-import trio.testing  # noqa: TID251 - the clock of the live world under test
 
 from kactors.runtime import live, sim
 from kactors.runtime.interface import AsyncFunction
+from tests.loops import run_live, run_on_loop
 from tests.runtime.contract.worlds import Run, RunWorld
-
-
-def _run_live(async_fn: AsyncFunction, *args: Any) -> Any:
-    return live.run(async_fn, *args, clock=trio.testing.MockClock(autojump_threshold=0))
 
 
 def _world_sim(async_fn: AsyncFunction) -> Any:
@@ -25,23 +21,21 @@ def _world_sim(async_fn: AsyncFunction) -> Any:
         return simulation.run_until_done(main.spawn(async_fn, simulation))
 
 
-def _world_live(async_fn: AsyncFunction) -> Any:
+def _world_live(loop: str, async_fn: AsyncFunction) -> Any:
     async def main() -> Any:
         async with live.LiveWorld(seed=1) as world:
             return await world.add_host("main").spawn(async_fn, world).wait()
 
-    return trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+    return run_on_loop(loop, main, jumping=True)
 
 
-@pytest.fixture(params=[sim.run, _run_live], ids=["sim", "live"])
-def run(request: pytest.FixtureRequest) -> Run:
+@pytest.fixture
+def run(world_kind: str) -> Run:
     """Run an async function on the only host of a world; return its result."""
-    found: Run = request.param
-    return found
+    return sim.run if world_kind == "sim" else partial(run_live, world_kind, jumping=True)
 
 
-@pytest.fixture(params=[_world_sim, _world_live], ids=["sim", "live"])
-def run_world(request: pytest.FixtureRequest) -> RunWorld:
+@pytest.fixture
+def run_world(world_kind: str) -> RunWorld:
     """Run an async function on host ``main``; its argument is the world, to add hosts to."""
-    found: RunWorld = request.param
-    return found
+    return _world_sim if world_kind == "sim" else partial(_world_live, world_kind)

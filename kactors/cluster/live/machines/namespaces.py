@@ -118,13 +118,12 @@ class MachineNetwork(LiveStreamNetwork):
     def __init__(self, host: LiveHost) -> None:
         super().__init__(host)
 
-    async def _listeners(self, port: int, host: str) -> Sequence[trio.SocketListener]:
+    async def _listeners(self, port: int, host: str) -> Sequence[socket.socket]:
         """Open listeners; those for loopback addresses open in the original namespace."""
         if not host.startswith(_LOOPBACK):
             return await super()._listeners(port, host)
         address = "127.0.0.1" if host == "localhost" else host
-        listening = in_origin(lambda: _open_listening_socket(address, port))
-        return [trio.SocketListener(trio.socket.from_stdlib_socket(listening))]
+        return [in_origin(lambda: _open_listening_socket(address, port))]
 
 
 class MachineTransport(TcpTransport):

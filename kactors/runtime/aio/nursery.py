@@ -1,0 +1,247 @@
+"""Nurseries on asyncio, equivalent to ``trio.Nursery`` with strict groups.
+
+A cancellation is never put into a group, because asyncio recognises only a bare `CancelledError`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from asyncio import CancelledError
+from collections.abc import Callable
+from contextvars import copy_context
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, Self, TypeVar
+
+from kactors.runtime.aio.scope import AsyncioCancelScope, raise_as_it_was
+from kactors.runtime.aio.task import MESSAGE, UNINTERRUPTIBLE, TaskState, stray_cancellation
+from kactors.runtime.frames import where
+from kactors.runtime.host_state import LIVE_HOST
+from kactors.runtime.interface import AsyncFunction, name_of
+
+if TYPE_CHECKING:
+    from kactors.runtime.aio.runtime import AsyncioRuntime
+
+T = TypeVar("T")
+
+
+class AsyncioNursery:
+    """An async context manager that owns child tasks and waits for all of them."""
+
+    __slots__ = (
+        "_child_cancelled",
+        "_emptied",
+        "_errors",
+        "_host",
+        "_members",
+        "_open",
+        "_runtime",
+        "_starting",
+        "cancel_scope",
+    )
+
+    def __init__(self, runtime: AsyncioRuntime) -> None:
+        self._runtime = runtime
+        self._host = LIVE_HOST.get(None)
+        self.cancel_scope = AsyncioCancelScope(runtime)
+        self._members: dict[asyncio.Task[Any], TaskState] = {}
+        self.cancel_scope.members = self._members
+        self._errors: list[BaseException] = []
+        self._child_cancelled = self._open = False
+        self._starting = 0  # children that have not called `started` yet
+        self._emptied: asyncio.Future[None] | None = None
+
+    async def __aenter__(self) -> Self:
+        self.cancel_scope.__enter__()
+        self._open = True
+        return self
+
+    async def __aexit__(
+        self,
+        exc_type: type[BaseException] | None,
+        exc: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> bool:
+        runtime, scope = self._runtime, self.cancel_scope
+        if runtime.dead or not runtime.in_task():  # its coroutine is closed, and cannot wait
+            self._open = False
+            scope.leave(None)
+            return False
+        cancellation = exc if isinstance(exc, CancelledError) else None
+        if exc is not None:
+            if cancellation is None:
+                self._errors.append(exc)
+            if cancellation is None or not scope.cancelled:
+                scope.cancel("the body of the nursery raised")
+        state = runtime.state()
+        stray = cancellation is not None and not state.notified and not state.task.cancelling()
+        cancellation = await self._wait_for_children(state) or cancellation
+        error: BaseException | None = cancellation
+        if self._errors:
+            error = BaseExceptionGroup("exceptions from a nursery", self._errors)
+            self._errors = []
+        elif error is None and self._child_cancelled and scope.cancelled:
+            error = state.cancellation()
+        remaining = scope.leave(error)
+        if stray and remaining is None:  # the body has awaited something that was cancelled
+            remaining = error
+        await runtime.until_resumed()
+        if remaining is None or remaining is exc:
+            return remaining is not exc
+        try:
+            raise_as_it_was(remaining)
+        finally:
+            del remaining, error, exc, cancellation  # they refer to this frame
+
+    async def _wait_for_children(self, state: TaskState) -> CancelledError | None:
+        """Wait until no child is left; return a native cancellation that came meanwhile."""
+        native = None
+        waited = False  # as in trio, leaving a nursery always lets other tasks run
+        state.wait = UNINTERRUPTIBLE
+        try:
+            while self._members or self._starting or not waited:
+                waited = True
+                try:
+                    if self._members or self._starting:
+                        self._emptied = self._runtime.loop.create_future()
+                        await self._emptied
+                    else:
+                        await asyncio.sleep(0)
+                except CancelledError as error:
+                    native = error
+                    self.cancel_scope.cancel("the task of the nursery was cancelled")
+        finally:
+            state.wait = self._emptied = None
+            self._open = False
+        return native
+
+    def start_soon(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> None:
+        """Start ``async_fn(*args)`` as a child task, without waiting for it.
+
+        Raises:
+            RuntimeError: the nursery is closed.
+            TypeError: ``async_fn`` is not an async function.
+        """
+        self._spawn(async_fn(*args), name or name_of(async_fn))
+
+    def _spawn(self, coroutine: Any, name: str) -> TaskState:
+        if not asyncio.iscoroutine(coroutine):
+            raise TypeError(f"{name} returned {coroutine!r}: a task has to be an async function")
+        if not self._open or self._runtime.dead:
+            coroutine.close()
+            raise RuntimeError(f"{name} cannot start: its nursery is not open; start it in another")
+        context = copy_context()
+        if self._host is not None and LIVE_HOST.get(None) is not self._host:
+            context.run(LIVE_HOST.set, self._host)
+        task = self._runtime.new_task(coroutine, name, context)
+        state = TaskState(task, self.cancel_scope)
+        self._adopt(state)
+        return state
+
+    def _adopt(self, state: TaskState) -> None:
+        self._members[state.task] = state
+        state.task.add_done_callback(self._child_done)
+        if state.scope.cancelled:
+            state.follow_scope()
+
+    def call(self, function: Callable[..., T], *args: Any) -> T:
+        """Call a function on the nursery's host; deadlines are those of the calling task."""
+        if self._host is None or LIVE_HOST.get(None) is self._host:
+            return self._runtime.call(function, *args)
+        context = copy_context()
+        context.run(LIVE_HOST.set, self._host)
+        return context.run(self._runtime.call, function, *args)
+
+    async def start(self, async_fn: AsyncFunction, *args: Any, name: str | None = None) -> Any:
+        """Start a child task, and return the value that it passes to ``task_status.started``.
+
+        Raises:
+            RuntimeError: the child has ended without calling it, or the nursery is closed.
+        """
+        label = name or name_of(async_fn)
+        if not self._open:
+            raise RuntimeError(f"{label} cannot start: its nursery was left; start it in another")
+        self._starting += 1
+        try:
+            async with AsyncioNursery(self._runtime) as first:
+                status = _Starting(first, self)
+                status.state = first._spawn(async_fn(*args, task_status=status), label)
+        except BaseExceptionGroup as group:
+            if len(group.exceptions) > 1:
+                raise
+            raise_as_it_was(group.exceptions[0])  # as if the child were awaited here
+        finally:
+            self._starting -= 1
+            self._wake_if_empty()
+        if not status.called:
+            raise RuntimeError(f"{label} ended without calling task_status.started()")
+        return status.value
+
+    def waiting(self) -> tuple[str, ...]:
+        """Return where the child tasks are suspended, one line each, oldest first."""
+        return tuple(f"{task.get_name()} at {where(task.get_coro())}" for task in self._members)
+
+    def _child_done(self, task: asyncio.Task[Any]) -> None:
+        """Record the end of a child task; if it has failed, cancel the others."""
+        state = self._members.pop(task)
+        state.end()
+        error = self._error_of_cancelled(task) if task.cancelled() else task.exception()
+        if error is not None:
+            self._errors.append(error)
+            self.cancel_scope.cancel("a child has raised")
+        self._wake_if_empty()
+
+    def _error_of_cancelled(self, task: asyncio.Task[Any]) -> Exception | None:
+        """Return an error if a task has ended with a cancellation that nobody has asked for."""
+        if self.cancel_scope.cancelled or task.cancelling():
+            self._child_cancelled = True
+            return None
+        error = stray_cancellation(task)
+        try:
+            task.result()
+        except CancelledError as cause:
+            if cause.args == (MESSAGE,):
+                return None
+            error.__cause__ = cause
+        return error
+
+    def _wake_if_empty(self) -> None:
+        emptied = self._emptied
+        if emptied is not None and not (self._members or self._starting or emptied.done()):
+            emptied.set_result(None)
+
+
+class _Starting:
+    """The ``task_status`` of a child task, which is in a separate nursery until `started`."""
+
+    def __init__(self, first: AsyncioNursery, final: AsyncioNursery) -> None:
+        self._first = first
+        self._final = final
+        self.state: TaskState | None = None
+        self.called = False
+        self.value: Any = None
+
+    def started(self, value: Any = None) -> None:
+        """Move the child to its nursery and let `AsyncioNursery.start` return ``value``."""
+        if self.called:
+            raise RuntimeError("task_status.started() was called twice: call it once")
+        self.called, self.value = True, value
+        state, old, new = self.state, self._first.cancel_scope, self._final.cancel_scope
+        assert state is not None
+        # The child stays, as in trio: its cancellation would find no scope to catch it.
+        if old.cancelled:
+            return
+        del self._first._members[state.task]
+        state.task.remove_done_callback(self._first._child_done)
+        if state.scope is old:
+            state.scope = new
+        else:
+            scope = state.scope
+            while scope.parent is not old:
+                assert scope.parent is not None
+                scope = scope.parent
+            del old.children[scope]
+            scope.parent = new
+            new.children[scope] = None
+            scope.refresh()
+        self._final._adopt(state)
+        self._first._wake_if_empty()

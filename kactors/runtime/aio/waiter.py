@@ -1,0 +1,110 @@
+"""Waiters on asyncio, on which all other waiting operations of the runtime are built."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from asyncio import CancelledError
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from kactors.runtime.aio.runtime import AsyncioRuntime
+
+_NOTHING = object()
+_GIVEN_UP = object()
+_LATE = object()
+
+
+class AsyncioWaiter:
+    """A value that one task waits for, and that any code in the loop's thread can provide once."""
+
+    __slots__ = ("_future", "_runtime", "_timed", "_timer", "_value")
+
+    def __init__(self, runtime: AsyncioRuntime) -> None:
+        self._runtime = runtime
+        self._value: Any = _NOTHING
+        self._future: asyncio.Future[None] | None = None
+        self._timer: asyncio.Handle | None = None
+        self._timed = False
+
+    def wake(self, value: Any) -> bool:
+        """Provide the value; return whether it was accepted, as only the first can be."""
+        if self._value is not _NOTHING:
+            return False
+        future = self._future
+        if future is not None:
+            if future.done():  # by a native cancellation
+                return False
+            future.set_result(None)
+        self._value = value
+        return True
+
+    @property
+    def expects_value(self) -> bool:
+        """True if `wake` would accept a value."""
+        return self._value is _NOTHING and (self._future is None or not self._future.done())
+
+    def give_up(self) -> None:
+        """End the wait with a cancellation, unless it has its value already."""
+        self.wake(_GIVEN_UP)
+
+    async def wait(self) -> Any:
+        """Wait for the value and return it. Only one task may call this, and only once."""
+        return await self._wait(math.inf)
+
+    async def wait_for(self, seconds: float, late: Any) -> Any:
+        """Return the value, or ``late`` if there is none within ``seconds``.
+
+        Raises:
+            ValueError: ``seconds`` is negative or not a number.
+        """
+        if not seconds >= 0:
+            raise ValueError(f"a wait takes a number of seconds from 0 on, not {seconds!r}")
+        self._timed = True
+        value = await self._wait(seconds)
+        return late if value is _LATE else value
+
+    def move_deadline(self, seconds: float) -> None:
+        """End the running `wait_for` after ``seconds`` from now; do nothing if none is running."""
+        if self._timed and self._future is not None:
+            self._set_timer(seconds)
+
+    def _set_timer(self, seconds: float) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        if seconds != math.inf:
+            self._timer = self._runtime.call_later(seconds, self._time_out)
+
+    def _time_out(self) -> None:
+        self.wake(_LATE)
+
+    async def _wait(self, seconds: float) -> Any:
+        runtime = self._runtime
+        state = runtime.state()
+        state.check()
+        if self._value is _NOTHING:
+            self._future = runtime.loop.create_future()
+            if seconds != math.inf:
+                self._set_timer(seconds)
+            state.wait = self
+            try:
+                await self._future
+            except CancelledError as native:
+                value = self._value
+                if value is _NOTHING or value is _GIVEN_UP or value is _LATE:
+                    self._value = _GIVEN_UP
+                    raise
+                state.defer(native)
+            finally:
+                state.wait = self._future = None
+                if self._timer is not None:
+                    self._set_timer(math.inf)
+                if state.scope.cancelled and not runtime.dead:
+                    state.follow_scope()
+        host = runtime.live_host()
+        if host is not None and host.paused:
+            await host.wait_resumed()
+        if self._value is _GIVEN_UP:
+            raise state.cancellation()
+        return self._value

@@ -1,0 +1,133 @@
+"""Time, tasks, sockets and threads of trio; see `kactors.runtime.live.backend`."""
+
+import math
+import socket
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager, suppress
+from typing import Any, TypeVar
+
+import trio  # noqa: TID251 - live-only module
+
+from kactors.runtime.live.runtime import RUNTIME, LiveWaiter
+
+T = TypeVar("T")
+
+
+class _MachineWaiter(LiveWaiter):
+    """A waiter whose task continues while its host is paused."""
+
+    __slots__ = ()
+
+    async def wait(self) -> Any:
+        """Wait for the value and return it."""
+        await self._wait()
+        return self._value
+
+
+class TrioSocketWatch:
+    """Waits for one socket with trio; see `SocketWatch`."""
+
+    __slots__ = ("_socket",)
+
+    def __init__(self, watched: socket.socket) -> None:
+        self._socket = watched
+
+    async def receive(self, max_bytes: int) -> bytes:
+        """Wait for data and return them."""
+        while True:
+            # Waits first: an attempt to read would be in vain, since earlier data were read.
+            await self.wait_readable()
+            try:
+                return self._socket.recv(max_bytes)
+            except BlockingIOError:
+                continue
+
+    async def wait_readable(self) -> None:
+        """Wait until the socket is readable."""
+        if (descriptor := self._socket.fileno()) >= 0:
+            try:  # noqa: SIM105 - `suppress` costs too much for every message
+                await trio.lowlevel.wait_readable(descriptor)
+            except trio.ClosedResourceError:
+                pass
+
+    async def wait_writable(self) -> None:
+        """Wait until the socket is writable."""
+        if (descriptor := self._socket.fileno()) >= 0:
+            with suppress(trio.ClosedResourceError):
+                await trio.lowlevel.wait_writable(descriptor)
+
+    def release(self) -> None:
+        """Stop watching the socket, and leave it open."""
+        if self._socket.fileno() >= 0 and trio.lowlevel.in_trio_run():
+            trio.lowlevel.notify_closing(self._socket)
+
+    def close(self) -> None:
+        """Close the socket."""
+        self.release()
+        self._socket.close()
+
+
+class TrioBackend:
+    """Implements `Backend` for all trio runs."""
+
+    runtime = RUNTIME
+
+    def clock(self) -> Callable[[], float]:
+        """Return a function that reads trio's time."""
+        return trio.lowlevel.current_clock().current_time
+
+    async def sleep(self, seconds: float) -> None:
+        """Wait for ``seconds``."""
+        await trio.sleep(seconds)
+
+    async def checkpoint_if_cancelled(self) -> None:
+        """Raise if the task is cancelled."""
+        await trio.lowlevel.checkpoint_if_cancelled()
+
+    async def pass_turn(self) -> None:
+        """Let other tasks run, without checking for cancellation."""
+        await trio.lowlevel.cancel_shielded_checkpoint()
+
+    def cancel_scope(self, seconds: float = math.inf, *, shield: bool = False) -> Any:
+        """Return a scope that cancels itself after ``seconds``."""
+        deadline = seconds if seconds == math.inf else trio.current_time() + seconds
+        return trio.CancelScope(deadline=deadline, shield=shield)
+
+    def open_nursery(self) -> AbstractAsyncContextManager[Any]:
+        """Open a nursery."""
+        return trio.open_nursery(strict_exception_groups=True)
+
+    def waiter(self) -> LiveWaiter:
+        """Return a new waiter."""
+        return _MachineWaiter()
+
+    async def run_in_thread(self, function: Callable[[], T]) -> T:
+        """Call a blocking function in a thread."""
+        return await trio.to_thread.run_sync(function)
+
+    def release_threads(self) -> None:
+        """Do nothing: trio ends idle threads by itself."""
+
+    def watch(self, watched: socket.socket) -> TrioSocketWatch:
+        """Take over a non-blocking socket."""
+        return TrioSocketWatch(watched)
+
+    async def connect_tcp(self, host: str, port: int) -> socket.socket:
+        """Return a connected socket."""
+        return _detach((await trio.open_tcp_stream(host, port)).socket)
+
+    async def connect_unix(self, path: str) -> socket.socket:
+        """Return a socket that is connected to one in the file system."""
+        return _detach((await trio.open_unix_socket(path)).socket)
+
+    async def listen_tcp(self, host: str, port: int, backlog: int) -> list[socket.socket]:
+        """Return a listening socket for each address of ``host``."""
+        listeners = await trio.open_tcp_listeners(port, host=host, backlog=backlog)
+        return [_detach(listener.socket) for listener in listeners]
+
+
+def _detach(trio_socket: trio.socket.SocketType) -> socket.socket:
+    """Return the plain socket of a trio socket; the caller has to close it."""
+    plain = socket.socket(fileno=trio_socket.detach())
+    plain.setblocking(False)
+    return plain
