@@ -3,7 +3,8 @@
 This package holds the runtime of all actors, and the two worlds to run them in. It does not depend
 on any particular actor. In the order of reading:
 
-* `actor`, `handlers`, `request`: the classes and decorators to write a component with;
+* `actor`, `handlers`, `request`, `reply_types`: the classes and decorators to write a component
+  with;
 * `system`, `outgoing`, `sender`, `receiver`, `peers`: the actors of one life of a host, and how
   their messages are sent and received;
 * `cell`, `supervision`, `life`, `mailbox`, `dispatch`, `pending_reply`: the supervised actor, and
@@ -11,6 +12,7 @@ on any particular actor. In the order of reading:
 * `stream_writer`, `stream_reader`, `stream_table`: streams;
 * `large_messages`: messages that are too large for one envelope;
 * `system_messages`: questions about a host's actors, and reports on those that have ended;
+* `logs`, `asyncio_use`: log records, and an event loop for actors that need one;
 * `world`, `live_world`: hosts with actors, simulated and real.
 """
 
@@ -34,6 +36,7 @@ from kactors.actors.errors import NotAliveError as NotAliveError
 from kactors.actors.errors import NotRunningError as NotRunningError
 from kactors.actors.errors import OverloadedError as OverloadedError
 from kactors.actors.errors import PolicyError as PolicyError
+from kactors.actors.errors import ReplyTypeWarning as ReplyTypeWarning
 from kactors.actors.errors import RequestError as RequestError
 from kactors.actors.errors import StreamBrokenError as StreamBrokenError
 from kactors.actors.errors import UnhandledError as UnhandledError

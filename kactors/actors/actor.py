@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
-from functools import partial
+import logging
+from collections.abc import Callable, Coroutine
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
 
+from kactors.actors.handlers import check_reply_types
+from kactors.actors.logs import ActorLogger
 from kactors.actors.mailbox import MailboxPolicy
 from kactors.actors.supervision import RestartPolicy
 from kactors.runtime import Host, Random
@@ -31,12 +34,19 @@ class Actor:
 
     Attributes:
         mailbox: the bounds of the mailbox, and what happens when it is full.
+        uses_asyncio: whether the actor needs an asyncio loop in the simulated world and in a guest
+            run. By default kactors finds that out from the actor's code.
     """
 
     mailbox: ClassVar[MailboxPolicy] = MailboxPolicy()
+    uses_asyncio: ClassVar[bool | None] = None
 
     #: Set before `on_start`; the life that this instance is.
     life: Life
+
+    def __init_subclass__(cls, **options: Any) -> None:
+        super().__init_subclass__(**options)
+        check_reply_types(cls)
 
     @property
     def address(self) -> Address:
@@ -52,6 +62,17 @@ class Actor:
     def host(self) -> Host:
         """The actor's host, with its clock, disk and random streams."""
         return self.life.system.host
+
+    @cached_property
+    def logger(self) -> ActorLogger:
+        """A logger whose records name this actor, its host and the host's time.
+
+        Its name in `logging` is the full name of the actor's class, such as ``shop.Shelf``.
+        """
+        name = f"{type(self).__module__}.{type(self).__qualname__}"
+        return ActorLogger(
+            logging.getLogger(name), lambda: self.life.cell if hasattr(self, "life") else None
+        )
 
     def random(self, *key: str | int) -> Random:
         """Return a new random stream for ``key``, specific to this life of the actor."""
@@ -85,7 +106,7 @@ class Actor:
 
     def request(
         self, target: Address, message: Request[AnswerT], *, timeout: float | None = None
-    ) -> Awaitable[AnswerT]:
+    ) -> Coroutine[Any, Any, AnswerT]:
         """Send a request and wait for the response; see `Outgoing.request`."""
         return self.life.system.outgoing.request(
             self.life.address, target, message, timeout=timeout

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from kactors.actors.dispatch import BoundHandler
 from kactors.actors.errors import GaveUpError, HandlerError, KilledError, leaves, text_of
 from kactors.actors.life import Life
+from kactors.actors.logs import SupervisorLog
 from kactors.actors.supervision import RestartHistory, RestartPolicy
 from kactors.runtime import CancelScope, cancel_scope, checkpoint, current_time, sleep
 from kactors.transport.envelope import Address, Envelope
@@ -44,6 +45,7 @@ class Cell:
             one.
         last_failure: the error that ended the latest failed life.
         error: the exception, only while the end of that life is reported.
+        log: reports crashes, restarts and the final stop to `logging`.
     """
 
     def __init__(
@@ -63,6 +65,7 @@ class Cell:
         self.life: Life | None = None
         self.last_failure = ""
         self.error: BaseException | None = None
+        self.log = SupervisorLog(self)
         self._factory = factory
         self._early: list[tuple[int, Envelope]] = []
         self._watchers: dict[Callable[[str], object], None] = {}
@@ -96,16 +99,20 @@ class Cell:
                     return
                 pause = history.note(current_time())
                 if pause is None:
-                    raise GaveUpError(
+                    gave_up = GaveUpError(
                         f"{self.address} ended more than {policy.intensity} times within "
                         f"{policy.period:g} s, last with {self.last_failure or 'no failure'}"
-                    ) from error
+                    )
+                    self.log.gave_up(gave_up)
+                    raise gave_up from error
+                self.log.restarts(pause)
                 self.state = CellState.WAITING
                 with cancel_scope() as self._backoff:
                     await sleep(pause)
                 self.state = CellState.STARTING
         finally:
             self.state = CellState.ENDED
+            self.log.ended()
             self._refuse_early()
             self.system.forget(self)
 
@@ -144,6 +151,7 @@ class Cell:
         self.error = next(leaves(error))
         self.last_failure = text_of(self.error)
         self.system.failures += 1
+        self.log.crashed(error)
         return f"failed: {self.last_failure}"
 
     def begin_running(self) -> None:

@@ -18,6 +18,10 @@ class HandlerError(ActorError):
     """An actor class declares its handlers wrongly. No supervisor restarts it for that."""
 
 
+class ReplyTypeWarning(UserWarning):
+    """A handler is annotated with another reply than the one that its request declares."""
+
+
 class PolicyError(ActorError, ValueError):
     """A policy or a timing has an invalid value."""
 
@@ -230,10 +234,26 @@ def travels(error: BaseException) -> bool:
     return True
 
 
+_WITHOUT_ASYNCIO: Final = (
+    "no running event loop",
+    "trio.run received unrecognized yield message",
+    "Not currently running on any asynchronous event loop",
+    "unknown async library",
+)
+"""Parts of the errors of asyncio, trio, anyio and sniffio when asyncio is used without its loop."""
+
+_ASYNCIO_REMEDY: Final = (
+    "to use asyncio in an actor, open LiveWorld under asyncio.run; in a simulation or a guest run, "
+    "set `uses_asyncio = True` in the actor's class"
+)
+
+
 def text_of(error: BaseException) -> str:
     """Return an error's class and text, on one line that can be encoded."""
     message = " ".join(str(error).split())
     text = f"{type(error).__name__}: {message}" if message else type(error).__name__
+    if any(sign in message for sign in _WITHOUT_ASYNCIO):
+        text = f"{text[: TEXT_MAX // 2]} ({_ASYNCIO_REMEDY})"
     return text[:TEXT_MAX].encode(errors="replace").decode()
 
 

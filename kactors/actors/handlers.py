@@ -16,11 +16,13 @@ from weakref import WeakKeyDictionary
 import attrs
 
 from kactors.actors.errors import HandlerError
+from kactors.actors.reply_types import check_reply_type
 from kactors.actors.request import Request, StreamRequest
 from kactors.wire import EncodeError, tag_of
 
 FunctionT = TypeVar("FunctionT", bound=Callable[..., Any])
 _MARK: Final = "__kactors_handler__"
+_CHECKED: Final = "__kactors_reply_checked__"
 _collected: WeakKeyDictionary[type, Mapping[type, "Handler"]] = WeakKeyDictionary()
 
 
@@ -92,6 +94,19 @@ def streams(function: FunctionT) -> FunctionT:
     return function
 
 
+def check_reply_types(actor_class: type) -> None:
+    """Check the replies of the handlers that a class itself defines; see `check_reply_type`."""
+    for name, function in vars(actor_class).items():
+        if inspect.isfunction(function) and not hasattr(function, _CHECKED):
+            kind = _mark_of_method(actor_class, name)
+            if kind not in (None, HandlerKind.HANDLES) and check_reply_type(
+                function,
+                f"{actor_class.__qualname__}.{name}",
+                returns_reply=kind is HandlerKind.SERVES,
+            ):
+                setattr(function, _CHECKED, True)
+
+
 def handlers_of(actor_class: type) -> Mapping[type, Handler]:
     """Collect the handlers of an actor class and its bases, by message type.
 
@@ -106,6 +121,8 @@ def handlers_of(actor_class: type) -> Mapping[type, Handler]:
 
 
 def _collect_handlers(actor_class: type) -> dict[type, Handler]:
+    for base in actor_class.__mro__:  # mixins, and annotations that could not be read at first
+        check_reply_types(base)
     by_type: dict[type, Handler] = {}
     for name, function in inspect.getmembers(actor_class, inspect.isfunction):
         kind = _mark_of_method(actor_class, name)

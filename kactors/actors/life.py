@@ -59,7 +59,7 @@ class Life:
         self.serving = 0
         self.owed: dict[PendingReply[Any], None] = {}
         #: The world that this life runs in, also for code that acts on it from outside of a run.
-        self.runtime: Runtime = current.runtime
+        self.runtime: Runtime = current.resolve()
         self._requests_max = actor.mailbox.requests_max
         self._nursery: Nursery | None = None
         self._started = False
@@ -134,6 +134,7 @@ class Life:
             await self.actor.on_stop()
         if scope.cancelled_caught:
             self.system.note(self.cell, "stop-cut-short", reason=f"took more than {STOP_GRACE} s")
+            self.cell.log.stop_cut_short(STOP_GRACE)
 
     def stop(self) -> None:
         """Stop gracefully: handle no message after the present one."""

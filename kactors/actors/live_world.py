@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import TYPE_CHECKING, Final, Self, TypeVar, TypeVarTuple
 
+from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
@@ -13,15 +14,19 @@ from kactors.actors.world_host import WorldHost
 from kactors.evidence.trace import Level, Recorder
 from kactors.runtime import current_time_ns, live
 from kactors.runtime import probes as running
+from kactors.runtime.interface import name_of
 from kactors.runtime.probes import Probes
 from kactors.transport.envelope import Transport
 from kactors.transport.faulty import FaultyTransport, no_latency
 from kactors.transport.hooks import MessageHooks
 from kactors.transport.link import LinkRules
+from kactors.transport.memory import MemoryHub
 
 if TYPE_CHECKING:
     from kactors.runtime.disk import Disk
-    from kactors.runtime.interface import AsyncFunction
+
+ResultT = TypeVar("ResultT")
+ArgsT = TypeVarTuple("ArgsT")
 
 MILLISECOND: Final = 1_000_000
 
@@ -30,8 +35,9 @@ MakeTransport = Callable[[int], Transport]
 
 
 class LiveWorld:
-    """Hosts with actors in this process, in real time; an async context manager within trio.
+    """Hosts with actors in this process, in real time; an async context manager.
 
+    It runs on the event loop on which it is entered: asyncio, uvloop or trio.
     Most programs have one host in a process and reach the others over TCP. When the body of the
     ``async with`` block ends, all actors are stopped. If an actor fails by a bug, the body is
     cancelled and the exception is raised.
@@ -66,6 +72,7 @@ class LiveWorld:
         self.stream_timing = stream_timing
         self.probes = probes
         self._probes_before: Probes | None = None
+        self._hub = MemoryHub()
         self.hosts: dict[str, WorldHost] = {}
         self.lives = LifecycleListeners()
         self.given_up: list[tuple[str, str]] = []
@@ -87,7 +94,7 @@ class LiveWorld:
     def add_host(
         self,
         name: str,
-        make_transport: MakeTransport,
+        make_transport: MakeTransport | None = None,
         *,
         zone: str = "",
         disk: Disk | None = None,
@@ -96,7 +103,8 @@ class LiveWorld:
 
         Args:
             name: the unique name, which is also in the certificate for TLS.
-            make_transport: called for each life, with the incarnation.
+            make_transport: called for each life, with the incarnation. Without it the host reaches
+                those hosts of this world that were added in the same way.
             zone: the failure domain it belongs to.
             disk: real files, such as `kactors.storage.live_disk.LiveDisk`.
         """
@@ -105,9 +113,14 @@ class LiveWorld:
         machine.incarnation = machine.clock.wall_ns() // MILLISECOND
 
         def new_system() -> System:
+            transport = (
+                self._hub.transport(name)
+                if make_transport is None
+                else make_transport(machine.incarnation)
+            )
             return System(
                 machine,
-                self._with_fault_rules(name, make_transport(machine.incarnation)),
+                self._with_fault_rules(name, transport),
                 loopback=False,
                 timing=self.stream_timing,
                 recorder=self.recorder,
@@ -119,10 +132,34 @@ class LiveWorld:
         )
         return host
 
-    async def call(self, host: str, async_fn: AsyncFunction, *args: Any) -> Any:
-        """Run ``async_fn(system, *args)`` on a host until it ends; return its result."""
+    async def call(
+        self, host: str, async_fn: Callable[[System, *ArgsT], Awaitable[ResultT]], *args: *ArgsT
+    ) -> ResultT:
+        """Run ``async_fn(system, *args)`` on a host until it ends; return its result.
+
+        An exception of the function is raised here, and cancelling the caller cancels the function.
+        If the host crashes meanwhile, the result is None.
+        """
         live_host = self.hosts[host]
-        return await live_host.machine.spawn(async_fn, live_host.system, *args).wait()
+        system = live_host.system
+        run = with_loop_if_needed(live_host.machine, async_fn, async_fn, *args)
+        results: list[ResultT] = []
+        errors: list[Exception] = []
+
+        async def keep_outcome() -> None:
+            try:
+                results.append(await run(system, *args))
+            except Exception as error:  # noqa: BLE001 - it goes to the caller, whatever it is
+                errors.append(error)
+
+        task = live_host.machine.spawn(keep_outcome, name=name_of(async_fn))
+        try:
+            await task.wait()
+        finally:
+            task.scope.cancel()
+        if errors:
+            raise errors.pop()
+        return results[0] if results else None  # type: ignore[return-value]  # after a crash
 
     def _with_fault_rules(self, name: str, transport: Transport) -> Transport:
         return (

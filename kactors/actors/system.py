@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Awaitable, Callable, Set
+from collections.abc import Callable, Coroutine, Set
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import attrs
 
 from kactors.actors.actor import Actor
+from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.cell import Cell, CellState
 from kactors.actors.dispatch import LaterRequests
 from kactors.actors.errors import AddressError, NameTakenError, NotAliveError
@@ -203,7 +204,8 @@ class System:
         address = Address(self.host.name, name)
         lives = self._lives.get(name, 0)
         cell = self.cells[name] = Cell(self, address, factory, policy or RestartPolicy(), lives)
-        nursery.start_soon(cell.supervise, name=f"actor {name}")
+        supervise = with_loop_if_needed(self.host, cell.supervise, factory)
+        nursery.start_soon(supervise, name=f"actor {name}")
         return address
 
     def _start_soon(self, async_fn: AsyncFunction, *args: Any, name: str) -> None:
@@ -394,7 +396,7 @@ class Ref:
 
     def request(
         self, message: Request[AnswerT], *, timeout: float | None = None
-    ) -> Awaitable[AnswerT]:
+    ) -> Coroutine[Any, Any, AnswerT]:
         """Send a request and wait for the response; see `Outgoing.request`."""
         return self.system.outgoing.request(self.source, self.target, message, timeout=timeout)
 

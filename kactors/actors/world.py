@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, TypeVarTuple
 
 from kactors.actors.cell import LifecycleListeners
 from kactors.actors.stream_writer import StreamTiming
@@ -21,9 +21,10 @@ from kactors.transport.sim import SimNetwork
 
 if TYPE_CHECKING:
     from kactors.runtime.disk import Disk
-    from kactors.runtime.interface import AsyncFunction
 
 InjectorT_co = TypeVar("InjectorT_co", covariant=True)
+ResultT = TypeVar("ResultT")
+ArgsT = TypeVarTuple("ArgsT")
 
 
 class Injectable(Protocol[InjectorT_co]):
@@ -207,10 +208,11 @@ class World:
         with probing(self.probes):
             return self.simulation.run_until(condition, timeout=timeout)
 
-    def call(self, host: str, async_fn: AsyncFunction, *args: Any) -> Any:
+    def call(
+        self, host: str, async_fn: Callable[[System, *ArgsT], Awaitable[ResultT]], *args: *ArgsT
+    ) -> ResultT:
         """Run ``async_fn(system, *args)`` on a host until it ends; return its result."""
         world_host = self.hosts[host]
         with probing(self.probes):
-            return self.simulation.run_until_done(
-                world_host.machine.spawn(async_fn, world_host.system, *args)
-            )
+            result: ResultT = self.simulation.run_until_done(world_host.spawn(async_fn, *args))
+        return result

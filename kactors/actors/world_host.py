@@ -8,11 +8,13 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 import attrs
 
 from kactors.actors.actor import Actor
+from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.errors import GaveUpError, leaves
 from kactors.actors.supervision import RestartPolicy
 from kactors.actors.system import System
 from kactors.evidence.trace import Recorder
 from kactors.runtime import Host
+from kactors.runtime.interface import name_of
 
 # Functions import what runs programs: it loads asyncio, which most runs do without.
 if TYPE_CHECKING:
@@ -121,6 +123,11 @@ class WorldHost:
         self._deployments = [other for other in self._deployments if other.name != name]
         if self.machine.up:
             self.system.stop(name)
+
+    def spawn(self, async_fn: AsyncFunction, *args: Any) -> Any:
+        """Start ``async_fn(system, *args)`` as a root task of the host; return the task."""
+        run = with_loop_if_needed(self.machine, async_fn, async_fn, *args)
+        return self.machine.spawn(run, self.system, *args, name=name_of(async_fn))
 
     def run_program(self, program: str | Callable[[], Any], **options: Any) -> Any:
         """Run an asyncio program, or a command line, on this simulated host.

@@ -11,6 +11,7 @@ import click
 from kactors import __version__
 from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
 from kactors.cli.loading import loading_modules
+from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.wire.compiled_code import keep_compiled
 
 #: The commands, grouped as ``kactors --help`` shows them.
@@ -88,7 +89,7 @@ class LazyGroup(click.Group):
 
     def invoke(self, ctx: click.Context) -> Any:
         """Call a command; SIGTERM ends it as Ctrl-C does."""
-        with sigterm_as_ctrl_c(), no_lost_ctrl_c():
+        with sigterm_as_ctrl_c(), no_lost_ctrl_c(), quiet_supervisors():
             return super().invoke(ctx)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

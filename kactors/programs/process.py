@@ -292,8 +292,7 @@ class Process:
         with _silence():
             for thread in tuple(self._threads):
                 thread.kill()
-            for loop in self.loops:
-                loop.close_tasks()
+            self.close_loops()
             self.handlers.clear()
             self.at_exit.clear()
             forget_executors(self.own_threads)
@@ -302,6 +301,11 @@ class Process:
             # Now, while its effects are ignored: later, finalizers of the dead program would run at
             # a moment that the seed does not decide.
             gc.collect()
+
+    def close_loops(self) -> None:
+        """Close the remaining tasks of the killed process."""
+        for loop in self.loops:
+            loop.close_tasks()
 
 
 def _ignore() -> None:

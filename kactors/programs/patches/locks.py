@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.programs.current import current
-from kactors.programs.patches.replacing import Replacement, replacements_in
+from kactors.programs.patches.replacing import Replacement
 
 if TYPE_CHECKING:
     from kactors.programs.thread import ProgramThread
@@ -72,12 +72,30 @@ def _new_rlock() -> Any:
     return _original_rlock() if outside else _PythonRLock()
 
 
-def _new_queue(_: "ProgramThread") -> Any:
-    return queue._PySimpleQueue()  # type: ignore[attr-defined]
+_RealQueue: Final[Any] = queue.SimpleQueue
+_PythonQueue: Final[Any] = queue._PySimpleQueue  # type: ignore[attr-defined]
+
+
+class _EitherQueue(type):
+    """Lets the replacement of `queue.SimpleQueue` recognise the instances that it returns."""
+
+    def __instancecheck__(cls, instance: object) -> bool:
+        if cls is _SimpleQueue:
+            return isinstance(instance, _RealQueue | _PythonQueue)
+        return super().__instancecheck__(instance)
+
+
+class _SimpleQueue(_RealQueue, metaclass=_EitherQueue):  # type: ignore[misc]  # the base is Any
+    """Replaces `queue.SimpleQueue`; a class, because libraries subscript it and derive from it."""
+
+    def __new__(cls, *arguments: Any, **options: Any) -> Any:
+        if cls is _SimpleQueue:
+            return _RealQueue() if current.thread is None else _PythonQueue()
+        return super().__new__(cls, *arguments, **options)
 
 
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for locks, on which conditions and queues are based."""
     yield threading, "Lock", _new_lock
     yield threading, "RLock", _new_rlock
-    yield from replacements_in(queue, {"SimpleQueue": _new_queue})
+    yield queue, "SimpleQueue", _SimpleQueue
