@@ -1,0 +1,14 @@
+"""Tools with which users test their own actors and transports; independent of Kubernetes.
+
+* `strategies`: hypothesis strategies for faults and fault plans;
+* `machine`: a hypothesis state machine that partitions, crashes and heals a world;
+* `transport_suite`: the conformance tests for transports.
+"""
+
+from kactors.testkit.machine import WorldMachine as WorldMachine
+from kactors.testkit.strategies import DEFAULT_KINDS as DEFAULT_KINDS
+from kactors.testkit.strategies import KINDS as KINDS
+from kactors.testkit.strategies import fault_plans as fault_plans
+from kactors.testkit.strategies import faults as faults
+from kactors.testkit.strategies import seeds as seeds
+from kactors.testkit.transport_suite import TransportSuite as TransportSuite

@@ -1,0 +1,1 @@
+"""Tests of the tools for users' own actors and transports."""
