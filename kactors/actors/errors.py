@@ -18,7 +18,7 @@ class HandlerError(ActorError):
     """An actor class declares its handlers wrongly. No supervisor restarts it for that."""
 
 
-class ReplyTypeWarning(UserWarning):
+class ReplyTypeWarning(ActorError, UserWarning):
     """A handler is annotated with another reply than the one that its request declares."""
 
 
