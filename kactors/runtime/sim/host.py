@@ -30,6 +30,7 @@ class SimHost(HostState):
         tasks: the running tasks in the order of their creation.
         limits_met: the sentences of `report_limit`, in the order of their first report.
         asyncio_process: runs the actors that use asyncio; see `kactors.programs.host_loop`.
+        kernel_runs: while the host is paused, whether only its processes are (see `stop`).
     """
 
     def __init__(self, kernel: Kernel, name: str, zone: str, clock: Clock, disk: Disk) -> None:
@@ -39,6 +40,7 @@ class SimHost(HostState):
         self.tasks: dict[Task, None] = {}
         self.limits_met: dict[str, None] = {}
         self.asyncio_process: object | None = None
+        self.kernel_runs = False
         self._held: list[Task] = []
         self._ties: dict[str, int] = {}
         self.reseed()
@@ -161,11 +163,17 @@ class SimHost(HostState):
 
     def pause(self) -> None:
         """Suspend the host's tasks, while its clocks continue."""
+        self.kernel_runs = False
         if self.up and not self.paused:
             self.paused = True
             self._tell("pause")
             for task in self.tasks:
                 task.stopped = True
+
+    def stop(self) -> None:
+        """Suspend the host's tasks, while its kernel accepts connections and buffers data."""
+        self.pause()
+        self.kernel_runs = True
 
     def resume(self) -> None:
         """Resume the host's tasks, including those whose timers have expired meanwhile."""
@@ -174,9 +182,26 @@ class SimHost(HostState):
             self._tell("resume")
             for task in self.tasks:
                 task.stopped = False
+            if self.kernel_runs:
+                self._wake_in_random_order()
+                return
             self.kernel.ready.extend(self._held)
             self._held.clear()
             self._call_resumed()
+
+    def _wake_in_random_order(self) -> None:
+        """Let the messages that have waited race with the tasks whose timers have expired."""
+
+        async def deliver_messages() -> None:
+            self._call_resumed()
+
+        tasks, self._held = self._held, []
+        chance = self.random("waking", self.kernel.now_ns)
+        chance.shuffle(tasks)
+        place = chance.below(len(tasks) + 1)
+        self.kernel.ready.extend(tasks[:place])
+        self.spawn(deliver_messages, name="waiting messages")
+        self.kernel.ready.extend(tasks[place:])
 
     def hold(self, task: Task) -> None:
         """Postpone a ready task until the host resumes; ignored if the task was killed."""
