@@ -202,6 +202,8 @@ def test_a_claim_has_its_capacity_and_a_full_disk_reaches_the_pod(tell):
     fill = "dd if=/dev/zero of={}/a bs=64k count=20 2>&1 | grep -o 'No space.*'"
     assert run(tell, fill.format("/claim")) == "No space left on device"
     assert run(tell, fill.format("/node")) == ""
+    allocate = "rm /claim/a; truncate -s 2M /claim/a; fallocate -l 2M /claim/a"
+    assert "No space left on device" in run(tell, allocate)
 
     inject(tell, DiskFull("n1", start=NOW, end=For(5)))
 

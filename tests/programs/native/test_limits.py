@@ -197,3 +197,9 @@ def test_a_signal_to_the_process_group_reaches_only_the_simulator(number):
     done = subprocess.run(command, capture_output=True, check=False, start_new_session=True)
 
     assert (done.stdout, done.stderr) == (b"[1] True\n", b"")
+
+
+def test_control_characters_of_a_program_do_not_reach_the_terminal(run, capsys):
+    program = run(r"printf '\033[2J'")
+
+    assert (program.output, capsys.readouterr().err) == ("\x1b[2J", r"\x1b[2J")

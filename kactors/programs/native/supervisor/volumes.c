@@ -35,7 +35,7 @@ void set_volume(int index, const char *settings) {
 /* Returns the volume with a file, or NULL; closes the descriptor. */
 static struct volume *volume_of(struct thread *t, int file, struct statx *about) {
   struct statx top;
-  bool exists = file >= 0 && !statx(file, "", AT_EMPTY_PATH, STATX_MNT_ID | STATX_SIZE | STATX_TYPE, about);
+  bool exists = file >= 0 && !statx(file, "", AT_EMPTY_PATH, STATX_MNT_ID | STATX_SIZE | STATX_BLOCKS | STATX_TYPE, about);
   close(file);
   for (int i = 0; exists && i < volume_count; i++) {
     if (!volumes[i].mount) {
@@ -110,7 +110,12 @@ static bool refuses_descriptor(struct thread *t, int fd, bool writes) {
   struct statx about;
   if (kind_of(&processes[t->process], fd) != PLAIN) return false;
   struct volume *volume = volume_of(t, open_descriptor(t, fd), &about);
-  return volume && refuses(t, volume, writes, writes ? end_of_write(t, fd, (long)about.stx_size) - (long)about.stx_size : 0);
+  if (!volume) return false;
+  long size = (long)about.stx_size, allocated = (long)about.stx_blocks * 512;
+  long growth = writes ? end_of_write(t, fd, size) - size : 0;
+  /* After ftruncate, a file is long enough but has no blocks yet. Up to all of the range may be a hole. */
+  if (t->regs.orig_rax == SYS_fallocate && allocated < size) growth = growth + size - allocated < (long)t->regs.r10 ? growth + size - allocated : (long)t->regs.r10;
+  return refuses(t, volume, writes, growth);
 }
 
 /* A call with a path; `folder_at` is the position of its folder's descriptor among the arguments, or -1. */
