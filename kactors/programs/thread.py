@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
 _NO_HOOKS: Any = (None, None)
 _ASKED_MAX: Final = 10_000
+_SLOWEST: Final = 256
 _ASK_SECONDS: Final = 0.000_000_1
 """The time that it takes to ask for the time."""
 
@@ -59,7 +60,7 @@ class ProgramThread:
         self._greenlet = greenlet(self._run_function)
         self._waiter: Waiter[None] | None = None
         self._woken = self._deaf = False
-        self._asked = 0
+        self._asked = self._busy_rounds = 0
         self._ending = False
         self.until = 0.0
         self.nap: object = None
@@ -204,14 +205,17 @@ class ProgramThread:
             raise GreenletExit
         # Threads that hand work to each other until a deadline wait often, but for no time at all.
         if process.host.clock.monotonic_ns() != before_ns:
-            self._asked = 0
+            self._asked = self._busy_rounds = 0
         process.handle_signals(self)
 
     def ask_time(self) -> None:
         """Count a clock reading; after many at one instant, advance the time a little."""
         self._asked += 1
         if self._asked >= _ASKED_MAX and not self.process.dead:
-            self.sleep(_ASKED_MAX * _ASK_SECONDS)
+            # Ever more, or a loop that polls would need hours to reach a timeout of a minute.
+            rounds = self._busy_rounds + 1
+            self.sleep(_ASKED_MAX * _ASK_SECONDS * min(rounds, _SLOWEST))
+            self._busy_rounds = rounds
 
     def clear_wake(self) -> None:
         """Discard earlier calls of `wake`; called before checking a condition."""

@@ -286,3 +286,16 @@ def test_time_passes_while_threads_hand_work_to_each_other_until_a_deadline(worl
     world.run_for(1)
 
     ended(program)
+
+
+def test_a_loop_that_polls_the_clock_takes_ever_longer_steps(world):
+    readings = []
+
+    def main():
+        deadline = time.monotonic() + 0.1
+        readings.append(sum(1 for _ in iter(lambda: time.monotonic() < deadline, False)))
+
+    world.hosts["a"].run_program(main)
+    world.run_for(1)
+
+    assert 100_000 < readings[0] < 200_000

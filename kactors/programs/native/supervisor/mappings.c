@@ -14,7 +14,7 @@ static struct mapped_file {
   struct inode *inode;
   int fd;
   char *copy; /* holes take no memory */
-  off_t room;
+  off_t room, size;
   blkcnt_t blocks;
   uint64_t number; /* see `next_change`: the program's unseen writes are later than this */
   int64_t compared_at;
@@ -41,6 +41,11 @@ static void make_room(struct mapped_file *file, off_t size) {
   file->room = size;
 }
 
+static void clear_copy(struct mapped_file *file, off_t begin, off_t end) {
+  if (end > file->room) end = file->room;
+  if (begin < end) madvise(file->copy + begin, (size_t)(end - begin), MADV_DONTNEED);
+}
+
 static bool is_zero(const char *page, size_t size) { return !page[0] && !memcmp(page, page + 1, size - 1); }
 
 /* Brings a part of the copy up to date. If `notes`, the differences are the program's writes. */
@@ -50,6 +55,8 @@ static void update_copy(struct mapped_file *file, off_t begin, off_t end, bool n
   long written = 0, filled = 0;
   if (fstat(file->fd, &about)) return;
   make_room(file, about.st_size);
+  if (about.st_size < file->size) clear_copy(file, page_ceiling(about.st_size), NEVER); /* another program has cut it */
+  file->size = about.st_size;
   if (end > about.st_size) end = about.st_size;
   for (off_t at = page_floor(begin), data; at < end && (data = lseek(file->fd, at, SEEK_DATA)) >= 0 && data < end;) {
     at = page_floor(data);
@@ -129,8 +136,7 @@ void after_file_change(struct thread *t) {
   any_stale = false;
   if (t->state == READY && t->phase == BEFORE_CALL && t->regs.orig_rax != (uint64_t)-1) finish_call(t);
   for (struct mapped_file *file = mapped; file < mapped + mapped_count; file++) {
-    off_t end = file->stale_end < file->room ? file->stale_end : file->room;
-    if (file->stale_begin < end) madvise(file->copy + file->stale_begin, (size_t)(end - file->stale_begin), MADV_DONTNEED);
+    clear_copy(file, file->stale_begin, file->stale_end);
     if (file->stale_end) update_copy(file, file->stale_begin, file->stale_end, false);
     file->stale_begin = file->stale_end = 0;
   }
@@ -248,6 +254,7 @@ void on_map(struct thread *t) {
   else if (may_write && asked->rdx & PROT_WRITE) watch_file(t, file, 0, 0);
   else if (may_write && finish_call(t) && (long)t->regs.rax > 0) note_read_only(t->regs.rax, t->regs.rax + asked->rsi);
   reads_mapped_file |= is_file && is_written_file(&about);
+  check_mapped_reads();
   close(file);
 }
 
