@@ -5,7 +5,6 @@ from contextlib import asynccontextmanager
 from typing import Final, NamedTuple, TypeVar
 
 import attrs
-import trio  # noqa: TID251 - live-only module
 
 from kactors.actors.errors import RequestError
 from kactors.actors.live_world import LiveWorld
@@ -26,6 +25,7 @@ from kactors.cluster.live.transports import transport_of
 from kactors.cluster.topology import Topology
 from kactors.etcd.errors import EtcdError
 from kactors.etcd.messages import Status
+from kactors.runtime import open_nursery
 from kactors.transport.envelope import Address
 
 
@@ -49,7 +49,7 @@ async def connect(
     timeout: float = 30.0,
     on_warning: WarningHandler = ignore_warning,
 ) -> AsyncIterator[Access]:
-    """Connect to the cluster as a host without actors of its own; requires trio.
+    """Connect to the cluster as a host without actors of its own, on asyncio or trio.
 
     Args:
         host: the name for the host's certificate; simultaneous connections need different ones.
@@ -98,7 +98,7 @@ async def check_health(access: Access, topology: Topology, *, since_ns: int) -> 
             one is not ready, whatever its status.
     """
     looks = _Checks(access, since_ns)
-    async with trio.open_nursery() as nursery:
+    async with open_nursery() as nursery:
         for replica in apiservers(topology):
             nursery.start_soon(looks.apiserver, replica)
         for member in etcd_members(topology):

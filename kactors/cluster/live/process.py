@@ -12,7 +12,6 @@ from traceback import format_tb
 from typing import Any, Final
 
 import attrs
-import trio  # noqa: TID251 - live-only module
 
 from kactors.actors.live_world import LiveWorld
 from kactors.actors.world_host import WorldHost
@@ -38,6 +37,14 @@ from kactors.cluster.live.settings import NODES_PROCESS, LiveSettings
 from kactors.cluster.live.transports import presence, transport_of
 from kactors.cluster.plan import Blueprint, HostPlan
 from kactors.faults.worlds import LiveTarget
+from kactors.runtime import (
+    ReceiveChannel,
+    SendChannel,
+    move_on_after,
+    open_channel,
+    open_nursery,
+    sleep,
+)
 from kactors.runtime.disk import Disk
 from kactors.runtime.garbage import collect_rarely
 from kactors.runtime.random import stream
@@ -202,8 +209,8 @@ class Hosts:
     _log: Log
     _reboot_seconds: float | None
     _plans: dict[str, HostPlan] = attrs.field(factory=dict)
-    _ended: "tuple[trio.MemorySendChannel[str], trio.MemoryReceiveChannel[str]]" = attrs.field(
-        factory=lambda: trio.open_memory_channel[str](1000)
+    _ended: tuple[SendChannel[str], ReceiveChannel[str]] = attrs.field(
+        factory=lambda: open_channel(1000)
     )
     _kept_down: set[str] = attrs.field(factory=set)
 
@@ -241,7 +248,7 @@ class Hosts:
             self._log(f"{await until()}: stopping")
             nursery.cancel_scope.cancel()
 
-        async with trio.open_nursery() as nursery:
+        async with open_nursery() as nursery:
             nursery.start_soon(await_order)
             async for name in self._ended[1]:
                 if name in self._kept_down:
@@ -268,19 +275,19 @@ class Hosts:
 
     async def _start_again(self, host: WorldHost, pause: float) -> None:
         """Restart a host after a pause."""
-        await trio.sleep(pause)
+        await sleep(pause)
         host.machine.restart()
 
     async def stop(self) -> None:
         """Stop all actors, on each host in reverse order of their start."""
-        async with trio.open_nursery() as nursery:
+        async with open_nursery() as nursery:
             for name in self._plans:
                 nursery.start_soon(self._stop_host, name)
 
     async def _stop_host(self, name: str) -> None:
         system = self._world.hosts[name].system
         for actor in reversed(self._plans[name].actors):
-            with trio.move_on_after(_STOP_SECONDS):
+            with move_on_after(_STOP_SECONDS):
                 system.stop(actor.name)
                 while actor.name in system.cells:
-                    await trio.sleep(_LOOK_SECONDS)
+                    await sleep(_LOOK_SECONDS)
