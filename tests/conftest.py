@@ -139,14 +139,14 @@ def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture(params=WORLD_KINDS)
-def world_kind(request: pytest.FixtureRequest) -> str:
+def world_kind(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
     """Run a test in the simulation, on trio and on asyncio; see `tests.loops`."""
-    kind: str = request.param
-    return kind
+    monkeypatch.setattr("tests.loops.chosen.kind", request.param)
+    return str(request.param)
 
 
 @pytest.fixture(params=WORLD_KINDS[1:])
-def live_loop(request: pytest.FixtureRequest) -> str:
+def live_loop(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
     """Run a test of something that only the live world has on trio and on asyncio."""
-    loop: str = request.param
-    return loop
+    monkeypatch.setattr("tests.loops.chosen.kind", request.param)
+    return str(request.param)

@@ -3,11 +3,19 @@
 import asyncio
 import selectors
 from collections.abc import Awaitable, Callable
+from types import SimpleNamespace
 from typing import Any
 
+import pytest
 import trio.testing  # noqa: TID251 - one of the loops under test
 
 from kactors.runtime.live.world import run_on_first_host
+
+chosen = SimpleNamespace(kind="sim")
+"""The parameter of the fixture ``world_kind`` or ``live_loop``, for the helpers of tests."""
+
+every_world = pytest.mark.usefixtures("world_kind")
+both_loops = pytest.mark.usefixtures("live_loop")
 
 
 class _JumpingSelector(selectors.DefaultSelector):
@@ -43,6 +51,18 @@ class JumpingLoop(asyncio.SelectorEventLoop):
         self._jumping.threads -= 1
 
 
+async def settle() -> None:
+    """Let the other tasks run until all of them wait."""
+    if trio.lowlevel.in_trio_task():
+        await trio.testing.wait_all_tasks_blocked()
+        return
+    loop: Any = asyncio.get_running_loop()
+    quiet_turns = 0
+    while quiet_turns < 2:  # the second one looks at the sockets once more
+        await asyncio.sleep(0)
+        quiet_turns = 0 if loop._ready else quiet_turns + 1
+
+
 def run_on_loop(loop: str, main: Callable[[], Awaitable[Any]], *, jumping: bool = False) -> Any:
     """Run ``main()`` on ``trio``, ``asyncio`` or ``uvloop``; with ``jumping``, without waiting."""
     if loop == "trio":
@@ -65,3 +85,9 @@ def run_live(loop: str, async_fn: Any, *args: Any, jumping: bool = False) -> Any
         return await run_on_first_host(async_fn, args, "main", None, None)
 
     return run_on_loop(loop, main, jumping=jumping)
+
+
+def run_chosen(async_fn: Any, *args: Any) -> Any:
+    """Run ``async_fn(*args)`` in real time, on the loop that the fixture has chosen."""
+    assert chosen.kind != "sim", "mark the test with `both_loops`"
+    return run_live(chosen.kind, async_fn, *args)

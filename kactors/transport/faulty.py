@@ -132,7 +132,7 @@ class FaultyTransport:
         self._rules.on_change.remove(self._hooks.release_clogged)
         with move_on_after(drain_seconds):
             while self._delayed and drain_seconds:
-                await sleep(max(0.0, (self._delayed[-1][0] - current_time_ns()) / _NS))
+                await sleep(max(_NOW_NS, self._delayed[-1][0] - current_time_ns()) / _NS)
         self._closed = True
         self._dropped["closed"] += len(self._delayed)
         self._delayed.clear()

@@ -21,6 +21,8 @@ from kactors.runtime import sleep, sleep_forever
 from kactors.transport.latency import Constant
 from kactors.transport.link import same_everywhere
 from kactors.wire import message, remote_error
+from tests.actors.stepped_world import SteppedWorld
+from tests.loops import chosen
 
 LATENCY = 0.001
 """Seconds from one host to another in `small_world`."""
@@ -173,7 +175,10 @@ def small_world(
     *names: str, seed: int = 1, timing: StreamTiming | None = None, **more: Any
 ) -> World:
     """Make a world of hosts that are a millisecond apart, and let them start."""
-    world = World(seed, latency_of=same_everywhere(Constant(LATENCY)), stream_timing=timing, **more)
+    kind: Any = World if chosen.kind == "sim" else SteppedWorld
+    world: World = kind(
+        seed, latency_of=same_everywhere(Constant(LATENCY)), stream_timing=timing, **more
+    )
     for name in names or ("a", "b"):
         world.add_host(name)
     world.run_for(0.0)
@@ -240,6 +245,9 @@ async def forever() -> None:
 
 def later(world: World, seconds: float, action: Callable[[], object]) -> None:
     """Do something to the world in so many seconds from now, between two events."""
+    if isinstance(world, SteppedWorld):
+        world.later(seconds, action)
+        return
     kernel = world.simulation.kernel
     kernel.call_at(kernel.now_ns + int(seconds * 1e9), lambda _: _discard(action()), None)
 

@@ -1,8 +1,10 @@
 """The identity of an actor, and its chance."""
 
 from tests.actors.cast import serve, small_world
+from tests.loops import every_world
 
 
+@every_world
 def test_name_address_and_host() -> None:
     world = small_world()
     actor = serve(world).last
@@ -10,6 +12,7 @@ def test_name_address_and_host() -> None:
     assert (actor.name, str(actor.address), actor.host.name) == ("server", "b/server", "b")
 
 
+@every_world
 def test_chance_is_keyed_by_life() -> None:
     """The same key in the same life is the same stream from its beginning; in the next not."""
     world = small_world()

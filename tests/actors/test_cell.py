@@ -30,6 +30,7 @@ from tests.actors.cast import (
     small_world,
     tell,
 )
+from tests.loops import every_world
 
 
 def exact(restart: Restart = Restart.TRANSIENT) -> RestartPolicy:
@@ -71,6 +72,7 @@ def kill(world: World, name: str = "server", host: str = "b") -> None:
 class TestRestart:
     """Ends of a life that are followed by another one."""
 
+    @every_world
     @pytest.mark.parametrize(
         ("restart", "after_failure", "after_stop"),
         [
@@ -92,6 +94,7 @@ class TestRestart:
             assert len(lives) == expected
             assert ("server" in world.hosts["b"].system.cells) is (expected == 2)
 
+    @every_world
     def test_each_life_is_an_instance_of_its_own(self) -> None:
         world = small_world()
         lives = serve(world)
@@ -103,6 +106,7 @@ class TestRestart:
 
         assert [life.notes for life in lives.actors] == [[1], [2]]
 
+    @every_world
     def test_the_pause_doubles_with_each_failure(self) -> None:
         world = small_world()
         lives = serve(world, policy=exact())
@@ -115,6 +119,7 @@ class TestRestart:
             world.run_for(0.002)
             assert len(lives) == before + 1
 
+    @every_world
     def test_jitter_differs_from_host_to_host_and_from_seed_to_seed(self) -> None:
         def pauses(seed: int) -> list[float]:
             found = []
@@ -132,6 +137,7 @@ class TestRestart:
         assert pauses(1) == pauses(1)
         assert len({*pauses(1), *pauses(2)}) == 4
 
+    @every_world
     def test_a_stopped_life_hears_of_it_and_a_failed_one_does_not(self) -> None:
         """`on_stop` is for an orderly end."""
         world = small_world()
@@ -144,6 +150,7 @@ class TestRestart:
 
         assert [life.calls for life in lives.actors] == [["start"], ["start", "stop"]]
 
+    @every_world
     def test_an_on_start_that_fails_is_a_failure_like_any_other(self) -> None:
         """The next life may fare better."""
 
@@ -160,6 +167,7 @@ class TestRestart:
         assert len(lives) == 2
         assert ask(world, Ask(1)) == Answer(1)
 
+    @every_world
     def test_a_factory_that_raises_is_a_failure_like_any_other(self) -> None:
         made: list[int] = []
 
@@ -179,6 +187,7 @@ class TestRestart:
         world.run_for(1)
         assert ask(world, Ask(1)) == Answer(1)
 
+    @every_world
     def test_lives_are_counted_beyond_the_end_of_the_actor(self) -> None:
         """So that an actor started again under its name draws from new streams of chance."""
         world = small_world()
@@ -199,6 +208,7 @@ class TestRestart:
 class TestStopping:
     """Ending an actor in order."""
 
+    @every_world
     def test_stopping_from_outside_is_for_good(self) -> None:
         """The supervision policy does not start it again."""
         world = small_world()
@@ -210,6 +220,7 @@ class TestStopping:
         assert len(lives) == 1
         assert lives.last.calls == ["start", "stop"]
 
+    @every_world
     def test_stopping_while_it_waits_to_be_restarted(self) -> None:
         """It does not come back, and does not wait for the end of the pause."""
         world = small_world()
@@ -223,6 +234,7 @@ class TestStopping:
         world.run_for(100)
         assert len(lives) == 1
 
+    @every_world
     def test_stopping_before_it_has_begun(self) -> None:
         world = small_world()
         lives = Lives()
@@ -235,6 +247,7 @@ class TestStopping:
         assert len(lives) == 0
         assert "server" not in system.cells
 
+    @every_world
     def test_stopping_while_it_starts(self) -> None:
         """Nobody waits for an `on_start` that may hang; `on_stop` has nothing to tidy up."""
 
@@ -252,6 +265,7 @@ class TestStopping:
         assert "server" not in world.hosts["b"].system.cells
         assert lives.last.calls == ["start"]
 
+    @every_world
     def test_a_life_that_has_ended_cannot_stop_the_next(self) -> None:
         """A kept reference to the old instance has no power over its successor."""
         world = small_world()
@@ -264,6 +278,7 @@ class TestStopping:
 
         assert ask(world, Ask(1)) == Answer(1)
 
+    @every_world
     def test_an_on_stop_that_hangs_is_cut_short(self) -> None:
         class Hanging(Stopping):
             async def on_stop(self) -> None:
@@ -288,6 +303,7 @@ class TestStopping:
             "stop",
         ]
 
+    @every_world
     def test_an_on_stop_that_raises_is_a_failure(self) -> None:
         class Failing(Stopping):
             async def on_stop(self) -> None:
@@ -302,6 +318,7 @@ class TestStopping:
         assert len(lives) == 2
         assert world.hosts["b"].system.failures == 1
 
+    @every_world
     def test_an_actor_that_ends_refuses_what_comes(self) -> None:
         class Long(Stopping):
             async def on_stop(self) -> None:
@@ -479,6 +496,7 @@ class TestChildren:
 class TestGivingUp:
     """The topmost supervisor is the host's process."""
 
+    @every_world
     def test_a_host_whose_actor_gives_up_goes_down(self) -> None:
         """Its other actors are stopped in order; the reason is kept."""
         world = small_world()
@@ -494,6 +512,7 @@ class TestGivingUp:
         assert "b/server ended more than 1 times" in world.given_up[0][1]
         assert others.last.calls == ["start", "stop"]
 
+    @every_world
     def test_it_can_be_restarted(self) -> None:
         world = small_world()
         lives = serve(world, policy=RestartPolicy(intensity=0))
@@ -506,6 +525,7 @@ class TestGivingUp:
         assert len(lives) == 2
         assert ask(world, Ask(1)) == Answer(1)
 
+    @every_world
     def test_a_permanent_actor_that_keeps_stopping_is_given_up_too(self) -> None:
         """Restarts are counted, whatever they follow."""
         world = small_world()
@@ -519,6 +539,7 @@ class TestGivingUp:
             ("b", "b/server ended more than 1 times within 60 s, last with no failure")
         ]
 
+    @every_world
     def test_failures_far_apart_are_tolerated_for_ever(self) -> None:
         """Intensity is restarts within the period."""
         world = small_world()
@@ -535,6 +556,7 @@ class TestGivingUp:
 class TestKilling:
     """Failing on command, as faults do."""
 
+    @every_world
     def test_it_fails_as_if_it_had_raised(self) -> None:
         class Working(Idle):
             async def on_start(self) -> None:
@@ -552,6 +574,7 @@ class TestKilling:
         world.run_for(1)
         assert len(lives) == 2
 
+    @every_world
     def test_what_has_no_life_cannot_be_killed(self) -> None:
         world = small_world()
         serve(world, policy=exact())
@@ -559,6 +582,7 @@ class TestKilling:
 
         assert not world.hosts["b"].system.kill("server", "again")
 
+    @every_world
     def test_it_may_be_killed_while_it_starts(self) -> None:
         """Then `on_start` is cancelled."""
 
@@ -574,6 +598,7 @@ class TestKilling:
 
         assert len(lives) == 2
 
+    @every_world
     def test_two_failures_at_once_are_one_end(self) -> None:
         """The first is named."""
         world = small_world()
@@ -589,6 +614,7 @@ class TestKilling:
         assert system.failures == 1
 
 
+@every_world
 def test_what_happens_to_lives_is_told_and_traced() -> None:
     world = small_world(trace=True)
     told: list[str] = []
@@ -615,6 +641,7 @@ def test_what_happens_to_lives_is_told_and_traced() -> None:
     ]
 
 
+@every_world
 def test_a_crash_of_the_host_is_no_end_that_is_told() -> None:
     world = small_world()
     died: list[str] = []
@@ -628,6 +655,7 @@ def test_a_crash_of_the_host_is_no_end_that_is_told() -> None:
     assert lives.last.calls == ["start"]
 
 
+@every_world
 def test_a_cell_says_what_it_is() -> None:
     world = small_world()
     serve(world)

@@ -2,8 +2,10 @@
 
 from kactors.actors import Inspect, SystemReport
 from tests.actors.cast import Note, ask, small_world, tell
+from tests.loops import every_world
 
 
+@every_world
 def test_only_the_latest_dead_letters_are_kept() -> None:
     world = small_world()
 
@@ -15,6 +17,7 @@ def test_only_the_latest_dead_letters_are_kept() -> None:
     assert len(report.latest_dead_letters) == 100
 
 
+@every_world
 def test_the_trace_shows_them() -> None:
     world = small_world(trace=True)
 

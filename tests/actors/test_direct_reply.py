@@ -6,11 +6,11 @@ from kactors.actors.handlers import serves_later
 from kactors.actors.live_world import LiveWorld
 from kactors.actors.mailbox import MailboxPolicy
 from kactors.actors.pending_reply import PendingReply
-from kactors.runtime import live
 from kactors.transport.envelope import Address
 from kactors.transport.memory import MemoryHub
 from tests.actors.test_request_later import Double, Doubled
 from tests.actors.test_sender import runs, until
+from tests.loops import both_loops, run_chosen
 
 SERVER = Address("a", "server")
 
@@ -34,6 +34,7 @@ class Keeper(Actor):
             self.kept.append((request, reply))
 
 
+@both_loops
 def test_a_direct_request_is_served_as_any_other() -> None:
     """The message is the same object; limits, withdrawal and failures count as always."""
     keepers: list[Keeper] = []
@@ -80,4 +81,4 @@ def test_a_direct_request_is_served_as_any_other() -> None:
             assert type(answers.pop()) is NoSuchActorError
             assert host.system.pending == 0
 
-    live.run(main)
+    run_chosen(main)

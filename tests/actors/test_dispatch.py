@@ -5,8 +5,10 @@ from kactors.runtime import sleep
 from kactors.wire import message
 from tests.actors.cast import Answer, Ask, Note, Server, SlowAsk, ask, serve, small_world, tell
 from tests.actors.test_life import Diary, Pause
+from tests.loops import every_world
 
 
+@every_world
 def test_requests_do_not_wait_for_messages() -> None:
     world = small_world()
     diary = serve(world, Diary).last
@@ -18,6 +20,7 @@ def test_requests_do_not_wait_for_messages() -> None:
     assert diary.entries == ["pause begins", "ask 5", "pause ends", "note 1"]
 
 
+@every_world
 def test_requests_interleave_with_each_other_where_they_wait() -> None:
     """The later one may end first."""
     world = small_world()
@@ -32,6 +35,7 @@ def test_requests_interleave_with_each_other_where_they_wait() -> None:
     assert diary.entries == ["slow 1 begins", "slow 2 begins", "slow 2 ends", "slow 1 ends"]
 
 
+@every_world
 def test_a_plain_handler_that_fails_tells_its_asker() -> None:
     class Failing(Diary):
         @serves
@@ -48,6 +52,7 @@ def test_a_plain_handler_that_fails_tells_its_asker() -> None:
     assert len(lives) == 2
 
 
+@every_world
 def test_requests_under_way_are_answered_when_the_life_ends() -> None:
     """With that it has: whether they were carried out is unknown."""
 
@@ -81,6 +86,7 @@ class Exit(Request[Answer]):
     """Ask the actor to stop and answer."""
 
 
+@every_world
 def test_a_request_that_stops_its_actor_is_answered() -> None:
     class Stopping(Server):
         @serves

@@ -18,6 +18,7 @@ from kactors.actors import (
 )
 from kactors.actors.handlers import Handler, HandlerKind, handlers_of
 from tests.actors.cast import Answer, Ask, Count, Note, SlowAsk, ask, serve, small_world
+from tests.loops import every_world
 
 
 class Base(Actor):
@@ -64,6 +65,7 @@ def test_a_class_is_looked_through_once() -> None:
     assert handlers_of(Base) is handlers_of(Base)
 
 
+@every_world
 def test_an_overriding_method_inherits_the_mark() -> None:
     world = small_world()
     serve(world, Derived)
@@ -80,6 +82,7 @@ class PlainToo(Base):
         return Answer(request.number + len(sender.name))
 
 
+@every_world
 @pytest.mark.parametrize("kind", [Base, PlainToo])
 def test_the_sender_is_handed_to_a_handler_that_takes_it(kind: type[Base]) -> None:
     world = small_world()

@@ -29,6 +29,7 @@ from kactors.transport.envelope import Envelope, Kind
 from kactors.transport.link import LinkRule
 from kactors.wire import Limits, message
 from tests.actors.cast import LATENCY, ask, serve, small_world, tell
+from tests.loops import every_world
 
 SMALL = Limits(size_bytes=50_000)
 
@@ -136,6 +137,7 @@ def read(world: Any, sizes: tuple[int, ...]) -> list[int]:
 class TestAnswers:
     """Answers that no envelope holds."""
 
+    @every_world
     @KINDS
     def test_an_answer_of_20_mb_arrives(self, kind: type[Bulky]) -> None:
         """In parts, from every kind of handler; nothing of it is kept."""
@@ -146,6 +148,7 @@ class TestAnswers:
         assert world.hosts["b"].system.large_answers.kept_bytes == 0
         assert world.hosts["b"].system.failures == 0
 
+    @every_world
     @KINDS
     @pytest.mark.usefixtures("small")
     def test_an_answer_beyond_all_bounds_is_refused_to_its_asker_alone(
@@ -162,6 +165,7 @@ class TestAnswers:
         assert ask(world, AskBulk(40_000)) == bulk(40_000)
         assert len(lives) == 1
 
+    @every_world
     @pytest.mark.usefixtures("small")
     def test_answers_that_nobody_fetches_are_bounded_and_forgotten(self) -> None:
         """A request that finds no room is refused; after a while there is room again."""
@@ -179,6 +183,7 @@ class TestAnswers:
 
         assert ask(world, AskBulk(40_000), to="b/bulky") == bulk(40_000)
 
+    @every_world
     def test_an_answer_is_handed_out_once_and_to_its_asker(self) -> None:
         """Any other requester gets the answer that it is not there."""
         world = small_world()
@@ -190,6 +195,7 @@ class TestAnswers:
         with pytest.raises(AnswerGoneError, match="request 7"):
             world.call("a", fetch)
 
+    @every_world
     @pytest.mark.usefixtures("small")
     def test_the_timeout_counts_anew_with_each_part(self) -> None:
         """So a slow link does not make a large answer impossible; silence ends the waiting."""
@@ -215,6 +221,7 @@ def _cut_off(world: Any, envelope: Envelope) -> None:
 class TestRequests:
     """Requests that are too large for an envelope."""
 
+    @every_world
     def test_a_request_beyond_an_envelope_is_refused_where_it_is_made(self) -> None:
         """With a name, a size and a remedy; the server hears nothing."""
         world = small_world()
@@ -226,6 +233,7 @@ class TestRequests:
         assert "'test.ask-bulk' for b/server has 90000" in str(error)
         assert "8388608 are allowed: ask for less" in str(error)
 
+    @every_world
     def test_a_one_way_message_beyond_an_envelope_is_a_dead_letter(self) -> None:
         """The sender goes on."""
         world = small_world()
@@ -240,12 +248,14 @@ class TestRequests:
 class TestEvents:
     """Events of streams."""
 
+    @every_world
     def test_an_event_of_20_mb_arrives_between_others(self) -> None:
         world = small_world()
         serve(world, Bulky)
 
         assert read(world, (10, 20_000_000, 20)) == [10, 20_000_000, 20]
 
+    @every_world
     @pytest.mark.usefixtures("small")
     def test_large_events_survive_a_network_that_loses_a_fifth(self) -> None:
         """Parts are sent again as events are."""
@@ -255,6 +265,7 @@ class TestEvents:
 
         assert read(world, (10_000, 1, 2_000, 700, 999)) == [10_000, 1, 2_000, 700, 999]
 
+    @every_world
     @pytest.mark.usefixtures("small")
     def test_many_readers_of_one_large_event_take_turns(self) -> None:
         """One that reads nothing holds the others up for a while, and is then given up."""
@@ -281,6 +292,7 @@ class TestEvents:
         assert finished == [20_000] * 16
         assert world.time < 60
 
+    @every_world
     def test_a_slow_reader_of_many_events_costs_a_bounded_number_of_bytes(self) -> None:
         """Events that it has not read are not sent, however many its window allows."""
         world = small_world()

@@ -26,6 +26,7 @@ from tests.actors.cast import (
     small_world,
     tell,
 )
+from tests.loops import every_world
 
 
 @message("test.life.pause")
@@ -71,6 +72,7 @@ class Diary(Actor):
 class TestOrder:
     """The order of callbacks and messages."""
 
+    @every_world
     def test_messages_are_handled_in_the_order_of_their_arrival(self) -> None:
         """Plain ones and those that wait, one at a time."""
         world = small_world()
@@ -84,6 +86,7 @@ class TestOrder:
         assert halfway == ["note 1", "pause begins", "pause ends", "note 2", "pause begins"]
         assert diary.entries == [*halfway, "pause ends", "note 3"]
 
+    @every_world
     def test_no_message_is_handled_after_stop(self) -> None:
         """Those that waited are dead letters; what is under way comes to its end."""
 
@@ -151,6 +154,7 @@ class Observer(Actor):
         self.look("on_stop")
 
 
+@every_world
 def test_what_is_ambient_is_the_actors_own_everywhere() -> None:
     """Its host, and that host's clock, which is fast; also in plain handlers."""
     world = small_world()
@@ -175,6 +179,7 @@ def test_what_is_ambient_is_the_actors_own_everywhere() -> None:
 class TestFailures:
     """Wherever an actor raises, its life ends."""
 
+    @every_world
     @pytest.mark.parametrize("busy", [False, True])
     def test_in_a_plain_handler_of_messages(self, busy: bool) -> None:
         class Failing(Diary):
@@ -192,6 +197,7 @@ class TestFailures:
         assert world.hosts["b"].system.cells["server"].last_failure == "ValueError: no"
         assert sum(world.hosts["b"].system.dead_letters.counts.values()) == 1
 
+    @every_world
     def test_in_a_handler_that_waits(self) -> None:
         class Failing(Diary):
             @handles
@@ -208,6 +214,7 @@ class TestFailures:
         world.run_for(1)
         assert len(lives) == 2
 
+    @every_world
     def test_in_a_task(self) -> None:
         """The other tasks of the life are cancelled with it."""
         ended: list[str] = []
@@ -239,6 +246,7 @@ class TestFailures:
 class TestEnd:
     """The end of a life: nothing of it is left."""
 
+    @every_world
     def test_tasks_end_with_the_life(self) -> None:
         ended: list[str] = []
 
@@ -277,6 +285,7 @@ class TestEnd:
             with pytest.raises(NotAliveError, match="life 1 of b/server has ended"):
                 now(world, action)
 
+    @every_world
     def test_on_stop_may_still_talk(self) -> None:
         class Polite(Idle):
             async def on_stop(self) -> None:
@@ -292,6 +301,7 @@ class TestEnd:
 
         assert mine.asked == mine.notes == [3]
 
+    @every_world
     def test_a_handler_that_crashes_its_own_host_is_its_last(self) -> None:
         class Suicidal(Observer):
             @serves

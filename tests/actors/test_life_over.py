@@ -8,11 +8,12 @@ import pytest
 
 from kactors.actors import DeadlineExceededError, LifeOverError, StreamBrokenError, System
 from kactors.actors.live_world import LiveWorld
-from kactors.runtime import live, sleep
+from kactors.runtime import sleep
 from kactors.transport.hooks import Verdict
 from kactors.transport.unix import UnixTransport
 from tests.actors.cast import Answer, Ask, Count, Lives, SlowAsk
 from tests.actors.test_sender import until
+from tests.loops import both_loops, run_chosen
 
 pytestmark = pytest.mark.live
 
@@ -38,7 +39,7 @@ def in_unix_world(
             world.hosts["b"].deploy(servers, "server")
             return await body(world, servers)
 
-    return live.run(main)
+    return run_chosen(main)
 
 
 async def outcome(world: LiveWorld, ask: Callable[[System], Awaitable[Any]]) -> Any:
@@ -59,6 +60,7 @@ async def quick(system: System) -> Any:
     return await system.ref("b/server").request(Ask(2), timeout=HOURS)
 
 
+@both_loops
 def test_a_request_and_a_stream_under_way_fail_at_once(tmp_path: Path) -> None:
     """Hours before their deadlines, with errors that say what is known; later requests wait."""
     found: dict[str, Any] = {}
@@ -95,6 +97,7 @@ def test_a_request_and_a_stream_under_way_fail_at_once(tmp_path: Path) -> None:
     assert found["later"] == Answer(2)
 
 
+@both_loops
 def test_a_request_that_a_fault_delays_has_not_left(tmp_path: Path) -> None:
     found: list[Any] = []
 

@@ -18,6 +18,7 @@ from kactors.actors import (
 from kactors.actors.mailbox import Mailbox
 from kactors.runtime import Event, current_time, open_nursery, sim, sleep
 from tests.actors.cast import Answer, Ask, Note, Server, SlowAsk, ask, serve, small_world, tell
+from tests.loops import every_world
 
 
 @pytest.mark.parametrize("wrong", [{"capacity": 0}, {"requests_max": 0}, {"capacity": -3}])
@@ -110,6 +111,7 @@ class Touchy(Slow):
     mailbox = MailboxPolicy(capacity=2, when_full=WhenFull.FAIL)
 
 
+@every_world
 @pytest.mark.parametrize(("kind", "kept"), [(Slow, [1, 2, 3]), (Forgetful, [1, 4, 5])])
 def test_one_message_too_many_becomes_a_dead_letter(kind: type[Slow], kept: list[int]) -> None:
     """The newest or the oldest, as the policy says; each is counted."""
@@ -123,6 +125,7 @@ def test_one_message_too_many_becomes_a_dead_letter(kind: type[Slow], kept: list
     assert world.hosts["b"].system.dead_letters.counts == {"mailbox full": 2}
 
 
+@every_world
 def test_an_actor_may_rather_fail_than_lose_a_message() -> None:
     """Its next life begins with an empty mailbox; what was in the old one is counted."""
     world = small_world()
@@ -144,6 +147,7 @@ class Busy(Server):
     mailbox = MailboxPolicy(requests_max=2)
 
 
+@every_world
 def test_too_many_requests_are_refused() -> None:
     """A plain handler has none under way, so it answers all the same."""
     world = small_world()
@@ -162,6 +166,7 @@ def test_too_many_requests_are_refused() -> None:
     assert sorted(lives.last.asked) == [0, 1, 7]
 
 
+@every_world
 def test_there_is_room_again_when_a_request_is_done() -> None:
     """The number of those under way is what counts."""
     world = small_world()

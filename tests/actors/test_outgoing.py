@@ -43,6 +43,7 @@ from tests.actors.cast import (
     serve,
     small_world,
 )
+from tests.loops import every_world
 
 ROUND_TRIP = 2 * LATENCY
 
@@ -50,6 +51,7 @@ ROUND_TRIP = 2 * LATENCY
 class TestAnswers:
     """Answers to requests."""
 
+    @every_world
     @pytest.mark.parametrize("request_", [Ask(5), SlowAsk(5, 0.5)])
     def test_an_answer_arrives(self, request_: Request[Answer]) -> None:
         world = small_world()
@@ -58,6 +60,7 @@ class TestAnswers:
         assert ask(world, request_) == Answer(5)
         assert world.hosts["a"].system.pending == 0
 
+    @every_world
     def test_an_actor_may_ask_its_neighbour_and_itself(self) -> None:
         """A request runs as a task, so that one waits for the other without deadlock."""
 
@@ -74,6 +77,7 @@ class TestAnswers:
 
         assert ask(world, SlowAsk(4, 0.0)) == Answer(8)
 
+    @every_world
     def test_a_declared_error_arrives_as_the_same_class(self) -> None:
         world = small_world()
         lives = serve(world)
@@ -84,6 +88,7 @@ class TestAnswers:
         assert error.reason == "as asked"
         assert len(lives) == 1
 
+    @every_world
     def test_an_undeclared_error_fails_the_actor_and_answers_the_asker(self) -> None:
         """The asker learns what it was, as text; the supervisor restarts the actor."""
         world = small_world()
@@ -105,6 +110,7 @@ class TestAnswers:
         with pytest.raises(AssertionError, match="a bug: really"):
             ask(world, Fail("really"))
 
+    @every_world
     def test_what_is_not_a_message_cannot_be_sent(self) -> None:
         """The mistake is shown where it was made, and nothing is left waiting."""
         world = small_world()
@@ -114,6 +120,7 @@ class TestAnswers:
         assert isinstance(error, EncodeError)
         assert world.hosts["a"].system.pending == 0
 
+    @every_world
     @pytest.mark.parametrize("answer", [None, 5, object()])
     def test_an_answer_that_cannot_be_encoded_fails_the_actor(self, answer: Any) -> None:
         """The asker learns of it like of any failure."""
@@ -142,6 +149,7 @@ class TestAnswers:
 class TestDeadlines:
     """The time that a requester waits, and that a server works."""
 
+    @every_world
     def test_no_answer_in_time(self) -> None:
         """The error has the receiver, the request and the time."""
         world = small_world()
@@ -154,6 +162,7 @@ class TestDeadlines:
         assert str(error).startswith("b/server has not answered 'test.slow-ask' within 0.5 s")
         assert world.time - started == pytest.approx(0.5)
 
+    @every_world
     def test_the_default_is_ten_seconds(self) -> None:
         world = small_world()
         serve(world)
@@ -163,12 +172,14 @@ class TestDeadlines:
         assert isinstance(error, DeadlineExceededError)
         assert error.seconds == 10.0
 
+    @every_world
     def test_whoever_wants_to_wait_for_ever_says_so(self) -> None:
         world = small_world()
         serve(world)
 
         assert ask(world, SlowAsk(1, 1000.0), timeout=math.inf) == Answer(1)
 
+    @every_world
     @pytest.mark.parametrize("timeout", [-1.0, math.nan])
     def test_a_timeout_that_makes_no_sense_is_refused(self, timeout: float) -> None:
         world = small_world()
@@ -177,6 +188,7 @@ class TestDeadlines:
         assert isinstance(ask(world, Ask(1), timeout=timeout), ValueError)
         assert world.hosts["a"].system.counts()[0] == {}
 
+    @every_world
     def test_the_server_stops_working_when_the_asker_stops_waiting(self) -> None:
         """The deadline travels with the request."""
         world = small_world()
@@ -187,6 +199,7 @@ class TestDeadlines:
 
         assert server.cancelled == [1]
 
+    @every_world
     def test_a_deadline_of_the_work_around_is_left_silently(self) -> None:
         world = small_world()
         server = serve(world).last
@@ -204,6 +217,7 @@ class TestDeadlines:
         assert now - began == pytest.approx(0.5)
         assert server.cancelled == [1]
 
+    @every_world
     def test_fail_after_around_a_request_is_too_slow(self) -> None:
         world = small_world()
         serve(world)
@@ -215,6 +229,7 @@ class TestDeadlines:
         with pytest.raises(TooSlowError):
             world.call("a", asker)
 
+    @every_world
     def test_the_timeout_counts_if_it_is_the_earlier(self) -> None:
         world = small_world()
         serve(world)
@@ -229,6 +244,7 @@ class TestDeadlines:
 
         assert world.call("a", asker) == "the request's"
 
+    @every_world
     def test_a_request_in_cancelled_work_is_cancelled(self) -> None:
         world = small_world()
         server = serve(world).last
@@ -243,6 +259,7 @@ class TestDeadlines:
         world.run_for(1)
         assert server.asked == []
 
+    @every_world
     def test_no_time_at_all_is_not_worth_asking_for(self) -> None:
         """The server does not begin expired requests."""
         world = small_world()
@@ -353,6 +370,7 @@ class TestChains:
 class TestCancellation:
     """Work that nobody waits for any more."""
 
+    @every_world
     def test_the_work_for_a_cancelled_asker_is_cancelled(self) -> None:
         world = small_world()
         server = serve(world).last
@@ -367,6 +385,7 @@ class TestCancellation:
         assert server.cancelled == [1]
         assert world.hosts["a"].system.dead_letters.counts == {}
 
+    @every_world
     def test_the_work_for_a_crashed_asker_ends_with_the_deadline(self) -> None:
         """No error can be sent, but the server knows the deadline."""
         world = small_world()
@@ -384,6 +403,7 @@ class TestCancellation:
         assert before == []
         assert server.cancelled == [1]
 
+    @every_world
     def test_the_work_for_an_earlier_life_ends_when_the_next_asks(self) -> None:
         world = small_world()
         server = serve(world).last
@@ -402,6 +422,7 @@ class TestCancellation:
         assert before == []
         assert server.cancelled == [1, 2]
 
+    @every_world
     def test_an_answer_to_an_earlier_life_is_dropped(self) -> None:
         """The next life may have asked something else under the same number."""
         world = small_world()
@@ -416,6 +437,7 @@ class TestCancellation:
 
         assert world.hosts["a"].system.dead_letters.counts == {"for an earlier life": 1}
 
+    @every_world
     def test_an_answer_that_comes_too_late_is_counted(self) -> None:
         """The asker has gone on already; a plain handler cannot be stopped."""
         world = small_world()
@@ -428,6 +450,7 @@ class TestCancellation:
         counts = world.hosts["a"].system.dead_letters.counts
         assert counts == {"answer that nobody waits for": 1}
 
+    @every_world
     def test_a_cancellation_that_overtakes_its_request_still_counts(self) -> None:
         """The request is then not served at all."""
         world = small_world()
@@ -453,6 +476,7 @@ class TestCancellation:
 class TestTheNetwork:
     """Effects of the network on a request."""
 
+    @every_world
     def test_a_lost_request_is_a_deadline_exceeded(self) -> None:
         """A lost request looks like a slow server."""
         world = small_world()
@@ -461,6 +485,7 @@ class TestTheNetwork:
 
         assert isinstance(ask(world, Ask(1), timeout=1.0), DeadlineExceededError)
 
+    @every_world
     def test_a_duplicated_request_is_carried_out_once(self) -> None:
         world = small_world()
         server = serve(world).last
@@ -477,6 +502,7 @@ class TestTheNetwork:
         assert sorted(server.asked) == list(range(1000))
         assert world.hosts["b"].system.dead_letters.counts == {"copy of a request": 1000}
 
+    @every_world
     def test_a_duplicated_answer_is_taken_once(self) -> None:
         """The copy is a dead letter."""
         world = small_world()
@@ -488,6 +514,7 @@ class TestTheNetwork:
         counts = world.hosts["a"].system.dead_letters.counts
         assert counts == {"answer that nobody waits for": 1}
 
+    @every_world
     def test_nobody_can_answer_for_another(self) -> None:
         """An answer counts only if it comes from the receiver of the request."""
         world = small_world("a", "b", "c")
@@ -512,6 +539,7 @@ class TestTheNetwork:
 
         assert ask(world, SlowAsk(5, 0.5)) == Answer(5)
 
+    @every_world
     @pytest.mark.parametrize(
         ("kind", "payload"),
         [

@@ -14,6 +14,7 @@ from kactors.actors import (
 )
 from tests.actors.cast import Answer, Ask, DeclaredError, Fail, Note, ask, fail, serve, small_world
 from tests.actors.cast import tell as send
+from tests.loops import every_world
 
 
 class Clerk(Actor):
@@ -67,6 +68,7 @@ def asked(world: World, *numbers: int, timeout: float = 60.0) -> dict[int, objec
     return answers
 
 
+@every_world
 def test_answers_come_in_whatever_order_they_are_given() -> None:
     world = small_world()
     serve(world, Clerk)
@@ -79,6 +81,7 @@ def test_answers_come_in_whatever_order_they_are_given() -> None:
     assert answers == {0: 0, 2: 20, 1: 10}
 
 
+@every_world
 def test_the_first_answer_counts() -> None:
     """Others are ignored, whatever they are; the asker hears of one."""
     world = small_world()
@@ -97,6 +100,7 @@ def test_the_first_answer_counts() -> None:
     assert world.hosts["a"].system.dead_letters.counts == {}
 
 
+@every_world
 def test_an_error_that_travels_is_no_failure() -> None:
     """Raised by the handler or given to the asker, it arrives as what it is."""
     world = small_world()
@@ -111,6 +115,7 @@ def test_an_error_that_travels_is_no_failure() -> None:
     assert len(lives) == 1
 
 
+@every_world
 def test_any_other_error_is_the_actors_failure() -> None:
     """Raised or given; all who wait are told."""
     world = small_world()
@@ -126,6 +131,7 @@ def test_any_other_error_is_the_actors_failure() -> None:
     assert len(lives) == 3
 
 
+@every_world
 def test_who_waits_when_the_life_ends_is_told() -> None:
     """Nobody could answer any more; answers after the life are ignored."""
     world = small_world()
@@ -141,6 +147,7 @@ def test_who_waits_when_the_life_ends_is_told() -> None:
     assert answers == {1: ActorStoppedError}
 
 
+@every_world
 def test_one_too_many_is_refused() -> None:
     world = small_world()
     serve(world, Clerk)
@@ -152,6 +159,7 @@ def test_one_too_many_is_refused() -> None:
     assert asked(world, 5) == {}
 
 
+@every_world
 def test_an_asker_who_has_given_up_throws_the_answer_away() -> None:
     """The handler does not notice; the answer is a dead letter."""
     world = small_world()

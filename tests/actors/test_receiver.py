@@ -42,6 +42,7 @@ from tests.actors.cast import (
     small_world,
     tell,
 )
+from tests.loops import every_world
 
 SERVER = Address("b", "server")
 SYSTEM = Address("a", "system")
@@ -65,6 +66,7 @@ def request(
 class TestTurnedAway:
     """Refused messages: requesters get the reason, one-way senders do not; both are counted."""
 
+    @every_world
     @pytest.mark.parametrize(
         ("request_", "to", "error", "reason"),
         [
@@ -86,6 +88,7 @@ class TestTurnedAway:
         assert to in str(answer)
         assert world.hosts["b"].system.dead_letters.counts == {reason: 1}
 
+    @every_world
     @pytest.mark.parametrize(
         ("to", "reason"), [("b/nobody", "no such actor"), ("b/idle", "unhandled")]
     )
@@ -99,6 +102,7 @@ class TestTurnedAway:
             DeadLetter(reason, to, "test.note")
         ]
 
+    @every_world
     @pytest.mark.parametrize("way", ["send", "stream"])
     def test_a_handler_is_of_one_kind(self, way: str) -> None:
         """A request that is sent one way, or asked for as a stream, is not handled."""
@@ -112,6 +116,7 @@ class TestTurnedAway:
 
         assert world.hosts["b"].system.dead_letters.counts == {"unhandled": 1}
 
+    @every_world
     @pytest.mark.parametrize("payload", [b"", b"garbage", b"\x92\xa5no-tag\x01", b"\x91\x01"])
     def test_garbage_is_unreadable(self, payload: bytes) -> None:
         """The asker learns of it; the actor does not."""
@@ -129,6 +134,7 @@ class TestTurnedAway:
         assert world.hosts["b"].system.dead_letters.counts == {"unreadable": 2}
         assert len(lives) == 1
 
+    @every_world
     def test_an_unknown_kind_is_a_dead_letter(self) -> None:
         """A newer version may know it."""
         world = small_world()
@@ -140,6 +146,7 @@ class TestTurnedAway:
             DeadLetter("for an earlier life", "b/server", "kind 99"),
         ]
 
+    @every_world
     @pytest.mark.parametrize(
         ("kind", "answer", "number"),
         [
@@ -163,6 +170,7 @@ class TestTurnedAway:
 
         assert (replies[1].kind, replies[1].id) == (answer, number)
 
+    @every_world
     def test_what_an_earlier_life_asked_for_is_not_done(self) -> None:
         world = small_world()
         server = serve(world).last
@@ -232,6 +240,7 @@ class Slowly(Server):
 class TestTooEarly:
     """Messages that arrive while their actor starts."""
 
+    @every_world
     def test_it_waits_until_on_start_has_returned(self) -> None:
         world = small_world()
         server = serve(world, Slowly).last
@@ -244,6 +253,7 @@ class TestTooEarly:
         assert server.notes == [1, 2, 4]
         assert world.time == pytest.approx(2.0 + 3 * LATENCY)
 
+    @every_world
     def test_a_stream_waits_too(self) -> None:
         world = small_world()
         serve(world, Slowly)
@@ -254,6 +264,7 @@ class TestTooEarly:
 
         assert world.call("a", reader) == [1, 2, 3]
 
+    @every_world
     def test_its_deadline_runs_meanwhile(self) -> None:
         """Expired requests are not served; the others have the rest of their time."""
         world = small_world()
@@ -268,6 +279,7 @@ class TestTooEarly:
         assert server.cancelled == [2]
         assert world.hosts["b"].system.dead_letters.counts == {"too late": 1}
 
+    @every_world
     def test_it_is_forgotten_when_its_asker_cancels(self) -> None:
         world = small_world()
         server = serve(world, Slowly).last
@@ -287,6 +299,7 @@ class TestTooEarly:
         counts = world.hosts["b"].system.dead_letters.counts
         assert counts == {"cancelled before it was served": 2}
 
+    @every_world
     def test_it_is_forgotten_when_its_asker_has_restarted(self) -> None:
         world = small_world()
         server = serve(world, Slowly).last
@@ -301,6 +314,7 @@ class TestTooEarly:
         assert answer == Answer(2)
         assert server.asked == [2]
 
+    @every_world
     def test_it_is_refused_when_the_actor_does_not_start(self) -> None:
         class Never(Actor):
             async def on_start(self) -> None:
@@ -322,6 +336,7 @@ class TestTooEarly:
         assert world.time < 1.1
         assert sum(world.hosts["b"].system.dead_letters.counts.values()) == 2
 
+    @every_world
     def test_a_message_for_an_actor_between_two_lives_is_refused(self) -> None:
         world = small_world()
         serve(world)
@@ -350,6 +365,7 @@ class TestTooEarly:
         counts = world.hosts["b"].system.dead_letters.counts
         assert counts == {"too many before it has started": 4}
 
+    @every_world
     def test_an_actor_that_stops_before_it_runs_handles_nothing(self) -> None:
         """Messages that waited for it are refused."""
 
@@ -387,6 +403,7 @@ class TestRefusedStreams:
         assert isinstance(found, Exception)
         return found
 
+    @every_world
     @pytest.mark.parametrize(
         ("to", "error"), [("b/nobody", NoSuchActorError), ("b/idle", UnhandledError)]
     )
@@ -399,6 +416,7 @@ class TestRefusedStreams:
         assert world.hosts["a"].system.streams.count == 0
         assert world.hosts["b"].system.streams.count == 0
 
+    @every_world
     def test_the_reason_arrives_although_it_was_lost_at_first(self) -> None:
         world = small_world()
         lost: list[Envelope] = []
@@ -414,6 +432,7 @@ class TestRefusedStreams:
         assert isinstance(self.open(world, "b/nobody"), NoSuchActorError)
         assert len(lost) == 1
 
+    @every_world
     def test_the_server_may_be_unreachable(self) -> None:
         world = small_world()
         world.crash("b")
@@ -425,6 +444,7 @@ class TestRefusedStreams:
         assert 30 <= world.time <= 41
 
 
+@every_world
 def test_many_requests_are_under_way_at_once() -> None:
     """Their numbers tell the answers apart, whatever the order in which they come."""
     world = small_world()

@@ -4,8 +4,10 @@ import pytest
 
 from kactors.actors import Address, AddressError
 from tests.actors.cast import small_world
+from tests.loops import every_world
 
 
+@every_world
 def test_a_text_is_an_address() -> None:
     """The name may contain slashes, as the names of children do."""
     system = small_world().hosts["a"].system
@@ -14,6 +16,7 @@ def test_a_text_is_an_address() -> None:
     assert system.ref(Address("b", "x")).target == Address("b", "x")
 
 
+@every_world
 def test_it_asks_for_somebody() -> None:
     system = small_world().hosts["a"].system
 
@@ -21,6 +24,7 @@ def test_it_asks_for_somebody() -> None:
     assert system.ref("b/x", source=Address("a", "me")).source == Address("a", "me")
 
 
+@every_world
 @pytest.mark.parametrize("text", ["", "b", "/x", "b/", "/"])
 def test_half_an_address_is_refused(text: str) -> None:
     """The error says how one is written."""

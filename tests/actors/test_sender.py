@@ -8,9 +8,10 @@ import pytest
 from kactors.actors import Actor, Address, System, handles, serves
 from kactors.actors.live_world import LiveWorld
 from kactors.actors.sender import LOCAL_MAX
-from kactors.runtime import fail_after, live, sleep
+from kactors.runtime import fail_after, sleep
 from kactors.transport.memory import MemoryHub
 from tests.actors.cast import Answer, Ask, Count, DeclaredError, Fail, Note, Server, SlowAsk
+from tests.loops import both_loops, run_chosen
 
 pytestmark = pytest.mark.live
 
@@ -44,7 +45,7 @@ def in_live_world(
             await until(lambda: all(runs(world, f"b/{name}") for name in actors))
             return await body(world)
 
-    return live.run(main)
+    return run_chosen(main)
 
 
 class Recursive(Server):
@@ -72,6 +73,7 @@ class Recursive(Server):
         return Answer(answer.number + len(numbers))
 
 
+@both_loops
 def test_nothing_is_handled_on_its_senders_stack() -> None:
     """A thousand messages from an actor to itself are a thousand turns."""
     actors: list[Recursive] = []
@@ -90,6 +92,7 @@ def test_nothing_is_handled_on_its_senders_stack() -> None:
     assert actors[0].depth_max == 1
 
 
+@both_loops
 def test_requests_and_streams_within_a_host() -> None:
     async def body(world: LiveWorld) -> tuple[Any, Any]:
         async def asker(system: System) -> Any:
@@ -105,6 +108,7 @@ def test_requests_and_streams_within_a_host() -> None:
     assert in_live_world(body, server=Recursive) == (Answer(205), Answer(205))
 
 
+@both_loops
 def test_who_talks_to_itself_without_end_leaves_others_their_turn() -> None:
     class Chatterbox(Server):
         @handles
@@ -123,6 +127,7 @@ def test_who_talks_to_itself_without_end_leaves_others_their_turn() -> None:
     assert answers == [Answer(number) for number in range(5)]
 
 
+@both_loops
 def test_too_much_to_itself_is_a_dead_letter() -> None:
     """A host that floods itself loses what it cannot keep, and counts it."""
 
@@ -146,6 +151,7 @@ class Polite(Server):
         self.ref("a/listener").send(Note(answer.number))
 
 
+@both_loops
 def test_a_system_that_is_stopped_stops_its_actors_first() -> None:
     """Messages that they send then still leave, and are answered."""
     listeners: list[Server] = []
@@ -163,11 +169,12 @@ def test_a_system_that_is_stopped_stops_its_actors_first() -> None:
                 await until(lambda: runs(inner, "b/polite") and runs(world, "a/listener"))
             await until(lambda: listeners[0].notes)
 
-    live.run(main)
+    run_chosen(main)
 
     assert listeners[0].asked == listeners[0].notes == [7]
 
 
+@both_loops
 def test_a_crash_in_real_time_is_no_orderly_end() -> None:
     """`on_stop` is not called, although all that a crash can do here is cancel."""
     stopped: list[bool] = []

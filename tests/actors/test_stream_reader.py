@@ -22,6 +22,7 @@ from kactors.transport.hooks import Verdict
 from kactors.transport.link import LinkRule
 from tests.actors.cast import Count, Note, later, serve, small_world
 from tests.actors.test_stream_writer import Feed, Follow, forgotten, read
+from tests.loops import every_world
 
 QUICK = StreamTiming(heartbeat=1.0, silence=3.0)
 
@@ -47,6 +48,7 @@ def reading(world: World, request: Any, *, host: str = "a", to: str = "b/server"
 class TestReading:
     """From the reader's side."""
 
+    @every_world
     def test_a_quiet_server_says_something_when_it_is_asked(self) -> None:
         """Also if the first question is lost; the stream goes on, and no event is repeated."""
         world = small_world()
@@ -75,6 +77,7 @@ class TestReading:
         assert opened < last == unheard
         assert unheard + 2.0 < heard
 
+    @every_world
     def test_events_are_iterated_over(self) -> None:
         world = small_world()
         serve(world)
@@ -88,6 +91,7 @@ class TestReading:
 
         assert world.call("a", reader) == [1, 2, 3, 4, 5]
 
+    @every_world
     def test_what_has_arrived_is_read_before_an_error_is_raised(self) -> None:
         """The error is raised again by every further read."""
         world = small_world()
@@ -109,6 +113,7 @@ class TestReading:
         assert found[:3] == [1, 2, 3]
         assert found[3] is found[4]
 
+    @every_world
     def test_reading_can_be_cancelled_and_taken_up_again(self) -> None:
         world = small_world()
         serve(world)
@@ -123,6 +128,7 @@ class TestReading:
 
         assert world.call("a", reader) == [1, 2, 3, 4, 5]
 
+    @every_world
     def test_two_tasks_cannot_read_one_stream(self) -> None:
         world = small_world()
         serve(world)
@@ -138,6 +144,7 @@ class TestReading:
         with pytest.RaisesGroup(pytest.RaisesExc(AssertionError, match="two tasks read")):
             world.call("a", readers)
 
+    @every_world
     def test_what_was_left_is_broken(self) -> None:
         """A kept reference to the old stream reads nothing more."""
         world = small_world()
@@ -155,6 +162,7 @@ class TestReading:
         assert repr(stream_reader) == "<stream 1 from b/server, 1 events received>"
         assert forgotten(world)
 
+    @every_world
     def test_streams_in_both_directions_do_not_mix(self) -> None:
         class Mirror(Actor):
             """Reads from its twin while it is read."""
@@ -187,6 +195,7 @@ class TestReading:
 class TestPartitions:
     """The effect of a cut on a stream depends on how long it lasts."""
 
+    @every_world
     @pytest.mark.parametrize(("source", "target"), [("a", "b"), ("b", "a"), ("*", "*")])
     def test_one_that_heals_in_time_is_only_felt(self, source: str, target: str) -> None:
         world = small_world()
@@ -203,6 +212,7 @@ class TestPartitions:
         assert found["ended"]
         assert forgotten(world)
 
+    @every_world
     @pytest.mark.parametrize(("source", "target"), [("a", "b"), ("b", "a"), ("*", "*")])
     def test_one_that_lasts_breaks_the_stream_on_both_sides(self, source: str, target: str) -> None:
         """The reader knows that something is missing; the server works no more."""
@@ -223,6 +233,7 @@ class TestPartitions:
         assert server.stopped_streams == 1
         assert forgotten(world)
 
+    @every_world
     @pytest.mark.parametrize("host", ["a", "b"])
     def test_a_pause_is_a_partition_too(self, host: str) -> None:
         for seconds, whole in ((20, True), (200, False)):
@@ -246,6 +257,7 @@ class TestPartitions:
 class TestCrashes:
     """Of either end."""
 
+    @every_world
     def test_the_servers_crash_breaks_the_stream(self) -> None:
         world = small_world(timing=QUICK)
         serve(world)
@@ -273,6 +285,7 @@ class TestCrashes:
 
         assert "restarted" in str(found["error"])
 
+    @every_world
     def test_the_readers_restart_ends_the_work_for_it(self) -> None:
         """The server ends it soon after the restart, long before the silence would."""
         world = small_world()
@@ -286,6 +299,7 @@ class TestCrashes:
         assert server.stopped_streams == 1
         assert forgotten(world)
 
+    @every_world
     def test_the_readers_crash_ends_the_work_after_the_silence(self) -> None:
         world = small_world(timing=QUICK)
         server = serve(world).last
@@ -299,6 +313,7 @@ class TestCrashes:
         assert server.stopped_streams == 1
         assert world.hosts["b"].system.streams.count == 0
 
+    @every_world
     def test_a_restarted_reader_reads_from_the_beginning(self) -> None:
         """Its numbers begin anew, too, and are not taken for the former life's."""
         world = small_world()
@@ -313,6 +328,7 @@ class TestCrashes:
 
         assert found["numbers"] == list(range(1, 101))
 
+    @every_world
     def test_a_system_that_is_stopped_breaks_what_is_read_there(self) -> None:
         world = small_world()
         serve(world)
@@ -345,6 +361,7 @@ def spoil(world: World, kind: Kind, change: Callable[[Envelope], Envelope | None
 class TestForgery:
     """A malformed message of a server breaks the stream, and nothing else."""
 
+    @every_world
     def test_an_event_that_cannot_be_read(self) -> None:
         """The server is told to stop."""
         world = small_world()
@@ -361,6 +378,7 @@ class TestForgery:
         assert "event 2 cannot be read" in str(error)
         assert forgotten(world)
 
+    @every_world
     @pytest.mark.parametrize("payload", [b"garbage", b"\x92\xa9test.note\x01"])
     def test_an_error_that_cannot_be_read(self, payload: bytes) -> None:
         world = small_world()
@@ -372,6 +390,7 @@ class TestForgery:
         assert isinstance(error, StreamBrokenError)
         assert forgotten(world, 1.0)
 
+    @every_world
     def test_an_end_before_what_has_arrived(self) -> None:
         """The server has lost its memory."""
         world = small_world()
@@ -383,6 +402,7 @@ class TestForgery:
         assert numbers == [1, 2, 3]
         assert "forgotten events" in str(error)
 
+    @every_world
     def test_events_beyond_the_grant_are_not_taken(self) -> None:
         """The reader keeps at most a window, whatever it is sent."""
         world = small_world(timing=StreamTiming(window=4))
@@ -404,6 +424,7 @@ class TestForgery:
 
         assert world.call("a", reader) == 3
 
+    @every_world
     def test_another_cannot_speak_for_the_server(self) -> None:
         """Messages under the stream's number from any other sender are refused."""
         world = small_world("a", "b", "c")
@@ -421,6 +442,7 @@ class TestForgery:
         assert read(world, Follow()) == ([1, 2, 3], None)
         assert forgotten(world)
 
+    @every_world
     def test_an_unknown_life_of_the_server_breaks_the_stream(self) -> None:
         """An unknown life is not the server to which the request was sent."""
         world = small_world()
@@ -432,6 +454,7 @@ class TestForgery:
         assert isinstance(error, StreamBrokenError)
         assert "restarted" in str(error)
 
+    @every_world
     def test_silence_after_the_opening_breaks_it(self) -> None:
         """A server that never answers is no server."""
         world = small_world(timing=QUICK)

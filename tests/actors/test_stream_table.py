@@ -15,6 +15,7 @@ from kactors.transport.hooks import Verdict
 from kactors.transport.link import LinkRule
 from tests.actors.cast import LATENCY, Count, serve, small_world
 from tests.actors.test_stream_writer import Feed, Follow, forgotten, read
+from tests.loops import every_world
 
 
 def test_an_idle_stream_costs_heartbeats_only() -> None:
@@ -43,6 +44,7 @@ def test_an_idle_stream_costs_heartbeats_only() -> None:
     assert messages == pytest.approx(2 * seconds / 10, rel=0.1)
 
 
+@every_world
 def test_an_idle_stream_survives_a_lossy_network() -> None:
     """An end that misses a heartbeat asks more often: only true silence breaks a stream."""
     world = small_world()
@@ -63,6 +65,7 @@ def test_an_idle_stream_survives_a_lossy_network() -> None:
     assert world.hosts["b"].system.streams.count == 1
 
 
+@every_world
 def test_a_common_heartbeat_finds_the_stream_that_was_left() -> None:
     """The server forgets it though its leaving was lost; the others go on."""
     world = small_world()
@@ -113,6 +116,7 @@ def test_no_stream_costs_nothing() -> None:
     assert forgotten(world)
 
 
+@every_world
 def test_a_sparse_stream_costs_one_grant_an_event() -> None:
     """It is made by the reader a little later, before the sender has to ask."""
     world = small_world()
@@ -125,6 +129,7 @@ def test_a_sparse_stream_costs_one_grant_an_event() -> None:
     assert messages <= 20 * 2 + 8  # opening, end, and some heartbeats
 
 
+@every_world
 @pytest.mark.parametrize("heartbeat", [0.1, 0.3, 1.7, 10.0])
 def test_rounds_come_when_they_are_due(heartbeat: float) -> None:
     """The rounding of seconds does not matter: time goes on between two rounds."""
@@ -145,6 +150,7 @@ def test_rounds_come_when_they_are_due(heartbeat: float) -> None:
     assert world.hosts["b"].system.activity - before == pytest.approx(200, rel=0.1)
 
 
+@every_world
 @pytest.mark.parametrize("number", [1, 2, 5])
 def test_a_lost_event_is_asked_for_at_once(number: int) -> None:
     """A later event triggers the request; no timer is needed."""
@@ -165,6 +171,7 @@ def test_a_lost_event_is_asked_for_at_once(number: int) -> None:
     assert world.time < 10 * LATENCY
 
 
+@every_world
 def test_a_lost_end_is_noticed_by_the_clock() -> None:
     world = small_world()
     serve(world)
@@ -184,6 +191,7 @@ def test_a_lost_end_is_noticed_by_the_clock() -> None:
     assert forgotten(world)
 
 
+@every_world
 def test_the_ends_of_a_host_can_be_listed() -> None:
     world = small_world()
     serve(world, Feed, at="a/server")
@@ -204,6 +212,7 @@ def test_the_ends_of_a_host_can_be_listed() -> None:
     assert repr(read_here) == "<stream 1 from b/server, 3 events received>"
 
 
+@every_world
 def test_a_reader_of_a_stream_that_is_no_more_is_told() -> None:
     """Its reader gets an error: the server forgot it in a silence that only the server noticed."""
     world = small_world()
@@ -231,6 +240,7 @@ def test_a_reader_of_a_stream_that_is_no_more_is_told() -> None:
     assert when - healed < 16.0
 
 
+@every_world
 def test_a_ping_costs_one_message_each_way_and_leaves_at_once() -> None:
     """Also the second one, and its answer is reported once."""
     world = small_world()

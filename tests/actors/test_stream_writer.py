@@ -47,6 +47,7 @@ from tests.actors.cast import (
     serve,
     small_world,
 )
+from tests.loops import every_world
 
 SMALL = StreamTiming(window=4)
 
@@ -114,6 +115,7 @@ def forgotten(world: World, seconds: float = 0.1) -> bool:
 class TestEnds:
     """Ends of a stream: nothing of it is left."""
 
+    @every_world
     @pytest.mark.parametrize("upto", [0, 1, 3, 64, 65, 1000])
     def test_a_clean_end_comes_after_every_event(self, upto: int) -> None:
         world = small_world()
@@ -122,6 +124,7 @@ class TestEnds:
         assert read(world, Count(upto)) == (list(range(1, upto + 1)), None)
         assert forgotten(world)
 
+    @every_world
     def test_a_declared_error_arrives_as_the_same_class(self) -> None:
         world = small_world()
         lives = serve(world, Feed)
@@ -133,6 +136,7 @@ class TestEnds:
         assert forgotten(world)
         assert len(lives) == 1
 
+    @every_world
     def test_an_undeclared_error_fails_the_actor_and_tells_the_reader(self) -> None:
         world = small_world()
         lives = serve(world, Feed)
@@ -145,6 +149,7 @@ class TestEnds:
         assert forgotten(world, 1.0)
         assert len(lives) == 2
 
+    @every_world
     def test_a_declared_error_that_cannot_be_encoded_is_not_declared(self) -> None:
         """The reader learns that something is wrong with it."""
 
@@ -162,6 +167,7 @@ class TestEnds:
         assert isinstance(error, ActorFailedError)
         assert len(lives) == 2
 
+    @every_world
     @pytest.mark.parametrize("how", ["stop", "kill"])
     def test_a_life_that_ends_breaks_its_streams(self, how: str) -> None:
         """The reader learns at once."""
@@ -178,6 +184,7 @@ class TestEnds:
         assert world.time < 1.1
         assert forgotten(world)
 
+    @every_world
     def test_nothing_can_be_sent_after_the_end(self) -> None:
         """Not even by a task that was left over: it would come after the last word."""
         world = small_world()
@@ -196,6 +203,7 @@ class TestEnds:
 
         assert "it has ended" in str(late[0])
 
+    @every_world
     def test_an_event_that_cannot_be_encoded_takes_no_number(self) -> None:
         """The handler may catch the error and go on; nothing is missing."""
 
@@ -212,6 +220,7 @@ class TestEnds:
 
         assert read(world, Follow()) == ([1, 2], None)
 
+    @every_world
     def test_too_many_streams_are_refused(self) -> None:
         class Small(Feed):
             mailbox = MailboxPolicy(requests_max=1)
@@ -239,6 +248,7 @@ class TestEnds:
 class TestFlowControl:
     """The reader's pace is the sender's."""
 
+    @every_world
     def test_the_sender_is_never_more_than_a_window_ahead(self) -> None:
         world = small_world(timing=SMALL)
         server = serve(world, Server)
@@ -260,6 +270,7 @@ class TestFlowControl:
         assert max(ahead) == 4
         assert len(server) == 1
 
+    @every_world
     def test_a_reader_that_does_not_read_blocks_the_sender(self) -> None:
         """For as long as it likes: it is slow, not gone."""
         world = small_world(timing=StreamTiming(window=4))
@@ -277,6 +288,7 @@ class TestFlowControl:
         assert sent == 4
         assert numbers == list(range(1, 11))
 
+    @every_world
     def test_several_tasks_may_send_into_one_stream(self) -> None:
         """Each is woken when there is room; none is forgotten."""
 
@@ -295,6 +307,7 @@ class TestFlowControl:
         assert error is None
         assert sorted(numbers) == list(range(100))
 
+    @every_world
     def test_a_send_that_is_cancelled_leaves_nothing_behind(self) -> None:
         class Trying(Actor):
             tried = 0
@@ -322,6 +335,7 @@ class TestFlowControl:
         assert world.call("a", reader) == list(range(1, 9))
         assert server.tried > 50
 
+    @every_world
     @pytest.mark.parametrize("window", [1, 2, 3])
     def test_the_smallest_windows_work(self, window: int) -> None:
         world = small_world(timing=StreamTiming(window=window))
@@ -333,6 +347,7 @@ class TestFlowControl:
 class TestLeaving:
     """A reader that has enough."""
 
+    @every_world
     def test_the_handler_is_cancelled(self) -> None:
         world = small_world()
         lives = serve(world, Feed)
@@ -343,9 +358,10 @@ class TestLeaving:
 
         world.call("a", reader)
         assert forgotten(world)
-        assert lives.last.ended == ["Cancelled"]
+        assert lives.last.ended in (["Cancelled"], ["CancelledError"])
         assert len(lives) == 1
 
+    @every_world
     @pytest.mark.parametrize("request_", [Count(1000, seconds=0.3), Follow("stay")])
     def test_a_lost_farewell_is_said_again(self, request_: StreamRequest[Note]) -> None:
         """To whoever still says something: an event, or only that it is there."""
@@ -369,6 +385,7 @@ class TestLeaving:
         assert len(lost) == 1
         assert forgotten(world, 1.1)
 
+    @every_world
     def test_a_handler_that_waits_for_room_is_cancelled_too(self) -> None:
         world = small_world(timing=SMALL)
         server = serve(world).last
@@ -381,6 +398,7 @@ class TestLeaving:
         assert forgotten(world)
         assert server.stopped_streams == 1
 
+    @every_world
     def test_a_handler_may_notice_by_itself(self) -> None:
         """Sending, shielded from cancellation, raises; and that is no failure."""
 
@@ -405,6 +423,7 @@ class TestLeaving:
         assert len(lives) == 1
         assert world.hosts["b"].system.failures == 0
 
+    @every_world
     def test_an_error_in_cleanup_is_a_failure(self) -> None:
         class Clumsy(Feed):
             @streams
@@ -531,6 +550,7 @@ class TestTiming:
 class TestRepeating:
     """Lost messages are sent again."""
 
+    @every_world
     @pytest.mark.parametrize("kind", [kind for kind in Kind if kind.name.startswith("STREAM")])
     @pytest.mark.parametrize("end", ["", "declared"])
     def test_whatever_is_lost_three_times_comes_through(self, kind: Kind, end: str) -> None:
@@ -553,6 +573,7 @@ class TestRepeating:
         assert world.time < 10.0
         assert forgotten(world, 10.0)
 
+    @every_world
     def test_a_reader_that_is_cut_off_at_the_end_is_given_up(self) -> None:
         world = small_world()
         serve(world, Feed)

@@ -28,11 +28,13 @@ from tests.actors.cast import (
     small_world,
     tell,
 )
+from tests.loops import every_world
 
 
 class TestLife:
     """Starting and stopping actors and systems."""
 
+    @every_world
     def test_a_name_can_be_taken_once(self) -> None:
         world = small_world()
         serve(world)
@@ -47,6 +49,7 @@ class TestLife:
 
         assert ask(world, Ask(1)) == Answer(1)
 
+    @every_world
     def test_an_actor_that_is_not_there_cannot_be_stopped_or_killed(self) -> None:
         """The calls return False."""
         system = small_world().hosts["b"].system
@@ -63,6 +66,7 @@ class TestLife:
             system.start(Server, "server")
         assert not system.running
 
+    @every_world
     def test_a_crashed_host_says_nothing_more(self) -> None:
         """Messages sent by its cleanup code are lost; requests to it are not answered."""
 
@@ -89,6 +93,7 @@ class TestLife:
         assert isinstance(error, DeadlineExceededError)
         assert mine.notes == []
 
+    @every_world
     def test_a_restarted_host_begins_anew(self) -> None:
         """New instances of all that is deployed there, in the next incarnation."""
         world = small_world()
@@ -102,6 +107,7 @@ class TestLife:
         assert world.hosts["b"].system.incarnation == 2
         assert ask(world, Ask(1)) == Answer(1)
 
+    @every_world
     def test_a_request_under_way_is_answered_when_the_actor_stops(self) -> None:
         """With the reason: it may have been carried out in part."""
         world = small_world()
@@ -113,6 +119,7 @@ class TestLife:
         assert isinstance(error, ActorStoppedError)
         assert str(error) == "b/server was stopped while serving the request"
 
+    @every_world
     def test_counts_are_kept_by_tag(self) -> None:
         """Sent by whoever lives here; received also by actors that have ended since."""
         world = small_world()
@@ -137,6 +144,7 @@ class TestLife:
             "test.ask": 1,
         }
 
+    @every_world
     def test_activity_grows_with_every_message(self) -> None:
         """A fault that pauses a host asks for it."""
         world = small_world()

@@ -3,6 +3,7 @@
 from kactors.actors import Actor, Inspect, SystemReport, handles
 from kactors.runtime import sleep
 from tests.actors.cast import Ask, Note, SlowAsk, ask, forever, serve, small_world, tell
+from tests.loops import every_world
 
 
 class Busy(Actor):
@@ -18,6 +19,7 @@ class Busy(Actor):
         await sleep(100.0)
 
 
+@every_world
 def test_a_report_says_what_everybody_waits_for() -> None:
     """State, lives, queues, counts by type, the latest failure, and lines of code."""
     world = small_world()
@@ -52,6 +54,7 @@ def test_a_report_says_what_everybody_waits_for() -> None:
     assert report.transport["received"] > 0
 
 
+@every_world
 def test_a_report_counts_what_was_sent_and_what_is_pending() -> None:
     world = small_world()
     serve(world)
@@ -65,6 +68,7 @@ def test_a_report_counts_what_was_sent_and_what_is_pending() -> None:
     assert report.pending == 2
 
 
+@every_world
 def test_an_actor_between_two_lives_has_a_report_too() -> None:
     world = small_world()
     serve(world)

@@ -6,6 +6,7 @@ import pytest
 
 from kactors.actors import Actor
 from tests.actors.cast import Idle, Lives, serve, small_world
+from tests.loops import every_world
 
 
 class Alarm(Actor):
@@ -28,6 +29,7 @@ class Alarm(Actor):
             self.never.cancel()
 
 
+@every_world
 def test_a_timer_rings_once_unless_it_was_cancelled() -> None:
     world = small_world()
     alarm = serve(world, Alarm).last
@@ -38,6 +40,7 @@ def test_a_timer_rings_once_unless_it_was_cancelled() -> None:
     assert not any(timer.active for timer in (alarm.early, alarm.late, alarm.never))
 
 
+@every_world
 def test_a_timer_may_be_cancelled_before_its_task_has_begun() -> None:
     class Hasty(Alarm):
         async def on_start(self) -> None:
@@ -50,6 +53,7 @@ def test_a_timer_may_be_cancelled_before_its_task_has_begun() -> None:
     assert hasty.rang == []
 
 
+@every_world
 def test_timers_end_with_the_life_that_set_them() -> None:
     """The next life sets its own."""
     world = small_world()
@@ -63,6 +67,7 @@ def test_timers_end_with_the_life_that_set_them() -> None:
     assert [which for which, _ in lives.actors[1].rang] == ["early", "late"]
 
 
+@every_world
 def test_a_function_that_raises_fails_the_actor() -> None:
     class Clumsy(Alarm):
         async def on_start(self) -> None:
@@ -82,6 +87,7 @@ def test_a_function_that_raises_fails_the_actor() -> None:
     assert world.hosts["b"].system.cells["server"].last_failure == "ValueError: dropped"
 
 
+@every_world
 @pytest.mark.parametrize("seconds", [-1.0, math.nan])
 def test_the_past_is_refused_where_it_is_asked_for(seconds: float) -> None:
     world = small_world()

@@ -5,6 +5,7 @@ from kactors.runtime import sleep
 from kactors.transport.link import LinkRule
 from tests.actors.cast import Idle, Lives, Server, ask, later, now, serve, small_world
 from tests.actors.test_cell import Parent, Stop, Stopping
+from tests.loops import every_world
 
 QUICK = StreamTiming(heartbeat=1.0, silence=3.0)
 TARGET = Address("b", "server")
@@ -21,6 +22,7 @@ def watched(world: World, target: Address = TARGET) -> Lives:
 class TestReasons:
     """The reasons that a watcher gets."""
 
+    @every_world
     def test_that_it_has_stopped(self) -> None:
         world = small_world()
         serve(world, Stopping)
@@ -31,6 +33,7 @@ class TestReasons:
 
         assert watcher.downs == [("b/server", "stopped")]
 
+    @every_world
     def test_that_it_has_failed(self) -> None:
         """Although its supervisor restarts it: the next life is another."""
         world = small_world()
@@ -42,6 +45,7 @@ class TestReasons:
 
         assert watcher.downs == [("b/server", "failed: KilledError: a test")]
 
+    @every_world
     def test_that_it_was_stopped_with_its_parent(self) -> None:
         """The reason is ``stopped``, whatever ended the parent."""
         world = small_world()
@@ -54,12 +58,14 @@ class TestReasons:
 
         assert watcher.downs == [("b/parent/child", "stopped")]
 
+    @every_world
     def test_that_it_is_not_there(self) -> None:
         world = small_world()
         watcher = watched(world).last
 
         assert watcher.downs == [("b/server", "no such actor")]
 
+    @every_world
     def test_that_it_is_between_two_lives(self) -> None:
         """The one that was known has ended."""
         world = small_world()
@@ -71,6 +77,7 @@ class TestReasons:
 
         assert watcher.downs == [("b/server", "waiting to be restarted")]
 
+    @every_world
     def test_that_its_host_is_silent(self) -> None:
         """Crashed, or cut off: nobody can tell from here."""
         for crash in (True, False):
@@ -106,6 +113,7 @@ class TestReasons:
         assert reason.startswith("unreachable: the stream from b/system broke: the server")
         assert world.time - began <= 16.0
 
+    @every_world
     def test_that_there_is_no_such_host(self) -> None:
         """Silence, too."""
         world = small_world(timing=QUICK)
@@ -114,6 +122,7 @@ class TestReasons:
 
         assert [address for address, _ in watcher.downs] == ["nowhere/server"]
 
+    @every_world
     def test_that_a_neighbour_has_ended(self) -> None:
         world = small_world()
         serve(world, Stopping, at="a/server")
@@ -128,6 +137,7 @@ class TestReasons:
 class TestOnce:
     """Not twice, and not at all when it is not wanted."""
 
+    @every_world
     def test_a_network_that_repeats_itself_tells_once(self) -> None:
         world = small_world()
         serve(world, Stopping)
@@ -140,6 +150,7 @@ class TestOnce:
 
         assert [address for address, _ in watcher.downs] == ["b/server"]
 
+    @every_world
     def test_watching_twice_is_watching_once(self) -> None:
         world = small_world()
         serve(world)
@@ -159,6 +170,7 @@ class TestOnce:
             ("b/server", "failed: KilledError: again"),
         ]
 
+    @every_world
     def test_who_does_not_want_to_know_any_more_is_not_told(self) -> None:
         world = small_world()
         serve(world)
@@ -177,6 +189,7 @@ class TestOnce:
         assert serving is not None
         assert serving.serving == 0
 
+    @every_world
     def test_to_stop_watching_and_begin_again_is_to_watch(self) -> None:
         world = small_world()
         serve(world)
@@ -194,6 +207,7 @@ class TestOnce:
 
         assert len(watcher.downs) == 1
 
+    @every_world
     def test_a_watcher_that_has_ended_is_not_told(self) -> None:
         world = small_world()
         serve(world)
@@ -206,6 +220,7 @@ class TestOnce:
 
         assert [life.downs for life in lives.actors] == [[], []]
 
+    @every_world
     def test_many_watch_one(self) -> None:
         world = small_world()
         serve(world)
@@ -220,6 +235,7 @@ class TestOnce:
         assert all(watcher.downs == [("b/server", "stopped")] for watcher in watchers)
 
 
+@every_world
 def test_an_on_down_that_raises_fails_the_watcher() -> None:
     class Touchy(Idle):
         def on_down(self, address: Address, reason: str) -> None:
@@ -237,6 +253,7 @@ def test_an_on_down_that_raises_fails_the_watcher() -> None:
     assert len(lives) == 2
 
 
+@every_world
 def test_an_actor_that_is_still_starting_can_be_watched() -> None:
     class Slowly(Server):
         async def on_start(self) -> None:

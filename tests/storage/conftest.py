@@ -1,4 +1,4 @@
-"""The two worlds in which storage code runs."""
+"""The worlds in which storage code runs."""
 
 from collections.abc import Awaitable, Callable, Generator
 from pathlib import Path
@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
-from kactors.runtime import live
 from kactors.runtime.disk import Disk
 from kactors.runtime.sim import Simulation
 from kactors.storage.disk_faults import DiskLatency, SsdLatency
 from kactors.storage.live_disk import LiveDisk
 from kactors.storage.sim_disk import SimDisk
+from tests.loops import run_chosen
 from tests.storage.driver import immediate
 
 OnDisk = Callable[[Any], Awaitable[Any]]
@@ -33,16 +33,16 @@ def run_simulated(
         return simulation.run_until_done(host.spawn(async_fn, disk))
 
 
-@pytest.fixture(params=["simulated", pytest.param("live", marks=pytest.mark.live)])
-def run(request: pytest.FixtureRequest, tmp_path: Path) -> Run:
+@pytest.fixture
+def run(world_kind: str, tmp_path: Path) -> Run:
     """Run a function of a disk in one of the worlds; each call finds the disk as it was left."""
-    if request.param == "simulated":
+    if world_kind == "sim":
         disk = SimDisk(seed=1, host="a", latency=SsdLatency())
         return lambda async_fn: run_simulated(async_fn, disk)
 
     def run_live(async_fn: OnDisk) -> Any:
         with LiveDisk(tmp_path / "disk") as disk:
-            return live.run(async_fn, disk)
+            return run_chosen(async_fn, disk)
 
     return run_live
 

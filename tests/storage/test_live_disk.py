@@ -7,12 +7,12 @@ import threading  # noqa: TID251 - tests of the live world
 from pathlib import Path
 
 import pytest
-import trio  # noqa: TID251 - tests of the live world
 
-from kactors.runtime import ClosedResourceError, live
+from kactors.runtime import ClosedResourceError, checkpoint, open_nursery
 from kactors.storage import live_disk
 from kactors.storage.errors import DiskInUseError, DiskPathError
 from kactors.storage.live_disk import INLINE_BYTES, LOCK_NAME, LiveDisk, SyncExecutor
+from tests.loops import both_loops, run_chosen
 
 pytestmark = pytest.mark.live
 
@@ -47,6 +47,7 @@ def test_another_process_is_named(tmp_path: Path) -> None:
     LiveDisk(tmp_path).close()
 
 
+@both_loops
 def test_the_lock_is_nobodys_file(tmp_path: Path) -> None:
     async def main(disk: LiveDisk) -> tuple[str, ...]:
         with pytest.raises(DiskPathError, match="the disk's own"):
@@ -54,9 +55,10 @@ def test_the_lock_is_nobodys_file(tmp_path: Path) -> None:
         return await disk.list()
 
     with LiveDisk(tmp_path) as disk:
-        assert live.run(main, disk) == ()
+        assert run_chosen(main, disk) == ()
 
 
+@both_loops
 def test_symbolic_links_do_not_lead_out(tmp_path: Path) -> None:
     """Neither a link in the path nor one in the place of the file is followed."""
     (tmp_path / "secret").write_bytes(b"secret")
@@ -72,7 +74,7 @@ def test_symbolic_links_do_not_lead_out(tmp_path: Path) -> None:
             await disk.open("link")
 
     with LiveDisk(root) as disk:
-        live.run(main, disk)
+        run_chosen(main, disk)
 
 
 def test_a_root_may_be_a_symbolic_link(tmp_path: Path) -> None:
@@ -83,6 +85,7 @@ def test_a_root_may_be_a_symbolic_link(tmp_path: Path) -> None:
         assert disk.root == (tmp_path / "real").resolve()
 
 
+@both_loops
 def test_closing_the_disk_closes_its_files(tmp_path: Path) -> None:
     """Nothing can be done with either afterwards, and closing again is harmless."""
 
@@ -95,9 +98,10 @@ def test_closing_the_disk_closes_its_files(tmp_path: Path) -> None:
         with pytest.raises(ClosedResourceError, match="the disk at"):
             await disk.list()
 
-    live.run(main, LiveDisk(tmp_path))
+    run_chosen(main, LiveDisk(tmp_path))
 
 
+@both_loops
 def test_a_file_in_use_by_a_thread_is_closed_later(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -112,19 +116,20 @@ def test_a_file_in_use_by_a_thread_is_closed_later(
 
     async def main(disk: LiveDisk) -> int:
         file = await disk.open("f", create=True)
-        async with trio.open_nursery() as nursery:
+        async with open_nursery() as nursery:
             monkeypatch.setattr(os, "pwrite", write_once_closed)
             nursery.start_soon(file.append, data)
             while not file.size:
-                await trio.lowlevel.checkpoint()
+                await checkpoint()
             await file.close()
             closed.set()
         return (tmp_path / "f").stat().st_size
 
     with LiveDisk(tmp_path) as disk:
-        assert live.run(main, disk) == len(data)
+        assert run_chosen(main, disk) == len(data)
 
 
+@both_loops
 def test_writing_in_pieces_writes_everything(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -139,9 +144,10 @@ def test_writing_in_pieces_writes_everything(
         return await file.read(1, 100)
 
     with LiveDisk(tmp_path) as disk:
-        assert live.run(main, disk) == b"123456789"
+        assert run_chosen(main, disk) == b"123456789"
 
 
+@both_loops
 @pytest.mark.parametrize("inline", [True, False])
 def test_a_sync_is_made_on_the_loop_if_asked_for(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, inline: bool
@@ -158,11 +164,12 @@ def test_a_sync_is_made_on_the_loop_if_asked_for(
             await file.sync()
 
     with LiveDisk(tmp_path, inline_sync=inline) as disk:
-        live.run(main, disk)
+        run_chosen(main, disk)
 
     assert [thread is threading.current_thread() for thread in threads] == [inline]
 
 
+@both_loops
 def test_unless_told_a_disk_that_is_quick_is_synced_on_the_loop(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -184,13 +191,14 @@ def test_unless_told_a_disk_that_is_quick_is_synced_on_the_loop(
         await file.sync()
 
     with LiveDisk(tmp_path) as disk:
-        live.run(main, disk)
+        run_chosen(main, disk)
 
     assert not any(on_loop[:64])
     assert any(on_loop)
     assert not on_loop[-1]
 
 
+@both_loops
 @pytest.mark.parametrize("one_call", [True, False])
 def test_a_quick_disk_is_written_through(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, one_call: bool
@@ -220,18 +228,20 @@ def test_a_quick_disk_is_written_through(
         return [*quick, file.quick]
 
     with LiveDisk(tmp_path, inline_sync=True) as disk:
-        assert live.run(main, disk) == [True, False, True]
+        assert run_chosen(main, disk) == [True, False, True]
     assert len(synced) == (1 if one_call and hasattr(os, "RWF_DSYNC") else 2)
 
 
+@both_loops
 def test_a_disk_that_syncs_in_threads_is_not_quick(tmp_path: Path) -> None:
     async def main(disk: LiveDisk) -> bool:
         return (await disk.open("f", create=True)).quick
 
     with LiveDisk(tmp_path, inline_sync=False) as disk:
-        assert not live.run(main, disk)
+        assert not run_chosen(main, disk)
 
 
+@both_loops
 def test_after_a_failed_write_the_size_is_what_it_is(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -249,4 +259,4 @@ def test_after_a_failed_write_the_size_is_what_it_is(
         return file.size
 
     with LiveDisk(tmp_path) as disk:
-        assert live.run(main, disk) == 3
+        assert run_chosen(main, disk) == 3

@@ -5,13 +5,13 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
-import trio  # noqa: TID251 - real files
 
-from kactors.runtime import live
+from kactors.runtime import current_time, move_on_after, open_nursery, sleep
 from kactors.runtime.random import stream
 from kactors.storage.disk_faults import MILLION
 from kactors.storage.live_disk import LiveDisk
 from kactors.storage.unreliable_disk import UnreliableDisk
+from tests.loops import both_loops, run_chosen, settle
 
 Story = Callable[[UnreliableDisk], Awaitable[None]]
 
@@ -28,10 +28,11 @@ def play(root: Path, story: Story) -> UnreliableDisk:
             found.append(disk)
             await story(disk)
 
-    live.run(main)
+    run_chosen(main)
     return found[0]
 
 
+@both_loops
 def test_without_faults_it_is_the_disk_inside(tmp_path: Path) -> None:
     async def story(disk: UnreliableDisk) -> None:
         async with await disk.open("f", create=True) as file:
@@ -51,6 +52,7 @@ def test_without_faults_it_is_the_disk_inside(tmp_path: Path) -> None:
     assert not play(tmp_path, story).felt
 
 
+@both_loops
 @pytest.mark.parametrize("kind", ["read", "write", "sync"])
 def test_operations_fail(tmp_path: Path, kind: str) -> None:
     async def story(disk: UnreliableDisk) -> None:
@@ -69,6 +71,7 @@ def test_operations_fail(tmp_path: Path, kind: str) -> None:
     assert play(tmp_path, story).felt == {f"{kind}_error": 1}
 
 
+@both_loops
 def test_a_full_disk_takes_what_still_fits(tmp_path: Path) -> None:
     async def story(disk: UnreliableDisk) -> None:
         async with await disk.open("f", create=True) as file:
@@ -83,21 +86,23 @@ def test_a_full_disk_takes_what_still_fits(tmp_path: Path) -> None:
     assert play(tmp_path, story).felt == {"full": 1}
 
 
+@both_loops
 def test_a_stalled_disk_hangs_until_it_goes_on(tmp_path: Path) -> None:
     async def story(disk: UnreliableDisk) -> None:
         async with await disk.open("f", create=True) as file:
             disk.faults.stalled = True
-            with trio.move_on_after(0.05) as scope:
+            with move_on_after(0.05) as scope:
                 await file.sync()
             assert scope.cancelled_caught
-            async with trio.open_nursery() as nursery:
+            async with open_nursery() as nursery:
                 nursery.start_soon(file.sync)
-                await trio.testing.wait_all_tasks_blocked()
+                await settle()
                 disk.faults.stalled = False
 
     assert play(tmp_path, story).felt == {"stalled": 2}
 
 
+@both_loops
 def test_a_slow_disk_takes_longer(tmp_path: Path) -> None:
     async def story(disk: UnreliableDisk) -> None:
         async with await disk.open("f", create=True) as file:
@@ -105,11 +110,11 @@ def test_a_slow_disk_takes_longer(tmp_path: Path) -> None:
 
             async def operate() -> None:
                 async with disk.operation("sync", "f"):
-                    await trio.sleep(0.02)
+                    await sleep(0.02)
 
-            began = trio.current_time()
+            began = current_time()
             await operate()
-            assert trio.current_time() - began >= 0.06
+            assert current_time() - began >= 0.06
             await file.sync()
 
     assert play(tmp_path, story).felt == {"slow": 2}

@@ -6,16 +6,17 @@ from pathlib import Path
 
 import pytest
 
-from kactors.runtime import live
 from kactors.storage.live_disk import LiveDisk
 from kactors.storage.recovery import Recovery
 from kactors.storage.wal import Wal
+from tests.loops import run_chosen
 
 pytestmark = pytest.mark.live
 
 WRITER = """
-import itertools, sys
+import asyncio, itertools, sys
 from kactors.runtime import live
+from kactors.runtime.live.world import run_on_first_host
 from kactors.storage.live_disk import LiveDisk
 from kactors.storage.segment import Record
 from kactors.storage.wal import Wal
@@ -31,7 +32,10 @@ async def main(disk):
             print(number, flush=True)
 
 with LiveDisk(sys.argv[1]) as disk:
-    live.run(main, disk)
+    if sys.argv[2] == "trio":
+        live.run(main, disk)
+    else:
+        asyncio.run(run_on_first_host(main, (disk,), "main", None, None))
 """
 
 
@@ -42,10 +46,10 @@ async def reopen(disk: LiveDisk) -> Recovery:
     return recovery
 
 
-def test_what_was_acknowledged_survives_a_kill(tmp_path: Path) -> None:
+def test_what_was_acknowledged_survives_a_kill(tmp_path: Path, live_loop: str) -> None:
     """Three lives, each ended by SIGKILL: no acknowledged record is missing, none is wrong."""
     for life in range(1, 4):
-        command = [sys.executable, "-c", WRITER, str(tmp_path)]
+        command = [sys.executable, "-c", WRITER, str(tmp_path), live_loop]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as writer:
             assert writer.stdout is not None
             acknowledged = [int(writer.stdout.readline()) for _ in range(60)]
@@ -53,7 +57,7 @@ def test_what_was_acknowledged_survives_a_kill(tmp_path: Path) -> None:
             acknowledged += [int(line) for line in writer.stdout if line.endswith(b"\n")]
 
         with LiveDisk(tmp_path) as disk:
-            recovery = live.run(reopen, disk)
+            recovery = run_chosen(reopen, disk)
 
         payloads = [record.payload for record in recovery.records]
         assert payloads == [b"%d" % number * 50 for number in range(1, len(payloads) + 1)]

@@ -5,30 +5,35 @@ says to a station whatever a test wants. Nothing sleeps for a fixed time: `event
 polls until a condition holds, and fails with what it saw when it never does.
 """
 
+import asyncio
 import functools
 import os
 import socket
-import ssl
 import struct
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
 from typing import ParamSpec
 
 import attrs
 import pytest
-import trio  # noqa: TID251 - the live transports run on trio
+import trio  # noqa: TID251 - its tasks are counted
 import trustme
 
-from kactors.runtime import Nursery, live, open_nursery
+from kactors.runtime import Nursery, fail_after, move_on_after, open_nursery, sleep
+from kactors.runtime.live.backend import current_backend
 from kactors.transport.channel import Hello, encode_hello, next_hello
 from kactors.transport.connection import StreamOptions
 from kactors.transport.envelope import Envelope
 from kactors.transport.framing import PING, Control, FrameDecoder, FrameEncoder
 from kactors.transport.stream_transport import StreamTransport
+from kactors.transport.streams import ByteStream, StreamError
+from kactors.transport.streams.live import LiveStream
+from kactors.transport.streams.tls import TlsStream
 from kactors.transport.tcp import TcpTransport, split_endpoint
 from kactors.transport.tls import TlsConfig, empty_contexts
 from kactors.transport.unix import UnixTransport, socket_path
+from tests.loops import both_loops, chosen, run_chosen
 
 P = ParamSpec("P")
 
@@ -39,25 +44,26 @@ QUICK = StreamOptions(backoff_seconds=0.002, backoff_seconds_max=0.02)
 """Dials again without much ado; the other times are long enough for a busy machine."""
 
 
-def in_trio(test: Callable[P, Awaitable[None]]) -> Callable[P, None]:
-    """Run an async test in the live world, and fail it when it hangs."""
+def on_both_loops(test: Callable[P, Awaitable[None]]) -> Callable[P, None]:
+    """Run an async test on trio and on asyncio, and fail it when it hangs."""
 
+    @both_loops
     @functools.wraps(test)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
         async def bounded() -> None:
-            with trio.fail_after(3 * PATIENCE_SECONDS):
+            with fail_after(3 * PATIENCE_SECONDS):
                 await test(*args, **kwargs)
 
-        live.run(bounded)
+        run_chosen(bounded)
 
     return run
 
 
 async def eventually(condition: Callable[[], object], what: Callable[[], object]) -> None:
     """Wait until ``condition()`` holds; fail with ``what()`` when it never does."""
-    with trio.move_on_after(PATIENCE_SECONDS):
+    with move_on_after(PATIENCE_SECONDS):
         while not condition():
-            await trio.sleep(0.001)
+            await sleep(0.001)
         return
     pytest.fail(f"still not so after {PATIENCE_SECONDS} s: {what()}")
 
@@ -69,7 +75,9 @@ def descriptors() -> int:
 
 def tasks() -> int:
     """Count the tasks of this run."""
-    return trio.lowlevel.current_statistics().tasks_living
+    if chosen.kind == "trio":
+        return trio.lowlevel.current_statistics().tasks_living
+    return len(asyncio.all_tasks())
 
 
 @functools.cache
@@ -208,14 +216,10 @@ async def place(kind: str, directory: Path) -> AsyncIterator[Place]:
 class Stranger:
     """A bare socket connected to a station."""
 
-    def __init__(self, connected: trio.socket.SocketType, session: ssl.SSLContext | None) -> None:
-        plain = trio.SocketStream(connected)
+    def __init__(self, connected: socket.socket) -> None:
         self.socket = connected
-        self.stream: trio.abc.Stream = (
-            plain
-            if session is None
-            else trio.SSLStream(plain, session, server_hostname="any", https_compatible=True)
-        )
+        self.plain = LiveStream(connected, {})
+        self.stream: ByteStream = self.plain
         self.decoder = FrameDecoder()
 
     async def say(self, data: bytes) -> None:
@@ -254,20 +258,17 @@ class Stranger:
 
     async def wait_closed(self) -> None:
         """Wait until the station has closed the connection, orderly or not."""
-        with trio.fail_after(PATIENCE_SECONDS):
-            try:
-                while await self.stream.receive_some():
-                    pass
-            except trio.BrokenResourceError:
+        with fail_after(PATIENCE_SECONDS), suppress(StreamError):
+            while await self.stream.receive_some():
                 pass
 
     def reset(self) -> None:
         """Close so that the other side sees a reset."""
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-        self.socket.close()
+        self.plain.close()
 
     async def _receive(self) -> bytes:
-        with trio.fail_after(PATIENCE_SECONDS):
+        with fail_after(PATIENCE_SECONDS):
             data = bytes(await self.stream.receive_some())
         assert data, "the station closed the connection"
         return data
@@ -277,8 +278,11 @@ class Stranger:
 async def stranger(endpoint: str, tls: TlsConfig | None = None) -> AsyncIterator[Stranger]:
     """Connect to a station with a bare socket, under TLS if a configuration is given."""
     if endpoint.startswith("unix:"):
-        connected = (await trio.open_unix_socket(str(socket_path(endpoint)))).socket
+        connected = await current_backend().connect_unix(str(socket_path(endpoint)))
     else:
-        connected = (await trio.open_tcp_stream(*split_endpoint(endpoint))).socket
-    with connected:
-        yield Stranger(connected, None if tls is None else tls.client)
+        connected = await current_backend().connect_tcp(*split_endpoint(endpoint))
+    other = Stranger(connected)
+    with closing(other.plain):
+        if tls is not None:
+            other.stream = TlsStream(other.plain, tls.client, server_name="any")
+        yield other

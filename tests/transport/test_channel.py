@@ -5,11 +5,11 @@ import socket
 from collections.abc import Iterator
 
 import pytest
-import trio  # noqa: TID251 - the live transports run on trio
 
+from kactors.runtime import open_nursery
 from kactors.transport.channel import Channel, ended_by
 from kactors.transport.errors import EndOfStream, PeerReset, PeerSilent
-from tests.transport.stations import in_trio, tls_of
+from tests.transport.stations import on_both_loops, tls_of
 
 pytestmark = pytest.mark.live
 
@@ -24,7 +24,7 @@ def pair() -> Iterator[tuple[socket.socket, socket.socket]]:
         yield ours, theirs
 
 
-@in_trio
+@on_both_loops
 async def test_more_than_the_kernel_takes_waits(
     pair: tuple[socket.socket, socket.socket],
 ) -> None:
@@ -46,7 +46,7 @@ async def test_more_than_the_kernel_takes_waits(
 
 
 @pytest.mark.parametrize("secure", [False, True])
-@in_trio
+@on_both_loops
 async def test_sending_waits_for_room(
     pair: tuple[socket.socket, socket.socket], secure: bool
 ) -> None:
@@ -62,7 +62,7 @@ async def test_sending_waits_for_room(
         while len(received) < len(MUCH):
             received.extend(await other.receive())
 
-    async with trio.open_nursery() as nursery:
+    async with open_nursery() as nursery:
         nursery.start_soon(receive)
         await channel.secure()
         await channel.send(MUCH)
@@ -70,7 +70,7 @@ async def test_sending_waits_for_room(
     assert bytes(received) == MUCH
 
 
-@in_trio
+@on_both_loops
 async def test_the_end_of_the_stream(pair: tuple[socket.socket, socket.socket]) -> None:
     """A peer that closed is noticed by reading, and by writing as well."""
     channel = Channel(pair[0])
@@ -83,7 +83,7 @@ async def test_the_end_of_the_stream(pair: tuple[socket.socket, socket.socket]) 
         channel.flush()
 
 
-@in_trio
+@on_both_loops
 async def test_closing_twice_is_fine(pair: tuple[socket.socket, socket.socket]) -> None:
     """A channel that is closed can be closed."""
     channel = Channel(pair[0])

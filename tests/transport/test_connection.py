@@ -5,18 +5,20 @@ Time passes by calling `beat`, so that no test waits for it.
 
 import socket
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, closing
+from contextlib import aclosing, asynccontextmanager, closing
 
 import attrs
 import pytest
-import trio  # noqa: TID251 - the live transports run on trio
 
+from kactors.runtime import open_nursery
 from kactors.transport.channel import Channel, Handshake, Hello
 from kactors.transport.connection import Connection, SendQueue, Statistics, StreamOptions
 from kactors.transport.envelope import Envelope
 from kactors.transport.framing import GOODBYE, PING, PONG, Control, FrameDecoder, FrameEncoder
+from kactors.transport.streams.live import LiveStream
+from tests.loops import settle
 from tests.transport.envelopes import envelope
-from tests.transport.stations import eventually, in_trio
+from tests.transport.stations import eventually, on_both_loops
 
 pytestmark = pytest.mark.live
 
@@ -28,7 +30,7 @@ class Scene:
     """A running connection of host ``a``, and the bare other end, which is host ``b``."""
 
     connection: Connection
-    other: trio.SocketStream
+    other: LiveStream
     statistics: Statistics
     received: list[Envelope]
     decoder: FrameDecoder = attrs.field(factory=FrameDecoder)
@@ -63,15 +65,15 @@ async def scene(*, early: bytes = b"") -> AsyncIterator[Scene]:
             statistics=statistics,
             options=OPTIONS,
         )
-        other = trio.SocketStream(trio.socket.from_stdlib_socket(theirs))
-        async with other, trio.open_nursery() as nursery:
+        other = LiveStream(theirs, {})
+        async with aclosing(other), open_nursery() as nursery:
             nursery.start_soon(connection.run)
-            await trio.testing.wait_all_tasks_blocked()
+            await settle()
             yield Scene(connection, other, statistics, received)
             nursery.cancel_scope.cancel()
 
 
-@in_trio
+@on_both_loops
 async def test_a_silent_peer_is_asked_and_then_given_up() -> None:
     """After the first silent beat a ping goes out; after as many seconds as allowed, the end."""
     async with scene() as here:
@@ -86,14 +88,14 @@ async def test_a_silent_peer_is_asked_and_then_given_up() -> None:
         assert await here.wait_ended() == "silent"
 
 
-@in_trio
+@on_both_loops
 async def test_any_byte_is_a_sign_of_life() -> None:
     """A peer that answers pings, or sends anything at all, is kept."""
     async with scene() as here:
         for data in (PONG, PING, b"\x00") * 4:
             here.connection.beat(1)
             await here.other.send_all(data)
-            await trio.testing.wait_all_tasks_blocked()
+            await settle()
             if data == b"\x00":
                 break  # half a frame: enough to be alive, but nothing may follow it here
             here.connection.beat(1)
@@ -101,7 +103,7 @@ async def test_any_byte_is_a_sign_of_life() -> None:
         assert here.connection.why is None
 
 
-@in_trio
+@on_both_loops
 async def test_a_ping_is_answered() -> None:
     async with scene() as here:
         await here.other.send_all(PING)
@@ -109,62 +111,62 @@ async def test_a_ping_is_answered() -> None:
         assert await here.hear() is Control.PONG
 
 
-@in_trio
+@on_both_loops
 async def test_a_flood_of_pings_is_answered_in_few_pongs() -> None:
     """Pongs do not pile up for a peer that asks faster than it listens."""
     async with scene() as here:
         await here.other.send_all(PING * 10_000)
-        await trio.testing.wait_all_tasks_blocked()
+        await settle()
 
         here.decoder.feed(bytes(await here.other.receive_some()))
         assert 0 < here.decoder.held_bytes < 1000 * len(PONG)
 
 
-@in_trio
+@on_both_loops
 async def test_a_peer_that_takes_nothing_is_given_up() -> None:
     """A peer that sends but does not read stalls, and is not waited for for ever."""
     async with scene() as here:
         frame = FrameEncoder().encode(envelope("a", "b", payload=bytes(10**6)))
         while here.connection.send_queue.put(frame) and here.connection.send_queue.pending < 20:
             pass
-        await trio.testing.wait_all_tasks_blocked()
+        await settle()
 
         for _ in range(4):
             await here.other.send_all(PONG)
-            await trio.testing.wait_all_tasks_blocked()
+            await settle()
             here.connection.beat(1)
 
         assert await here.wait_ended() == "stalled"
 
 
-@in_trio
+@on_both_loops
 async def test_a_slow_reader_is_not_stalled() -> None:
     """A peer that takes a little from time to time is kept."""
     async with scene() as here:
         frame = FrameEncoder().encode(envelope("a", "b", payload=bytes(10**6)))
         for _ in range(20):
             here.connection.send_queue.put(frame)
-        await trio.testing.wait_all_tasks_blocked()
+        await settle()
 
         for _ in range(6):
             await here.other.send_all(PONG)
             taken = 0
             while taken < 400_000:
                 taken += len(await here.other.receive_some())
-            await trio.testing.wait_all_tasks_blocked()
+            await settle()
             here.connection.beat(1)
 
         assert here.connection.why is None
 
 
-@in_trio
+@on_both_loops
 async def test_a_ping_overtakes_what_waits() -> None:
     """A sign of life is asked for before a long queue, not behind it."""
     async with scene() as here:
         frame = FrameEncoder().encode(envelope("a", "b", payload=bytes(10**6)))
         for _ in range(20):
             here.connection.send_queue.put(frame)
-        await trio.testing.wait_all_tasks_blocked()
+        await settle()
         here.connection.beat(1)
         here.connection.beat(1)
 
@@ -175,7 +177,7 @@ async def test_a_ping_overtakes_what_waits() -> None:
         assert before < 10
 
 
-@in_trio
+@on_both_loops
 async def test_goodbye_comes_after_what_waits() -> None:
     """A connection says goodbye once, after the last frame, and ends when the peer closes."""
     async with scene() as here:
@@ -188,14 +190,14 @@ async def test_goodbye_comes_after_what_waits() -> None:
         heard = [await here.hear() for _ in range(3)]
         assert heard == [envelope("a", "b", 5)] * 2 + [Control.GOODBYE]
         here.connection.say_goodbye()
-        await trio.testing.wait_all_tasks_blocked()
+        await settle()
         await here.other.send_eof()
 
         assert await here.wait_ended() == "goodbye"
         assert here.decoder.held_bytes == 0
 
 
-@in_trio
+@on_both_loops
 async def test_a_goodbye_is_answered_by_closing() -> None:
     """Messages that the peer sent before its goodbye are delivered, none after it."""
     async with scene() as here:
@@ -206,7 +208,7 @@ async def test_a_goodbye_is_answered_by_closing() -> None:
         assert here.received == [envelope("b", "a")]
 
 
-@in_trio
+@on_both_loops
 async def test_what_came_with_the_hello_is_delivered() -> None:
     """Frames that arrived in one piece with the hello are not left lying."""
     async with scene(early=FrameEncoder().encode(envelope("b", "a"))) as here:
@@ -215,7 +217,7 @@ async def test_what_came_with_the_hello_is_delivered() -> None:
         assert here.statistics.counts["received"] == 1
 
 
-@in_trio
+@on_both_loops
 async def test_the_first_reason_counts() -> None:
     """A connection ends once."""
     async with scene() as here:
@@ -228,7 +230,7 @@ async def test_the_first_reason_counts() -> None:
         assert here.connection.why is first
 
 
-@in_trio
+@on_both_loops
 async def test_a_broken_pipe_found_while_sending_ends_it() -> None:
     """Sending never raises: a connection found broken ends, and its frame is counted as lost."""
     async with scene() as here:
@@ -239,7 +241,7 @@ async def test_a_broken_pipe_found_while_sending_ends_it() -> None:
         await eventually(lambda: here.connection.send_queue.pending <= 1, lambda: "still pending")
 
 
-@in_trio
+@on_both_loops
 async def test_frames_in_a_burst_go_together(monkeypatch: pytest.MonkeyPatch) -> None:
     """Of many frames put at once the first goes alone, the others in one write."""
     monkeypatch.setattr("kactors.transport.connection.BURST_SECONDS", 60.0)  # on any machine
@@ -249,7 +251,7 @@ async def test_frames_in_a_burst_go_together(monkeypatch: pytest.MonkeyPatch) ->
         for _ in range(100):
             here.connection.send_queue.put(frame)
         assert 0 < here.connection.send_queue.pending < 100
-        await trio.testing.wait_all_tasks_blocked()
+        await settle()
 
         assert here.connection.send_queue.pending == 0
         assert here.statistics.counts["sent"] == 100

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import attrs
 import pytest
-import trio  # noqa: TID251 - the live transports run on trio
 
+from kactors.runtime import sleep
 from kactors.transport.envelope import Envelope, Kind
 from kactors.transport.framing import FrameEncoder
 from kactors.transport.routes import requests_in
@@ -17,7 +17,7 @@ from tests.transport.stations import (
     Place,
     Station,
     eventually,
-    in_trio,
+    on_both_loops,
     place,
     stranger,
 )
@@ -67,7 +67,7 @@ def test_requests_in_frames() -> None:
 
 @pytest.mark.live
 @pytest.mark.parametrize("kind", KINDS)
-@in_trio
+@on_both_loops
 async def test_a_host_that_is_gone(kind: str, tmp_path: Path) -> None:
     """The connection ends and nobody listens: the life is over, without another word to it."""
     async with place(kind, tmp_path) as here:
@@ -75,14 +75,14 @@ async def test_a_host_that_is_gone(kind: str, tmp_path: Path) -> None:
 
         await b.transport.aclose()
         await eventually(lambda: told.lives, lambda: "nobody was told")
-        await trio.sleep(SETTLED_SECONDS)
+        await sleep(SETTLED_SECONDS)
 
         assert told == Told([("b", 5)], [frozenset()])
 
 
 @pytest.mark.live
 @pytest.mark.parametrize("kind", KINDS)
-@in_trio
+@on_both_loops
 async def test_a_later_life_answers(kind: str, tmp_path: Path) -> None:
     """A host whose next life is met at its place has lost the one before."""
     async with place(kind, tmp_path) as here:
@@ -99,7 +99,7 @@ async def test_a_later_life_answers(kind: str, tmp_path: Path) -> None:
 
 @pytest.mark.live
 @pytest.mark.parametrize("kind", KINDS)
-@in_trio
+@on_both_loops
 async def test_the_same_life_is_met_again(kind: str, tmp_path: Path) -> None:
     """A peer that answers when dialled again is the same life, and may still answer the rest."""
     async with place(kind, tmp_path) as here:
@@ -111,14 +111,14 @@ async def test_the_same_life_is_met_again(kind: str, tmp_path: Path) -> None:
 
         a.transport.send(envelope("a", "b", payload=bytes(2000)))  # for which b hangs up
         await b.wait_counted("accepted", 2)
-        await trio.sleep(SETTLED_SECONDS)
+        await sleep(SETTLED_SECONDS)
 
         assert told == Told()
 
 
 @pytest.mark.live
 @pytest.mark.parametrize("kind", ["unix", "tcp"])
-@in_trio
+@on_both_loops
 async def test_what_it_said_last_may_be_on_its_way(kind: str, tmp_path: Path) -> None:
     """While a connection is open by which the life could answer, it is not over.
 
@@ -132,7 +132,7 @@ async def test_what_it_said_last_may_be_on_its_way(kind: str, tmp_path: Path) ->
             await b.transport.aclose()
             await a.wait_counted("failed: unreachable")
             a.transport.send(request("a", "b", 2))
-            await trio.sleep(SETTLED_SECONDS)
+            await sleep(SETTLED_SECONDS)
             assert told.lives == []
         await eventually(lambda: told.lives, lambda: "nobody was told")
         next_life = await here.open("b", listen=b.endpoint, incarnation=6)
@@ -144,7 +144,7 @@ async def test_what_it_said_last_may_be_on_its_way(kind: str, tmp_path: Path) ->
 
 @pytest.mark.live
 @pytest.mark.parametrize("kind", ["unix", "tcp"])
-@in_trio
+@on_both_loops
 async def test_a_later_life_dials_us(kind: str, tmp_path: Path) -> None:
     """The connection to an earlier life then ends, although nothing else says that it is dead."""
     async with place(kind, tmp_path) as here:
@@ -161,7 +161,7 @@ async def test_a_later_life_dials_us(kind: str, tmp_path: Path) -> None:
 
 @pytest.mark.live
 @pytest.mark.parametrize("kind", KINDS)
-@in_trio
+@on_both_loops
 async def test_nobody_listens_from_the_start(kind: str, tmp_path: Path) -> None:
     """A host that was never reached has had no life that could be over."""
     async with place(kind, tmp_path) as here:

@@ -3,13 +3,14 @@
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from kactors.runtime import checkpoint, current_time_ns, live, open_nursery, sim, sleep
+from kactors.runtime import checkpoint, current_time_ns, open_nursery, sim, sleep
 from kactors.transport.envelope import Envelope
 from kactors.transport.faulty import FaultyTransport, no_latency
 from kactors.transport.hooks import MessageHooks, Verdict
 from kactors.transport.latency import Constant
 from kactors.transport.link import LinkRule, LinkRules, same_everywhere
 from kactors.transport.memory import MemoryHub
+from tests.loops import both_loops, run_chosen
 from tests.transport.fake_world import MS, message
 
 
@@ -243,6 +244,7 @@ def test_closing_drains_what_is_delayed_within_the_time_given() -> None:
     sim.run(body)
 
 
+@both_loops
 def test_the_live_world_knows_the_same_rules() -> None:
     """Cut, delayed, doubled, clogged, by the real clock."""
 
@@ -268,4 +270,4 @@ def test_the_live_world_knows_the_same_rules() -> None:
 
             assert hosts.payloads == [b"1", b"3", b"3", b"4"]
 
-    live.run(body)
+    run_chosen(body)

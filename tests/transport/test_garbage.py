@@ -11,8 +11,8 @@ from pathlib import Path
 import attrs
 import msgpack
 import pytest
-import trio  # noqa: TID251 - the live transports run on trio
 
+from kactors.runtime import checkpoint, open_nursery
 from kactors.runtime.random import stream
 from kactors.transport.channel import Hello, encode_hello
 from kactors.transport.framing import GOODBYE, HEADER, PING, Control, FrameEncoder, frame
@@ -23,7 +23,7 @@ from tests.transport.stations import (
     Place,
     Station,
     Stranger,
-    in_trio,
+    on_both_loops,
     place,
     stranger,
     tls_of,
@@ -69,7 +69,7 @@ async def scene(kind: str, directory: Path) -> AsyncIterator[Scene]:
         assert honest.count("open") == 1
 
 
-@in_trio
+@on_both_loops
 async def test_noise(kind: str, tmp_path: Path) -> None:
     """Random bytes are no hello."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -80,7 +80,7 @@ async def test_noise(kind: str, tmp_path: Path) -> None:
         await here.server.wait_counted("failed: not kactors")
 
 
-@in_trio
+@on_both_loops
 async def test_another_protocol(kind: str, tmp_path: Path) -> None:
     """A web browser that errs is turned away by its first four bytes."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -90,7 +90,7 @@ async def test_another_protocol(kind: str, tmp_path: Path) -> None:
         await here.server.wait_counted("failed: not kactors")
 
 
-@in_trio
+@on_both_loops
 async def test_an_envelope_before_the_hello(kind: str, tmp_path: Path) -> None:
     """The message is not delivered, and the connection ends."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -101,7 +101,7 @@ async def test_an_envelope_before_the_hello(kind: str, tmp_path: Path) -> None:
         assert len(here.server.received) == 1
 
 
-@in_trio
+@on_both_loops
 async def test_another_version(kind: str, tmp_path: Path) -> None:
     """A peer of another version is told ours, and both know why they part."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -114,7 +114,7 @@ async def test_another_version(kind: str, tmp_path: Path) -> None:
         assert ending.text.startswith("the peer speaks version 2 of the protocol, this host ver")
 
 
-@in_trio
+@on_both_loops
 async def test_a_hello_for_another_host(kind: str, tmp_path: Path) -> None:
     """A peer that looks for somebody else hears who is here, and is closed."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -125,7 +125,7 @@ async def test_a_hello_for_another_host(kind: str, tmp_path: Path) -> None:
         await here.server.wait_counted("failed: wrong host")
 
 
-@in_trio
+@on_both_loops
 async def test_a_claimed_source(kind: str, tmp_path: Path) -> None:
     """A frame that says it comes from another host than its connection does is refused."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -137,7 +137,7 @@ async def test_a_claimed_source(kind: str, tmp_path: Path) -> None:
         assert [envelope.source.host for envelope in here.server.received] == ["honest", "mallory"]
 
 
-@in_trio
+@on_both_loops
 async def test_a_frame_for_another_host(kind: str, tmp_path: Path) -> None:
     """Nobody forwards: a frame for another host ends the connection."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -148,7 +148,7 @@ async def test_a_frame_for_another_host(kind: str, tmp_path: Path) -> None:
         await here.server.wait_counted("closed: target mismatch")
 
 
-@in_trio
+@on_both_loops
 async def test_garbage_after_good_frames(kind: str, tmp_path: Path) -> None:
     """Frames before the garbage are delivered, the garbage ends the connection."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -161,7 +161,7 @@ async def test_garbage_after_good_frames(kind: str, tmp_path: Path) -> None:
         assert [envelope.number for envelope in here.server.received[1:]] == list(range(10))
 
 
-@in_trio
+@on_both_loops
 async def test_a_second_hello(kind: str, tmp_path: Path) -> None:
     """The identity of a peer does not change while a connection lasts."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -172,7 +172,7 @@ async def test_a_second_hello(kind: str, tmp_path: Path) -> None:
         await here.server.wait_counted("closed: malformed frame")
 
 
-@in_trio
+@on_both_loops
 async def test_an_oversized_frame(kind: str, tmp_path: Path) -> None:
     """A header that announces too much ends the connection; nothing waits for the rest."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -183,7 +183,7 @@ async def test_an_oversized_frame(kind: str, tmp_path: Path) -> None:
         await here.server.wait_counted("closed: frame too large")
 
 
-@in_trio
+@on_both_loops
 async def test_partial_frames(kind: str, tmp_path: Path) -> None:
     """Hello and frames that come byte by byte are understood."""
     async with scene(kind, tmp_path) as here, here.attack() as slow:
@@ -197,7 +197,7 @@ async def test_partial_frames(kind: str, tmp_path: Path) -> None:
         assert here.server.received[1:] == [envelope("mallory", "server", payload=b"x" * 50)]
 
 
-@in_trio
+@on_both_loops
 async def test_an_end_in_the_middle_of_a_frame(kind: str, tmp_path: Path) -> None:
     """Half a frame is not delivered, and its end is counted as what it is."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -209,7 +209,7 @@ async def test_an_end_in_the_middle_of_a_frame(kind: str, tmp_path: Path) -> Non
         assert len(here.server.received) == 1
 
 
-@in_trio
+@on_both_loops
 async def test_an_end_before_the_hello(kind: str, tmp_path: Path) -> None:
     """A port scanner that connects and leaves is counted, no more."""
     async with scene(kind, tmp_path) as here:
@@ -219,7 +219,7 @@ async def test_an_end_before_the_hello(kind: str, tmp_path: Path) -> None:
         await here.server.wait_counted("failed: end of stream")
 
 
-@in_trio
+@on_both_loops
 async def test_a_reset(kind: str, tmp_path: Path) -> None:
     """A connection that is reset ends, whatever it was doing."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -233,7 +233,7 @@ async def test_a_reset(kind: str, tmp_path: Path) -> None:
         )
 
 
-@in_trio
+@on_both_loops
 async def test_a_reset_before_the_hello(kind: str, tmp_path: Path) -> None:
     """A reset in the middle of the handshake ends the attempt."""
     async with scene(kind, tmp_path) as here:
@@ -245,7 +245,7 @@ async def test_a_reset_before_the_hello(kind: str, tmp_path: Path) -> None:
         )
 
 
-@in_trio
+@on_both_loops
 async def test_goodbye_and_gone(kind: str, tmp_path: Path) -> None:
     """A peer that closes in good order is counted as such."""
     async with scene(kind, tmp_path) as here, here.attack() as polite:
@@ -256,7 +256,7 @@ async def test_goodbye_and_gone(kind: str, tmp_path: Path) -> None:
         await here.server.wait_counted("closed: goodbye")
 
 
-@in_trio
+@on_both_loops
 async def test_silence_instead_of_a_handshake(kind: str, tmp_path: Path) -> None:
     """A silent connection is closed after the time for handshakes."""
     options = attrs.evolve(OPTIONS, handshake_seconds=0.05)
@@ -268,7 +268,7 @@ async def test_silence_instead_of_a_handshake(kind: str, tmp_path: Path) -> None
             await server.wait_counted("failed: handshake timeout")
 
 
-@in_trio
+@on_both_loops
 async def test_a_listener_that_says_nothing(kind: str, tmp_path: Path) -> None:
     """A peer that does not answer is given up, and dialled again later."""
     options = attrs.evolve(OPTIONS, handshake_seconds=0.02)
@@ -284,7 +284,7 @@ async def test_a_listener_that_says_nothing(kind: str, tmp_path: Path) -> None:
         a.transport._unlisten(mute)
 
 
-@in_trio
+@on_both_loops
 async def test_more_connections_than_allowed(kind: str, tmp_path: Path) -> None:
     """One connection too many is closed at once, those that are there go on, and room returns."""
     options = attrs.evolve(OPTIONS, connections_max=2)
@@ -306,7 +306,7 @@ async def test_more_connections_than_allowed(kind: str, tmp_path: Path) -> None:
         await server.wait_received(3)
 
 
-@in_trio
+@on_both_loops
 async def test_a_half_open_connection(kind: str, tmp_path: Path) -> None:
     """A peer that neither answers nor closes is found out by pings, on either side."""
     options = attrs.evolve(OPTIONS, ping_seconds=0.01, silence_seconds=0.05)
@@ -320,7 +320,7 @@ async def test_a_half_open_connection(kind: str, tmp_path: Path) -> None:
             assert await mute.hear() is Control.PING
 
 
-@in_trio
+@on_both_loops
 async def test_a_slow_reader_holds_up_nobody(kind: str, tmp_path: Path) -> None:
     """A guest that does not read fills its own queue; the others are served meanwhile."""
     options = attrs.evolve(OPTIONS, queue_frames_max=100)
@@ -334,7 +334,7 @@ async def test_a_slow_reader_holds_up_nobody(kind: str, tmp_path: Path) -> None:
             while server.count("dropped: queue full") == 0:
                 for _ in range(100):
                     server.transport.send(envelope("server", "mallory", payload=bytes(50_000)))
-                await trio.lowlevel.checkpoint()
+                await checkpoint()
 
             honest.transport.send(envelope("honest", "server", 1))
             await server.wait_received(1)
@@ -344,7 +344,7 @@ async def test_a_slow_reader_holds_up_nobody(kind: str, tmp_path: Path) -> None:
         await server.wait_counted("accepted", 2)
 
 
-@in_trio
+@on_both_loops
 async def test_a_body_that_is_msgpack_but_no_envelope(kind: str, tmp_path: Path) -> None:
     """Well-formed msgpack of another shape is malformed all the same."""
     async with scene(kind, tmp_path) as here, here.attack() as mallory:
@@ -355,7 +355,7 @@ async def test_a_body_that_is_msgpack_but_no_envelope(kind: str, tmp_path: Path)
         await here.server.wait_counted("closed: malformed frame")
 
 
-@in_trio
+@on_both_loops
 async def test_a_crowd_of_strangers(kind: str, tmp_path: Path) -> None:
     """Many broken connections at one time end for themselves."""
     async with scene(kind, tmp_path) as here:
@@ -365,7 +365,7 @@ async def test_a_crowd_of_strangers(kind: str, tmp_path: Path) -> None:
                 await mallory.say(stream(number, "noise").randbytes(200))
                 await mallory.wait_closed()
 
-        async with trio.open_nursery() as nursery:
+        async with open_nursery() as nursery:
             for number in range(50):
                 nursery.start_soon(intrude, number)
 

@@ -2,13 +2,13 @@
 
 import os
 import resource
+import socket
 from pathlib import Path
 
 import pytest
-import trio  # noqa: TID251 - the live transports run on trio
 
 from tests.transport.envelopes import envelope
-from tests.transport.stations import in_trio, place
+from tests.transport.stations import on_both_loops, place
 
 pytestmark = pytest.mark.live
 
@@ -20,17 +20,17 @@ def next_descriptor() -> int:
     return number
 
 
-@in_trio
+@on_both_loops
 async def test_without_descriptors_it_waits_for_better_times(tmp_path: Path) -> None:
     """A process that has no descriptor left counts it, and accepts again once it has."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     async with place("tcp", tmp_path) as here:
         server = await here.open("server")
         host, port = server.endpoint.split(":")
-        with trio.socket.socket() as early:
+        with socket.socket() as early:
             try:
                 resource.setrlimit(resource.RLIMIT_NOFILE, (next_descriptor(), hard))
-                await early.connect((host, int(port)))
+                early.connect((host, int(port)))
                 await server.wait_counted("failed: accept: EMFILE")
             finally:
                 resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))

@@ -5,18 +5,19 @@ from typing import Any
 
 import pytest
 
-from kactors.runtime import checkpoint, live, open_nursery, sim
+from kactors.runtime import checkpoint, open_nursery, sim
 from kactors.transport.envelope import Envelope
 from kactors.transport.memory import MemoryHub, MemoryTransport
+from tests.loops import run_chosen
 from tests.transport.fake_world import message
 
 Body = Callable[[], Awaitable[Any]]
 
 
-@pytest.fixture(params=[sim.run, live.run], ids=["sim", "live"])
-def run(request: pytest.FixtureRequest) -> Callable[[Body], Any]:
+@pytest.fixture
+def run(world_kind: str) -> Callable[[Body], Any]:
     """Run a coroutine function in each world."""
-    return request.param  # type: ignore[no-any-return]  # pytest does not know it
+    return sim.run if world_kind == "sim" else run_chosen
 
 
 async def settle() -> None:

@@ -5,12 +5,20 @@ from typing import NoReturn
 
 import attrs
 import pytest
-import trio  # noqa: TID251 - the live transports run on trio
 
+from kactors.runtime import fail_after, open_nursery, sleep_forever
 from kactors.transport.envelope import Transport
 from kactors.transport.errors import EndpointError, InvalidEnvelopeError
 from tests.transport.envelopes import envelope
-from tests.transport.stations import KINDS, QUICK, Station, descriptors, eventually, in_trio, place
+from tests.transport.stations import (
+    KINDS,
+    QUICK,
+    Station,
+    descriptors,
+    eventually,
+    on_both_loops,
+    place,
+)
 
 pytestmark = [pytest.mark.live, pytest.mark.parametrize("kind", KINDS)]
 
@@ -22,7 +30,7 @@ def accounted(station: Station) -> int:
     return counts["sent"] + counts["pending"] + dropped
 
 
-@in_trio
+@on_both_loops
 async def test_envelopes_arrive_once_and_in_order(kind: str, tmp_path: Path) -> None:
     """Over one connection nothing is lost, doubled or overtaken, in neither direction."""
     async with place(kind, tmp_path) as here:
@@ -43,7 +51,7 @@ async def test_envelopes_arrive_once_and_in_order(kind: str, tmp_path: Path) -> 
         assert (a.count("dialled"), a.count("accepted"), a.count("open")) == (1, 1, 2)
 
 
-@in_trio
+@on_both_loops
 async def test_envelopes_arrive_whole(kind: str, tmp_path: Path) -> None:
     """Megabytes, with small ones between them, arrive as they were sent."""
     async with place(kind, tmp_path) as here:
@@ -58,7 +66,7 @@ async def test_envelopes_arrive_whole(kind: str, tmp_path: Path) -> None:
         assert b.received == sent
 
 
-@in_trio
+@on_both_loops
 async def test_a_single_envelope_leaves_in_the_call_that_sends_it(
     kind: str, tmp_path: Path
 ) -> None:
@@ -73,7 +81,7 @@ async def test_a_single_envelope_leaves_in_the_call_that_sends_it(
         assert (a.count("sent"), a.count("pending")) == (2, 0)
 
 
-@in_trio
+@on_both_loops
 async def test_a_host_may_send_to_itself(kind: str, tmp_path: Path) -> None:
     """A host whose address book lists itself reaches itself over its own listener."""
     async with place(kind, tmp_path) as here:
@@ -86,7 +94,7 @@ async def test_a_host_may_send_to_itself(kind: str, tmp_path: Path) -> None:
         assert a.received == [envelope("a", "a", 7)]
 
 
-@in_trio
+@on_both_loops
 async def test_what_was_sent_before_the_start_arrives_after_it(kind: str, tmp_path: Path) -> None:
     """A transport may be given envelopes before it has started."""
     async with place(kind, tmp_path) as here:
@@ -100,7 +108,7 @@ async def test_what_was_sent_before_the_start_arrives_after_it(kind: str, tmp_pa
         await b.wait_received(1)
 
 
-@in_trio
+@on_both_loops
 async def test_an_unknown_host_is_counted(kind: str, tmp_path: Path) -> None:
     """An envelope for a host that nobody has heard of is dropped with that reason."""
     async with place(kind, tmp_path) as here:
@@ -117,7 +125,7 @@ async def test_an_unknown_host_is_counted(kind: str, tmp_path: Path) -> None:
         }
 
 
-@in_trio
+@on_both_loops
 async def test_a_frame_too_large_is_not_even_sent(kind: str, tmp_path: Path) -> None:
     """The sender drops what the receiver would refuse, and the connection lives on."""
     options = attrs.evolve(QUICK, frame_bytes_max=1000)
@@ -132,7 +140,7 @@ async def test_a_frame_too_large_is_not_even_sent(kind: str, tmp_path: Path) -> 
         assert len(b.received[0].payload) == 900
 
 
-@in_trio
+@on_both_loops
 async def test_a_bad_envelope_is_its_callers_fault(kind: str, tmp_path: Path) -> None:
     """An envelope that no peer would accept raises in the caller, where the bug is."""
     async with place(kind, tmp_path) as here:
@@ -144,7 +152,7 @@ async def test_a_bad_envelope_is_its_callers_fault(kind: str, tmp_path: Path) ->
             a.transport.send(envelope("c", "b"))
 
 
-@in_trio
+@on_both_loops
 async def test_a_full_queue_drops_and_counts(kind: str, tmp_path: Path) -> None:
     """For a peer that is not there, no more than the bound is kept; the oldest are."""
     options = attrs.evolve(QUICK, queue_frames_max=3)
@@ -162,7 +170,7 @@ async def test_a_full_queue_drops_and_counts(kind: str, tmp_path: Path) -> None:
         assert [envelope.number for envelope in again.received] == [0, 1, 2]
 
 
-@in_trio
+@on_both_loops
 async def test_a_peer_that_comes_back_is_reached_again(kind: str, tmp_path: Path) -> None:
     """After a restart of the listener, what is sent arrives without any doing of ours."""
     async with place(kind, tmp_path) as here:
@@ -181,7 +189,7 @@ async def test_a_peer_that_comes_back_is_reached_again(kind: str, tmp_path: Path
         assert a.count("closed: end of stream") + a.count("closed: reset") == 1
 
 
-@in_trio
+@on_both_loops
 async def test_an_unreachable_peer_costs_what_waits_in_the_end(kind: str, tmp_path: Path) -> None:
     """After the time of patience, envelopes are given up, so that new ones find room."""
     options = attrs.evolve(QUICK, patience_seconds=0.02)
@@ -198,7 +206,7 @@ async def test_an_unreachable_peer_costs_what_waits_in_the_end(kind: str, tmp_pa
         assert a.count("failed: unreachable") >= 2
 
 
-@in_trio
+@on_both_loops
 async def test_another_host_at_a_peers_endpoint(kind: str, tmp_path: Path) -> None:
     """An address book that is wrong is found out before anything is sent, on either side."""
     async with place(kind, tmp_path) as here:
@@ -212,14 +220,14 @@ async def test_another_host_at_a_peers_endpoint(kind: str, tmp_path: Path) -> No
         assert "correct the address book" in a.transport.endings()[0].text
 
 
-@in_trio
+@on_both_loops
 async def test_a_place_that_never_answers(
     kind: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Connecting is given up after its time, as where packets vanish."""
 
     async def vanish(_endpoint: str) -> NoReturn:
-        await trio.sleep_forever()
+        await sleep_forever()
         raise AssertionError("nothing wakes it")
 
     options = attrs.evolve(QUICK, handshake_seconds=0.01)
@@ -233,7 +241,7 @@ async def test_a_place_that_never_answers(
         assert "nothing answered" in a.transport.endings()[0].text
 
 
-@in_trio
+@on_both_loops
 async def test_a_peer_can_move(kind: str, tmp_path: Path) -> None:
     """Once the address book says so, envelopes go to the new endpoint."""
     async with place(kind, tmp_path) as here:
@@ -251,7 +259,7 @@ async def test_a_peer_can_move(kind: str, tmp_path: Path) -> None:
         assert a.count("closed: endpoint changed") == 1
 
 
-@in_trio
+@on_both_loops
 async def test_a_peer_can_be_moved_while_it_is_out_of_reach(kind: str, tmp_path: Path) -> None:
     """A new endpoint is dialled at once, whatever pause the old one had earned."""
     options = attrs.evolve(QUICK, backoff_seconds=1000.0, backoff_seconds_max=1000.0)
@@ -268,7 +276,7 @@ async def test_a_peer_can_be_moved_while_it_is_out_of_reach(kind: str, tmp_path:
         await b.wait_received(1)
 
 
-@in_trio
+@on_both_loops
 async def test_a_peer_can_be_struck_out(kind: str, tmp_path: Path) -> None:
     """A host struck out of the address book is not known any more; its connection ends."""
     async with place(kind, tmp_path) as here:
@@ -284,7 +292,7 @@ async def test_a_peer_can_be_struck_out(kind: str, tmp_path: Path) -> None:
         assert accounted(a) == 2
 
 
-@in_trio
+@on_both_loops
 async def test_striking_out_a_stranger_is_nothing(kind: str, tmp_path: Path) -> None:
     """A host that is not in the address book can be struck out of it."""
     async with place(kind, tmp_path) as here:
@@ -295,7 +303,7 @@ async def test_striking_out_a_stranger_is_nothing(kind: str, tmp_path: Path) -> 
         assert a.count("dropped: no such host") == 0
 
 
-@in_trio
+@on_both_loops
 async def test_a_guest_is_answered_over_its_own_connection(kind: str, tmp_path: Path) -> None:
     """A host that listens nowhere dials, and is answered over that connection."""
     async with place(kind, tmp_path) as here:
@@ -312,7 +320,7 @@ async def test_a_guest_is_answered_over_its_own_connection(kind: str, tmp_path: 
         assert server.count("dialled") == 0
 
 
-@in_trio
+@on_both_loops
 async def test_a_guest_that_left_is_unknown(kind: str, tmp_path: Path) -> None:
     """Without its connection there is no way to a guest."""
     async with place(kind, tmp_path) as here:
@@ -328,7 +336,7 @@ async def test_a_guest_that_left_is_unknown(kind: str, tmp_path: Path) -> None:
         assert server.count("dropped: no such host") == 1
 
 
-@in_trio
+@on_both_loops
 async def test_the_newest_of_a_guests_connections_counts(kind: str, tmp_path: Path) -> None:
     """A guest that came twice is answered over the newer one, then over the one that is left."""
     async with place(kind, tmp_path) as here:
@@ -350,7 +358,7 @@ async def test_the_newest_of_a_guests_connections_counts(kind: str, tmp_path: Pa
         assert [envelope.number for envelope in older.received] == [2]
 
 
-@in_trio
+@on_both_loops
 async def test_a_guest_that_gets_an_endpoint_is_dialled(kind: str, tmp_path: Path) -> None:
     """The address book goes before the connection by which a host came, and after it again."""
     async with place(kind, tmp_path) as here:
@@ -370,7 +378,7 @@ async def test_a_guest_that_gets_an_endpoint_is_dialled(kind: str, tmp_path: Pat
         assert a.count("dialled") == 1
 
 
-@in_trio
+@on_both_loops
 async def test_draining_lets_everything_leave(kind: str, tmp_path: Path) -> None:
     """Messages queued when a transport closes arrive if there is time, and it ends in order."""
     async with place(kind, tmp_path) as here:
@@ -387,7 +395,7 @@ async def test_draining_lets_everything_leave(kind: str, tmp_path: Path) -> None
         assert (a.count("closed: goodbye"), b.count("closed: goodbye")) == (1, 1)
 
 
-@in_trio
+@on_both_loops
 async def test_both_sides_may_drain_at_once(kind: str, tmp_path: Path) -> None:
     """Two transports that close at the same time do not wait for each other for ever."""
     async with place(kind, tmp_path) as here:
@@ -398,8 +406,8 @@ async def test_both_sides_may_drain_at_once(kind: str, tmp_path: Path) -> None:
         await a.wait_received(1)
         await b.wait_received(1)
 
-        with trio.fail_after(10):
-            async with trio.open_nursery() as nursery:
+        with fail_after(10):
+            async with open_nursery() as nursery:
                 for station in (a, b):
                     nursery.start_soon(
                         lambda host: host.transport.aclose(drain_seconds=60), station
@@ -408,7 +416,7 @@ async def test_both_sides_may_drain_at_once(kind: str, tmp_path: Path) -> None:
         assert (a.count("open"), b.count("open")) == (0, 0)
 
 
-@in_trio
+@on_both_loops
 async def test_draining_ends_when_its_time_is_up(kind: str, tmp_path: Path) -> None:
     """A peer that is not there keeps a transport from closing no longer than it was told."""
     async with place(kind, tmp_path) as here:
@@ -417,13 +425,13 @@ async def test_draining_ends_when_its_time_is_up(kind: str, tmp_path: Path) -> N
         a = await here.open("a", peers={"b": b.endpoint})
         a.transport.send(envelope("a", "b"))
 
-        with trio.fail_after(10):
+        with fail_after(10):
             await a.transport.aclose(drain_seconds=0.02)
 
         assert a.count("dropped: closed") == 1
 
 
-@in_trio
+@on_both_loops
 async def test_draining_does_not_wait_for_what_was_given_up(kind: str, tmp_path: Path) -> None:
     """Draining has nothing to wait for once a peer was given up."""
     options = attrs.evolve(QUICK, patience_seconds=0.02)
@@ -433,13 +441,13 @@ async def test_draining_does_not_wait_for_what_was_given_up(kind: str, tmp_path:
         a = await here.open("a", peers={"b": b.endpoint}, options=options)
         a.transport.send(envelope("a", "b"))
 
-        with trio.fail_after(10):
+        with fail_after(10):
             await a.transport.aclose(drain_seconds=60)
 
         assert a.count("dropped: unreachable") == 1
 
 
-@in_trio
+@on_both_loops
 async def test_closing_without_draining_accounts_for_everything(kind: str, tmp_path: Path) -> None:
     """Every envelope handed over was sent or is counted as dropped."""
     async with place(kind, tmp_path) as here:
@@ -454,7 +462,7 @@ async def test_closing_without_draining_accounts_for_everything(kind: str, tmp_p
         assert (a.count("pending"), a.count("open")) == (0, 0)
 
 
-@in_trio
+@on_both_loops
 async def test_a_closed_transport_drops(kind: str, tmp_path: Path) -> None:
     """After closing, envelopes are dropped and nobody can be added."""
     async with place(kind, tmp_path) as here:
@@ -469,7 +477,7 @@ async def test_a_closed_transport_drops(kind: str, tmp_path: Path) -> None:
         assert a.count("dropped: closed") == 2
 
 
-@in_trio
+@on_both_loops
 async def test_closing_what_never_started(kind: str, tmp_path: Path) -> None:
     """A transport that was never started closes, and drops what it was given."""
     async with place(kind, tmp_path) as here:
@@ -481,7 +489,7 @@ async def test_closing_what_never_started(kind: str, tmp_path: Path) -> None:
         assert a.count("dropped: closed") == 1
 
 
-@in_trio
+@on_both_loops
 async def test_closing_right_after_the_start(kind: str, tmp_path: Path) -> None:
     """A transport whose tasks have not run yet closes as well."""
     async with place(kind, tmp_path) as here:
@@ -493,7 +501,7 @@ async def test_closing_right_after_the_start(kind: str, tmp_path: Path) -> None:
             await here.make("b").transport._connect(a.endpoint)
 
 
-@in_trio
+@on_both_loops
 async def test_nothing_outlives_the_nursery(kind: str, tmp_path: Path) -> None:
     """Cancelling the caller's nursery ends tasks, connections and descriptors."""
     before = descriptors()
@@ -511,7 +519,7 @@ async def test_nothing_outlives_the_nursery(kind: str, tmp_path: Path) -> None:
     assert a.count("dropped: closed") == 1
 
 
-@in_trio
+@on_both_loops
 async def test_two_cannot_listen_at_one_place(kind: str, tmp_path: Path) -> None:
     """The second one to start is told what is wrong and what to do."""
     async with place(kind, tmp_path) as here:
@@ -522,7 +530,7 @@ async def test_two_cannot_listen_at_one_place(kind: str, tmp_path: Path) -> None
             await b.transport.start(b.received.append, here.nursery)
 
 
-@in_trio
+@on_both_loops
 async def test_it_is_a_transport(kind: str, tmp_path: Path) -> None:
     """The live transports have the face that actors know."""
     async with place(kind, tmp_path) as here:

@@ -5,26 +5,18 @@ from pathlib import Path
 from typing import NoReturn
 
 import pytest
-import trio  # noqa: TID251 - the live transports run on trio
 from hypothesis import given
 from hypothesis import strategies as st
 
 from kactors.transport.errors import EndpointError
 from kactors.transport.tcp import TcpTransport, join_endpoint, split_endpoint
 from tests.transport.envelopes import envelope
-from tests.transport.stations import in_trio, place
+from tests.transport.stations import on_both_loops, place
 
 
-class Nobody(trio.abc.HostnameResolver):
-    """Knows no name; a real resolver's thread may hold a descriptor long after the attempt."""
-
-    async def getaddrinfo(self, host: bytes | None, *_: object) -> NoReturn:
-        """Say what the system says of a name that nobody has."""
-        raise socket.gaierror(socket.EAI_NONAME, f"{host!r}: name or service not known")
-
-    async def getnameinfo(self, *_: object) -> NoReturn:
-        """Say the same of addresses."""
-        raise socket.gaierror(socket.EAI_NONAME, "name or service not known")
+def know_no_name(host: object, *_: object, **__: object) -> NoReturn:
+    """Stand in for a resolver, whose thread may hold a descriptor long after the attempt."""
+    raise socket.gaierror(socket.EAI_NONAME, f"{host!r}: name or service not known")
 
 
 @pytest.mark.parametrize(
@@ -72,7 +64,7 @@ def test_bad_endpoints_are_refused_where_they_are_given() -> None:
 class TestLive:
     """Over real sockets."""
 
-    @in_trio
+    @on_both_loops
     async def test_port_zero_becomes_a_real_one(self, tmp_path: Path) -> None:
         """The endpoint is known once the transport has started."""
         async with place("tcp", tmp_path) as here:
@@ -85,7 +77,7 @@ class TestLive:
             assert host == "127.0.0.1"
             assert port > 0
 
-    @in_trio
+    @on_both_loops
     async def test_names_are_resolved(self, tmp_path: Path) -> None:
         """A peer may be given by a host's name."""
         async with place("tcp", tmp_path) as here:
@@ -97,18 +89,20 @@ class TestLive:
 
             await b.wait_received(1)
 
-    @in_trio
-    async def test_a_name_that_nobody_has(self, tmp_path: Path) -> None:
+    @on_both_loops
+    async def test_a_name_that_nobody_has(
+        self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         """A name that cannot be resolved is unreachable, like a host that is down."""
-        trio.socket.set_custom_hostname_resolver(Nobody())
         async with place("tcp", tmp_path) as here:
             a = await here.open("a", peers={"b": "no-such-host.invalid:1"})
+            monkeypatch.setattr(socket, "getaddrinfo", know_no_name)
 
             a.transport.send(envelope("a", "b"))
 
             await a.wait_counted("failed: unreachable")
 
-    @in_trio
+    @on_both_loops
     async def test_a_foreign_address_cannot_be_listened_at(self, tmp_path: Path) -> None:
         """An address of another machine is refused with what the system says."""
         async with place("tcp", tmp_path) as here:

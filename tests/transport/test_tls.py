@@ -19,7 +19,7 @@ from kactors.transport.errors import CertificateRefused, EndOfStream, TlsError, 
 from kactors.transport.framing import PING
 from kactors.transport.tls import TlsConfig, TlsSession, certified_hosts, empty_contexts
 from tests.transport.envelopes import envelope
-from tests.transport.stations import authority, in_trio, place, stranger, tls_of
+from tests.transport.stations import authority, on_both_loops, place, stranger, tls_of
 
 
 def shake_hands(client: TlsSession, server: TlsSession) -> None:
@@ -172,7 +172,7 @@ def test_certified_hosts() -> None:
 class TestLive:
     """Over real sockets."""
 
-    @in_trio
+    @on_both_loops
     async def test_another_authority(self, tmp_path: Path) -> None:
         """Hosts of two clusters do not talk, and both count why."""
         async with place("tls", tmp_path) as here:
@@ -187,7 +187,7 @@ class TestLive:
             assert b.received == []
             assert "the peer's certificate is not valid" in a.transport.endings()[0].text
 
-    @in_trio
+    @on_both_loops
     async def test_only_the_server_does_not_believe(self, tmp_path: Path) -> None:
         """The one who dials learns that its certificate was refused, though TLS says so late."""
         other = trustme.CA()
@@ -204,7 +204,7 @@ class TestLive:
 
             assert "does not accept our certificate" in a.transport.endings()[0].text
 
-    @in_trio
+    @on_both_loops
     async def test_a_certificate_that_names_another_host(self, tmp_path: Path) -> None:
         """The server at an endpoint must be the host that was dialled."""
         async with place("tls", tmp_path) as here:
@@ -218,7 +218,7 @@ class TestLive:
             assert "found a certificate that names ['c']" in a.transport.endings()[0].text
             assert impostor.received == []
 
-    @in_trio
+    @on_both_loops
     async def test_a_wildcard_names_nobody(self, tmp_path: Path) -> None:
         """A certificate for many hosts is not believed for any."""
         async with place("tls", tmp_path) as here:
@@ -230,7 +230,7 @@ class TestLive:
 
             await a.wait_counted("failed: wrong host")
 
-    @in_trio
+    @on_both_loops
     async def test_a_hello_that_claims_another_source(self, tmp_path: Path) -> None:
         """A hello is believed only as far as the certificate goes."""
         async with place("tls", tmp_path) as here:
@@ -241,7 +241,7 @@ class TestLive:
 
             await server.wait_counted("failed: source mismatch")
 
-    @in_trio
+    @on_both_loops
     async def test_a_host_may_be_named_by_uri(self, tmp_path: Path) -> None:
         """A certificate with only a URI of our scheme names a host as well."""
         tls_a, tls_b = uri_tls("a", "b")
@@ -255,7 +255,7 @@ class TestLive:
             b.transport.send(envelope("b", "a"))
             await a.wait_received(1)
 
-    @in_trio
+    @on_both_loops
     async def test_plain_frames_on_a_tls_port(self, tmp_path: Path) -> None:
         """A host without TLS cannot talk to one with it."""
         async with place("tls", tmp_path) as here:
@@ -267,7 +267,7 @@ class TestLive:
             await b.wait_counted("failed: tls failed")
             assert b.received == []
 
-    @in_trio
+    @on_both_loops
     async def test_tls_on_a_plain_port(self, tmp_path: Path) -> None:
         """A host with TLS does not talk to one without it: nothing is sent in the clear."""
         async with place("tcp", tmp_path) as here:
@@ -279,7 +279,7 @@ class TestLive:
             await b.wait_counted("failed: not kactors")
             assert a.count("dialled") == 0
 
-    @in_trio
+    @on_both_loops
     async def test_a_stranger_without_a_certificate(self, tmp_path: Path) -> None:
         """TLS is mutual: whoever shows no certificate gets no further."""
         anonymous = empty_contexts()

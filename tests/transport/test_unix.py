@@ -9,7 +9,7 @@ import pytest
 from kactors.transport.errors import EndpointError
 from kactors.transport.unix import UnixTransport, socket_path
 from tests.transport.envelopes import envelope
-from tests.transport.stations import in_trio, place, stranger
+from tests.transport.stations import on_both_loops, place, stranger
 
 
 def test_endpoints() -> None:
@@ -34,7 +34,7 @@ def test_a_path_too_long_for_a_socket() -> None:
 class TestLive:
     """Over real sockets."""
 
-    @in_trio
+    @on_both_loops
     async def test_the_file_is_its_owners(self, tmp_path: Path) -> None:
         """Only the owner may connect, and the file goes with the transport."""
         async with place("unix", tmp_path) as here:
@@ -45,7 +45,7 @@ class TestLive:
             await a.transport.aclose()
             assert not path.exists()
 
-    @in_trio
+    @on_both_loops
     async def test_a_file_that_a_dead_process_left_is_replaced(self, tmp_path: Path) -> None:
         """A crash leaves its socket behind; the next life listens there all the same."""
         path = tmp_path / "a"
@@ -59,7 +59,7 @@ class TestLive:
 
             await a.wait_received(1)
 
-    @in_trio
+    @on_both_loops
     async def test_a_file_of_another_sort_is_left_alone(self, tmp_path: Path) -> None:
         """A file that is no socket is not removed."""
         path = tmp_path / "a"
@@ -72,7 +72,7 @@ class TestLive:
 
         assert path.read_text() == "precious"
 
-    @in_trio
+    @on_both_loops
     async def test_a_directory_that_is_not_there(self, tmp_path: Path) -> None:
         """A place that cannot be had is named."""
         async with place("unix", tmp_path) as here:
@@ -81,7 +81,7 @@ class TestLive:
             with pytest.raises(EndpointError, match="No such file"):
                 await a.transport.start(a.received.append, here.nursery)
 
-    @in_trio
+    @on_both_loops
     async def test_a_process_of_another_user_is_refused(
         self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
     ) -> None:

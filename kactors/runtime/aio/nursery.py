@@ -1,6 +1,7 @@
 """Nurseries on asyncio, equivalent to ``trio.Nursery`` with strict groups.
 
-A cancellation is never put into a group, because asyncio recognises only a bare `CancelledError`.
+Cancellations alone are not put into a group, because asyncio recognises only a bare
+`CancelledError`.
 """
 
 from __future__ import annotations
@@ -77,6 +78,8 @@ class AsyncioNursery:
         cancellation = await self._wait_for_children(state) or cancellation
         error: BaseException | None = cancellation
         if self._errors:
+            if scope.cancelled and (self._child_cancelled or cancellation is not None):
+                self._errors.append(state.cancellation())
             error = BaseExceptionGroup("exceptions from a nursery", self._errors)
             self._errors = []
         elif error is None and self._child_cancelled and scope.cancelled:

@@ -1,15 +1,15 @@
-"""Every test of the contract runs in both worlds: on simulated hosts, and on real sockets."""
+"""Every test of the contract runs on simulated hosts, and on real sockets with both loops."""
 
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 import attrs
 import pytest
-import trio  # noqa: TID251 - the live world under test
 
 from kactors.actors import World
 from kactors.runtime import live
 from kactors.transport.streams import ByteStream, StreamNetwork, network_of
+from tests.loops import chosen, run_on_loop
 
 
 @attrs.frozen
@@ -52,11 +52,10 @@ def _live(test: Test) -> Any:
             two = Two(network_of(hosts[0]), network_of(hosts[1]), "127.0.0.1")
             return await hosts[1].spawn(test, two).wait()
 
-    return trio.run(main)
+    return run_on_loop(chosen.kind, main)
 
 
-@pytest.fixture(params=[_simulated, _live], ids=["sim", "live"])
-def run(request: pytest.FixtureRequest) -> Callable[[Test], Any]:
+@pytest.fixture
+def run(world_kind: str) -> Callable[[Test], Any]:
     """Run ``test(two)`` in a task of the client's host; return its result."""
-    found: Callable[[Test], Any] = request.param
-    return found
+    return _simulated if world_kind == "sim" else _live
