@@ -252,6 +252,8 @@ void on_map(struct thread *t) {
   if (is_file && asked->r10 & MAP_SYNC && is_durable(file, &about)) answer(t, -EOPNOTSUPP); /* as ext4 without DAX */
   else if (may_write && asked->rdx & PROT_WRITE && exceeds_file_bound(0)) answer(t, -ENOMEM);
   else if (may_write && asked->rdx & PROT_WRITE) watch_file(t, file, 0, 0);
+  /* Only a call within a turn is watched for the memory that it takes, so the address of this one stays unknown. */
+  else if (may_write && asked->r10 & MAP_POPULATE) note_read_only(0, UINT64_MAX);
   else if (may_write && finish_call(t) && (long)t->regs.rax > 0) note_read_only(t->regs.rax, t->regs.rax + asked->rsi);
   reads_mapped_file |= is_file && is_written_file(&about);
   check_mapped_reads();
