@@ -20,6 +20,7 @@ from typing import Final, NamedTuple
 from kactors.programs.errors import ProgramError
 from kactors.programs.native.compiler import NativeUnavailable, tracer
 from kactors.programs.native.kernel_files import write_kernel_files
+from kactors.programs.native.limits import machine_share
 
 _CLONE_NEWUSER: Final = 0x1000_0000
 _PIDFD_GETFD: Final = 438
@@ -202,6 +203,7 @@ def check_available(*, images: bool = False) -> None:
     Args:
         images: whether they have to run in containers, from images.
     """
+    machine_share()
     if (forbidden := keeper().forbidden) and images:
         raise NativeUnavailable(f"containers from images need namespaces: {forbidden}")
 

@@ -9,12 +9,15 @@ from typing import Final
 
 import attrs
 
+from kactors.programs.native.compiler import NativeUnavailable
+
 HOST_MEMORY_BYTES: Final = 8 << 30
 """The memory of a host that is no node, as ``/proc/meminfo`` shows it."""
 
 KEPT_OUTPUT_BYTES: Final = 10 << 20
 """The end of a program's output that is kept; ``KEPT_OUTPUT`` in ``bounds.c``."""
 
+_VARIABLE: Final = "KACTORS_MEMORY_SHARE"
 _CGROUPS: Final = Path("/sys/fs/cgroup")
 
 
@@ -35,7 +38,11 @@ class MachineShare:
 
 @cache
 def machine_share() -> MachineShare:
-    """Return the share: a quarter of the machine, or of the control group that kactors runs in."""
+    """Return the share of the machine, or of the control group that kactors runs in.
+
+    Raises:
+        NativeUnavailable: the variable that sets the share has no valid value.
+    """
     sizes = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
     with suppress(OSError):
         group = Path(Path("/proc/self/cgroup").read_text().rpartition("::/")[2].strip())
@@ -43,7 +50,18 @@ def machine_share() -> MachineShare:
             with suppress(OSError, ValueError):  # the latter for "max"
                 sizes.append(int((_CGROUPS / folder / "memory.max").read_text()))
     total = min(sizes)
-    return MachineShare(memory=total // 4, files=total // 4, reserve=min(total // 16, 1 << 30))
+    size = max(1, int(total * _fraction()))
+    return MachineShare(memory=size, files=size, reserve=min(total // 16, 1 << 30))
+
+
+def _fraction() -> float:
+    text = os.environ.get(_VARIABLE) or "0.25"
+    with suppress(ValueError):
+        if 0 < float(text) <= 1:
+            return float(text)
+    raise NativeUnavailable(
+        f"{_VARIABLE} is {text!r}: give a fraction above 0 and up to 1, such as 0.5"
+    )
 
 
 class Limit(IntEnum):
@@ -83,8 +101,8 @@ def describe_limit(limit: Limit, host_memory: int) -> str:
     if limit == Limit.FILE_BOUND:
         return (
             f"was refused more files, or killed for mapping them, at the {_size(share.files)} of "
-            "this machine's memory that hold the files of all programs; what it would have done "
-            "with more space was not tested."
+            f"this machine's memory that hold the files of all programs (see {_VARIABLE}); what it "
+            "would have done with more space was not tested."
         )
     if limit == Limit.MEMORY_BOUND and host_memory <= share.memory:
         return (
@@ -94,7 +112,7 @@ def describe_limit(limit: Limit, host_memory: int) -> str:
     if limit == Limit.MEMORY_BOUND:
         return (
             f"was OOM-killed at {_size(share.memory)}, the most that a program may take of this "
-            "machine's memory; what it would have done with more was not tested."
+            f"machine's memory (see {_VARIABLE}); what it would have done with more was not tested."
         )
     return _SENTENCES[limit]
 

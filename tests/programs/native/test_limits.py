@@ -13,7 +13,7 @@ import pytest
 
 from kactors.actors import World
 from kactors.evidence.forked_process import in_copy
-from kactors.programs.native import limits
+from kactors.programs.native import NativeUnavailable, limits
 from kactors.runtime import sleep
 from kactors.transport.streams import connect
 
@@ -47,6 +47,17 @@ def test_a_program_is_killed_at_its_share_of_the_machine(run, c_program, share, 
     assert (modest.exits[0].status, warnings_of(modest)) == (0, [])
     assert greedy.exits[0].status == KILLED
     assert warnings_of(greedy)[0].startswith("The program greedy was OOM-killed at 24 MiB")
+
+
+def test_a_variable_sets_the_share_of_the_machine(monkeypatch):
+    def memory_with(text):
+        monkeypatch.setenv("KACTORS_MEMORY_SHARE", text)
+        return limits.machine_share.__wrapped__().memory
+
+    assert memory_with("0.5") // 2 == memory_with("")
+    for text in ("0", "2", "half", "nan"):
+        with pytest.raises(NativeUnavailable, match="give a fraction"):
+            memory_with(text)
 
 
 def test_a_leak_ends_at_the_same_time_in_each_run(run, c_program, share):
