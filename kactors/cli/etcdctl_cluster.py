@@ -297,7 +297,7 @@ def snapshot_restore(
 
     Restore every member from the same FILE, then start them. No endpoint is contacted.
     """
-    from kactors.etcd.driver.storage import MemberStorage
+    from kactors.etcd.driver.driver import MemberStorage
     from kactors.etcd.member_url import MemberUrl
     from kactors.etcd.server.config import MemberConfig
     from kactors.etcd.server.snapshot import load

@@ -44,10 +44,6 @@ class EtcdError(KactorsError):
         return f"etcdserver: {self.text}"
 
 
-class SnapshotMalformed(KactorsError):
-    """A snapshot is malformed: download it again, from another member."""
-
-
 # Requests that can never succeed ------------------------------------------------------------
 
 

@@ -17,8 +17,8 @@ PLANTED: Final = (
         scenario=SCENARIOS / "power_loss.py",
         apply=edited(
             Edit(
-                "kactors.etcd.driver.storage",
-                "MemberStorage.write",
+                "kactors.replication.storage",
+                "ReplicaStorage.write",
                 "if must_sync:",
                 "if installed:",
             )
@@ -47,7 +47,7 @@ PLANTED: Final = (
         scenario=SCENARIOS / "busy_store.py",
         apply=edited(
             Edit(
-                "kactors.etcd.driver.reads",
+                "kactors.replication.reads",
                 "Reads.release",
                 "if index > applied_index:",
                 "if False:",

@@ -3,7 +3,6 @@
 import pytest
 from crc32c import crc32c
 
-from kactors.etcd.errors import SnapshotMalformed
 from kactors.etcd.messages import (
     ActiveAlarm,
     Alarm,
@@ -29,6 +28,7 @@ from kactors.etcd.server.snapshot import (
     load,
 )
 from kactors.etcd.server.store import Command, Store
+from kactors.replication.errors import SnapshotMalformed
 from kactors.runtime.random import stream
 from tests.etcd.commands import Drawer, outcome
 from tests.etcd.model import ModelStore

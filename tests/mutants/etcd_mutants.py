@@ -19,9 +19,10 @@ _etcd: Final[Callable[..., Mutant]] = partial(Mutant, hunt="etcd")
 
 
 def _edit(place: str, before: str, after: str) -> Callable[[], AbstractContextManager[None]]:
-    """Return one change in ``module:function`` of `kactors.etcd`."""
+    """Return one change in ``module:function`` of `kactors.etcd`, or of the driver it uses."""
     module, _, name = place.partition(":")
-    return edited(Edit(f"kactors.etcd.{module}", name, before, after))
+    package = "kactors" if module.startswith("replication.") else "kactors.etcd"
+    return edited(Edit(f"{package}.{module}", name, before, after))
 
 
 DISKS = (
@@ -31,9 +32,9 @@ DISKS = (
         source="PySyncObj #84; etcd #14140; Nebula",
         invariant="what was acknowledged survives a loss of power",
         apply=_edit(
-            "driver.driver:Driver._take",
+            "replication.driver:Driver._take",
             "self._unwritten.append(ready)",
-            "self._unwritten.append(ready); self._mail.put(ready.messages)",
+            "self._unwritten.append(ready); self._batcher.put(ready.messages)",
         ),
     ),
     _etcd(
@@ -41,7 +42,7 @@ DISKS = (
         number=25,
         source="PySyncObj #84; etcd #14140; Nebula",
         invariant="what was acknowledged survives a loss of power",
-        apply=_edit("driver.storage:MemberStorage.write", "if must_sync:", "if installed:"),
+        apply=_edit("replication.storage:ReplicaStorage.write", "if must_sync:", "if installed:"),
     ),
     _etcd(
         name="etcd-conflict-not-truncated-in-the-log",
@@ -49,7 +50,7 @@ DISKS = (
         source="Qdrant #1329",
         invariant="one log, after a restart",
         apply=_edit(
-            "driver.log_records:_append_replacing",
+            "replication.log_records:_append_replacing",
             "del entries[first - entries[0].index :]",
             "batch = batch[entries[-1].index + 1 - first :]",
         ),
@@ -61,7 +62,7 @@ DISKS = (
         invariant="every entry is applied once",
         apply=edited(
             Edit(
-                "kactors.etcd.driver.driver",
+                "kactors.replication.driver",
                 "Driver._follow_up",
                 "self.applier.apply(ready.committed)",
                 "self.applier.apply(ready.committed[-3:])",
@@ -90,7 +91,7 @@ DISKS = (
         source="etcd #17780 family",
         invariant="a member comes back with what it had",
         apply=_edit(
-            "driver.storage:MemberStorage.compact",
+            "replication.storage:ReplicaStorage.compact",
             "await self.wal.release(self._number_of(upto + 1, otherwise=marker))",
             "await self.wal.release(marker)",
         ),
@@ -102,8 +103,8 @@ DISKS = (
         source="camunda #5360 family",
         invariant="what was acknowledged happened",
         apply=_edit(
-            "server.applier:Applier._apply",
-            "pending is not None and pending.term == term",
+            "replication.applier:Applier._apply",
+            "pending is not None and pending.term == entry.term",
             "pending is not None",
         ),
         notes="whoever waited at an index gets what another leader put there",
@@ -117,7 +118,7 @@ READS = (
         source="etcd #741; Jepsen, etcd 0.4.1",
         invariant="linearizable reads",
         apply=_edit(
-            "driver.driver:Driver.read_when_current",
+            "replication.driver:Driver.read_when_current",
             "self.reads.register(reader)",
             "reader.wake(True)",
         ),
@@ -141,14 +142,16 @@ READS = (
         number=38,
         source="etcd 0.4.1 family",
         invariant="linearizable reads",
-        apply=_edit("driver.reads:Reads.release", "if index > applied_index:", "if index < 0:"),
+        apply=_edit(
+            "replication.reads:Reads.release", "if index > applied_index:", "if index < 0:"
+        ),
     ),
     _etcd(
         name="etcd-read-number-used-again",
         number=40,
         source="etcd #20418; etcd/raft PR 397",
         invariant="linearizable reads",
-        apply=_edit("driver.reads:Reads.ask", "self._number += 1", "self._number = 1"),
+        apply=_edit("replication.reads:Reads.ask", "self._number += 1", "self._number = 1"),
         notes="the answer to an old question serves reads that came after it",
     ),
 )

@@ -1,9 +1,6 @@
-"""The driver of a Raft core: the loop that writes, sends and applies, with its disk and its peers.
+"""The driver of `kactors.replication`, with etcd's errors and the format of etcd's snapshots."""
 
-`driver` is the loop, `storage` the member's log and snapshots on its disk, `log_records` their
-format, `peer_batcher` sends to other members, `reads` answers linearizable reads.
-"""
-
-from kactors.etcd.driver.driver import BURST_SECONDS, Driver, DriverCallbacks
+from kactors.etcd.driver.driver import Driver
+from kactors.replication.driver import BURST_SECONDS, DriverCallbacks
 
 __all__ = ["BURST_SECONDS", "Driver", "DriverCallbacks"]

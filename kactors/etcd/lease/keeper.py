@@ -23,7 +23,7 @@ from kactors.etcd.messages.lease import (
     LeaseTimeToLiveResponse,
 )
 from kactors.etcd.server.store import Command
-from kactors.etcd.wakeup import Wakeup
+from kactors.replication.wakeup import Wakeup
 from kactors.runtime import current_time_ns, sleep
 from kactors.runtime.clock import NANOSECONDS
 

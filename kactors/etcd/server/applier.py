@@ -1,20 +1,12 @@
-"""The applier: applies committed entries to the store, and returns the results to their proposers.
+"""The applier of etcd: applies committed entries to the store and to its list of members."""
 
-A proposer waits for an entry with a certain index *and* term. If another leader's entry is
-committed at that index, its own entry will certainly never be committed.
-"""
-
-from collections.abc import Sequence
 from enum import IntEnum
-from typing import Protocol
+from typing import Any
 
-import attrs
-
-from kactors.etcd.errors import EtcdError
 from kactors.etcd.messages.cluster import Member, MembersResponse
 from kactors.etcd.server.store import Answer, Command, Store
 from kactors.raft.messages import Entry
-from kactors.runtime.interface import current
+from kactors.replication import applier
 from kactors.wire import decode, message
 from kactors.wire.sharing import decode_shared
 
@@ -47,84 +39,26 @@ Entered = Command | MemberUpdated
 EntryResult = Answer | MembersResponse
 
 
-class Proposer(Protocol):
-    """Waits for the result of a proposal; for example a `kactors.runtime.Waiter`."""
+class Applier(applier.Applier[Store, EntryResult]):
+    """Applies log entries to etcd's store."""
 
-    def wake(self, outcome: EntryResult | None, /) -> object:
-        """Receive the result of the entry; None if it will never be committed."""
-
-
-@attrs.frozen(weakref_slot=False)
-class PendingProposal:
-    """A proposed entry with its waiting proposer."""
-
-    term: int
-    entered: Entered | None
-    proposer: Proposer
-
-
-class Applier:
-    """Applies log entries to the store in order.
-
-    Attributes:
-        store: the replicated state.
-        pending: the waiting proposers by log index.
-        applied_bytes: the size of all entries applied since the member has started.
-        members_changed: whether the list of members has changed; reset by the reader.
-    """
-
-    def __init__(self, store: Store) -> None:
-        self.store = store
-        self.pending: dict[int, PendingProposal] = {}
-        self.applied_bytes = 0
-        self.members_changed = True
-
-    def apply(self, entries: Sequence[Entry]) -> None:
-        """Apply committed entries, and send their responses together."""
-        batch = current.runtime.batch
-        batch.begin()
-        try:
-            self._apply(entries)
-        finally:
-            batch.end()
-
-    def _apply(self, entries: Sequence[Entry]) -> None:
-        """Apply committed entries, and wake their proposers."""
-        store, waiting = self.store, self.pending
-        for entry in entries:
-            index, term = entry.index, entry.term
-            pending = waiting.pop(index, None) if waiting else None
-            proposed_here = pending is not None and pending.term == term
-            answer: EntryResult | None = None
-            if entry.data:
-                self.applied_bytes += len(entry.data)
-                if pending is not None and proposed_here and pending.entered is not None:
-                    entered = pending.entered  # what was encoded here need not be decoded here
-                else:
-                    entered = _decode_command(entry.data)
-                if isinstance(entered, MemberUpdated):
-                    answer = self._apply_member_update(index, term, entered.member)
-                else:
-                    answer = store.apply(index, term, entered, answered=proposed_here)
-            elif entry.change is not None:
-                answer = self._apply_conf_change(entry)
-            else:
-                store.skip(index, term)
-            if pending is not None:
-                pending.proposer.wake(answer if proposed_here else None)
+    def apply_entry(self, entry: Entry, entered: Any, *, answered: bool) -> EntryResult | None:
+        """Apply one committed entry, and return its result."""
+        if entry.data:
+            if entered is None:
+                entered = _decode_command(entry.data)
+            if isinstance(entered, MemberUpdated):
+                return self._apply_member_update(entry.index, entry.term, entered.member)
+            return self.store.apply(entry.index, entry.term, entered, answered=answered)
+        if entry.change is not None:
+            return self._apply_conf_change(entry)
+        self.store.skip(entry.index, entry.term)
+        return None
 
     def adopt(self, store: Store) -> None:
         """Replace the store's state with a leader's snapshot."""
         self.store.adopt(store)
         self.members_changed = True
-        for index in [index for index in self.pending if index <= store.applied_index]:
-            self.pending.pop(index).proposer.wake(None)
-
-    def fail_pending(self, answer: EtcdError) -> None:
-        """Answer all waiting proposers with the same error."""
-        pending, self.pending = self.pending, {}
-        for proposal in pending.values():
-            proposal.proposer.wake(answer)
 
     def members_response(self) -> MembersResponse:
         """Return the present members as a response."""

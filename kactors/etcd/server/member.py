@@ -21,9 +21,7 @@ from kactors.actors.handlers import handles, serves
 from kactors.actors.supervision import RestartPolicy
 from kactors.api import costs
 from kactors.etcd.client_errors import MemberRemoved
-from kactors.etcd.driver.driver import Driver
-from kactors.etcd.driver.peer_batcher import batches
-from kactors.etcd.driver.storage import MemberStorage
+from kactors.etcd.driver.driver import Driver, MemberStorage
 from kactors.etcd.errors import EtcdError
 from kactors.etcd.lease.keeper import LeaseKeeper
 from kactors.etcd.lease.service import LeaseService
@@ -50,6 +48,8 @@ from kactors.raft.core import Raft
 from kactors.raft.messages import Message
 from kactors.raft.status import Status as RaftStatus
 from kactors.raft.status import status_of
+from kactors.replication.peer_batcher import batches
+from kactors.replication.snapshots import SnapshotPolicy
 from kactors.runtime import open_nursery, sleep
 from kactors.transport.envelope import Address
 from kactors.wire import maker
@@ -146,11 +146,13 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
             ),
             Upkeep(
                 driver,
-                snapshot_entries=config.snapshot_entries,
-                snapshot_bytes=config.snapshot_bytes,
-                catch_up_entries=config.catch_up_entries,
-                catch_up_bytes=config.catch_up_bytes,
-                log=self._log,
+                SnapshotPolicy(
+                    entries=config.snapshot_entries,
+                    size_bytes=config.snapshot_bytes,
+                    catch_up_entries=config.catch_up_entries,
+                    catch_up_bytes=config.catch_up_bytes,
+                ),
+                self._log,
             ),
         )
 
@@ -162,31 +164,12 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
         if self._parts is None:
             return
         driver = self._parts.driver
-        if self._hand_over():
+        if driver.hand_over():
             # No more messages are received; those already sent need a moment to leave.
             await sleep(self.config.tick_seconds / 2)
         await driver.close()
 
-    def _hand_over(self) -> bool:
-        """Transfer the leadership if this member leads; return whether there was a candidate."""
-        driver = self.parts.driver
-        heir = self._heir(driver.raft)
-        if not driver.leads() or heir is None:
-            return False
-        driver.raft.transfer_leadership(heir)
-        driver.wake()
-        return True
-
-    def _heir(self, raft: Raft) -> int | None:
-        """Return the voter with the longest log besides the leader, or None."""
-        voters = [
-            voter
-            for voter in raft.membership.active.voters
-            if voter != raft.member and voter in raft.progress
-        ]
-        return max(voters, key=lambda voter: raft.progress[voter].match_index, default=None)
-
-    # Callbacks of the driver (`Surroundings`) -------------------------------------------------
+    # Callbacks of the driver ------------------------------------------------------------------
 
     def send_to_member(self, member: int, messages: Sequence[Message]) -> None:
         """Send Raft messages to another member."""
@@ -242,7 +225,7 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
         parts = self.parts
         parts.leases.tick()
         if parts.driver.disk_hangs():
-            self._hand_over()
+            parts.driver.hand_over()
         if parts.driver.raft.leader is not None:
             self._leaderless_ticks = 0
             return

@@ -35,10 +35,8 @@ from kactors.etcd.server.membership import Membership
 from kactors.raft.configuration import Action, ConfChange
 from kactors.raft.configuration import MemberChange as RaftChange
 from kactors.raft.errors import ConfChangeRefused, ConfRefusal
+from kactors.replication.membership import has_caught_up, keeps_majority
 from kactors.wire import encode
-
-#: A learner is promoted when it has at least nine tenths of the leader's log, as with etcd.
-_CAUGHT_UP = (9, 10)
 
 Enter = Callable[[MemberUpdated], Awaitable[EntryResult]]
 """Enters something into the log and returns its answer."""
@@ -76,7 +74,8 @@ class Reconfiguration:
         """Remove a member permanently."""
         self._check_leads()
         self._membership.check_remove(request.id)
-        self._check_enough_left(request.id)
+        if not keeps_majority(self._driver.raft, request.id):
+            raise NotEnoughStarted
         member = self._require_member(request.id)
         return await self._propose_conf_change(Action.REMOVE, MemberAction.REMOVE, member)
 
@@ -84,10 +83,7 @@ class Reconfiguration:
         """Promote a learner to a voting member."""
         self._check_leads()
         self._membership.check_promote(request.id)
-        raft = self._driver.raft
-        progress = raft.progress.get(request.id)
-        share, whole = _CAUGHT_UP
-        if progress is None or progress.match_index * whole < raft.log.last_index * share:
+        if not has_caught_up(self._driver.raft, request.id):
             raise LearnerNotReady
         member = self._require_member(request.id)
         return await self._propose_conf_change(Action.ADD_VOTER, MemberAction.PROMOTE, member)
@@ -116,23 +112,6 @@ class Reconfiguration:
     def _check_leads(self) -> None:
         if not self._driver.leads():
             raise self._driver.not_leader()
-
-    def _check_enough_left(self, leaving: int) -> None:
-        """Check that the remaining active voters are a majority after a removal.
-
-        Raises:
-            NotEnoughStarted: the remaining active voters are not a majority.
-        """
-        raft = self._driver.raft
-        left = [voter for voter in raft.membership.active.voters if voter != leaving]
-        active = [
-            voter
-            for voter in left
-            if voter == raft.member
-            or raft.now - raft.progress[voter].active_tick < raft.config.election_ticks
-        ]
-        if len(active) < len(left) // 2 + 1:
-            raise NotEnoughStarted
 
     async def _propose_conf_change(
         self, action: Action, meaning: MemberAction, member: Member

@@ -23,7 +23,6 @@ from typing import Final
 from crc32c import crc32c
 
 from kactors.etcd.auth.state import AuthSnapshot, AuthState
-from kactors.etcd.errors import SnapshotMalformed
 from kactors.etcd.lease.lessor import Lease
 from kactors.etcd.messages.cluster import Member
 from kactors.etcd.messages.kv import KeyValue
@@ -31,6 +30,7 @@ from kactors.etcd.messages.maintenance import ActiveAlarm
 from kactors.etcd.server.alarms import Alarms
 from kactors.etcd.server.membership import Membership
 from kactors.etcd.server.store import Store
+from kactors.replication.errors import SnapshotMalformed
 from kactors.wire import WireError, decode, encode, message
 
 #: About how many bytes one frame carries; one version may be more.

@@ -22,13 +22,9 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from crc32c import crc32c
-
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError
-from kactors.etcd.client_errors import REPLACE_MEMBER, MemberFailed
-from kactors.etcd.driver.log_records import LogHead, Position
-from kactors.etcd.driver.storage import MemberStorage
+from kactors.etcd.driver.driver import MemberStorage
 from kactors.etcd.errors import EtcdError
 from kactors.etcd.member_url import MemberUrl
 from kactors.etcd.messages.cluster import Member, MemberList, MemberListResponse
@@ -36,10 +32,9 @@ from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.membership import HasStarted, Membership, MemoryLost, Publish
 from kactors.etcd.server.snapshot import dump
 from kactors.etcd.server.store import Store
-from kactors.raft.configuration import Configuration
-from kactors.raft.messages import SnapshotMetadata
-from kactors.raft.ready import HardState
 from kactors.raft.storage import BOOTSTRAP_INDEX, BOOTSTRAP_TERM
+from kactors.replication.errors import REPLACE_MEMBER, MemberFailed
+from kactors.replication.storage import STARTS_MAX, founding_state, joining_state
 from kactors.runtime import open_nursery, sleep
 from kactors.runtime.disk import Disk
 from kactors.storage.errors import WalCorruptError
@@ -48,10 +43,6 @@ from kactors.wire import evolve
 
 _ASK_SECONDS: Final = 1.0
 _PAUSE_SECONDS: Final = 0.2
-
-
-#: A start's number has 31 bits (`kactors.raft.read_index` puts 32 more behind it).
-_STARTS_MOST: Final = 1 << 30
 
 
 #: Rounds without an answer after which the log names the awaited members.
@@ -139,7 +130,7 @@ async def _join(
                         config,
                         response.header.cluster_id,
                         member.id,
-                        starts=max(1, actor.random("starts").below(_STARTS_MOST)),
+                        starts=max(1, actor.random("starts").below(STARTS_MAX)),
                     )
                     return
                 if await _corrected(actor, others, config.url, member):
@@ -250,27 +241,14 @@ async def begin_cluster(disk: Disk, config: MemberConfig, store: Store | None = 
     store = Store() if store is None else store
     store.applied_index, store.applied_term = BOOTSTRAP_INDEX, BOOTSTRAP_TERM
     store.membership = Membership(members)
-    data = b"".join(dump(store))
-    snapshot = SnapshotMetadata(
-        BOOTSTRAP_INDEX,
-        BOOTSTRAP_TERM,
-        Configuration(voters=tuple([member.id for member in members])),
-        len(data),
-        crc32c(data),
-    )
-    head = LogHead(
+    head, first = founding_state(
         config.cluster_id(),
         own_id(config, members),
-        0,
-        HardState(term=BOOTSTRAP_TERM, commit_index=BOOTSTRAP_INDEX),
-        Position(BOOTSTRAP_INDEX, BOOTSTRAP_TERM),
+        [member.id for member in members],
+        b"".join(dump(store)),
     )
     await MemberStorage.create(
-        disk,
-        head,
-        (snapshot, data),
-        segment_bytes=config.segment_bytes,
-        preallocate=config.preallocate,
+        disk, head, first, segment_bytes=config.segment_bytes, preallocate=config.preallocate
     )
 
 
@@ -282,13 +260,12 @@ async def begin_joining(
     Args:
         disk: the empty disk.
         member_id: the ID that the cluster has assigned to the member.
-        starts: the initial number of its starts. It must be random, because a lost disk may have
-            counted starts before, and no number may be used twice.
+        starts: see `joining_state`.
 
     Raises:
         OSError: the disk has failed.
     """
-    head = LogHead(cluster_id, member_id, starts, HardState(), Position(0, 0))
+    head = joining_state(cluster_id, member_id, starts)
     await MemberStorage.create(
         disk, head, None, segment_bytes=config.segment_bytes, preallocate=config.preallocate
     )

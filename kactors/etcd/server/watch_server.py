@@ -14,7 +14,7 @@ from kactors.etcd.mvcc.event_buffer import EventBuffer
 from kactors.etcd.mvcc.watch_stream import fragments
 from kactors.etcd.mvcc.watchers import Watcher
 from kactors.etcd.server.store import Store
-from kactors.etcd.wakeup import Wakeup
+from kactors.replication.wakeup import Wakeup
 from kactors.runtime import Waiter, checkpoint, current_time, waiter
 from kactors.transport.envelope import Address
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from kactors.actors import Address, World
-from kactors.etcd.driver.storage import MemberStorage
+from kactors.etcd.driver.driver import MemberStorage
 from kactors.etcd.lease.keeper import ExpiryConfig
 from kactors.etcd.mvcc.watchers import WatchLimits
 from kactors.etcd.server.applier import Applier

@@ -5,6 +5,9 @@ earlier ones from their first index on (`ENTRIES`); the position up to which a s
 entries (`POSITION`); and the number of the member's latest start (`BOOT`). Of all kinds but entries
 only the latest record counts, and the log copies it from segment to segment. The log's metadata, a
 `LogHead`, names the member, and the state with which the log began.
+
+The tags of the records begin with ``etcd`` for every state machine, because they are part of the
+format of stored logs.
 """
 
 from collections.abc import Sequence
@@ -12,10 +15,10 @@ from typing import Final, TypeVar
 
 import attrs
 
-from kactors.etcd.client_errors import REPLACE_MEMBER, MemberFailed
 from kactors.raft.configuration import Configuration
 from kactors.raft.messages import Entry
 from kactors.raft.ready import HardState
+from kactors.replication.errors import REPLACE_MEMBER, MemberFailed
 from kactors.storage.recovery import Recovery
 from kactors.storage.segment import Record
 from kactors.wire import decode, encode, evolve, maker, message

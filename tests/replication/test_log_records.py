@@ -4,8 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.etcd.client_errors import MemberFailed
-from kactors.etcd.driver.log_records import (
+from kactors.raft import Entry, HardState
+from kactors.replication.errors import MemberFailed
+from kactors.replication.log_records import (
     BOOT,
     ENTRIES,
     HARD_STATE,
@@ -17,7 +18,6 @@ from kactors.etcd.driver.log_records import (
     entry_records,
     replay,
 )
-from kactors.raft import Entry, HardState
 from kactors.storage.recovery import Recovery
 from kactors.storage.segment import Record
 from kactors.wire import encode

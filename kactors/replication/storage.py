@@ -3,27 +3,32 @@
 Theory of operation
 ===================
 
-`MemberStorage.write` carries out step 1 of several `Ready` (see `kactors.raft.ready`) and returns
+`ReplicaStorage.write` carries out step 1 of several `Ready` (see `kactors.raft.ready`) and returns
 when all of it is durable, with one sync for everything: it is called by one task, and whatever
 became ready meanwhile waits for the next call. A commit index that changed, and nothing else, is
 not written for itself: it goes along with what is written next.
 
 A snapshot's file is complete and in place before the log refers to it, and the log records that
 entries are gone before segments are deleted. So after any crash the log determines which snapshots
-may be used: `MemberStorage.open`.
+may be used: `ReplicaStorage.open`.
 
-Layout: ``wal/`` and ``snapshots/`` under the disk's root.
+Layout: ``wal/`` and ``snapshots/`` in one directory, which is the disk's root for etcd.
 """
 
+from abc import ABC, abstractmethod
 from bisect import bisect_right
-from collections.abc import AsyncIterable, Sequence
-from typing import Final, Self
+from collections.abc import AsyncIterable, Callable, Sequence
+from typing import Final, Generic, Protocol, Self, TypeVar
 
 import attrs
 from crc32c import crc32c
 
-from kactors.etcd.client_errors import REPLACE_MEMBER, MemberFailed
-from kactors.etcd.driver.log_records import (
+from kactors.raft.configuration import Configuration
+from kactors.raft.messages import SnapshotMetadata
+from kactors.raft.ready import Chunk, HardState, Ready
+from kactors.raft.storage import BOOTSTRAP_INDEX, BOOTSTRAP_TERM, MemoryLog
+from kactors.replication.errors import REPLACE_MEMBER, MemberFailed, SnapshotMalformed
+from kactors.replication.log_records import (
     BOOT,
     CARRIED,
     HARD_STATE,
@@ -36,12 +41,6 @@ from kactors.etcd.driver.log_records import (
     forget_after,
     replay,
 )
-from kactors.etcd.errors import SnapshotMalformed
-from kactors.etcd.server.snapshot import SnapshotDecoder
-from kactors.etcd.server.store import Store
-from kactors.raft.messages import SnapshotMetadata
-from kactors.raft.ready import Chunk, Ready
-from kactors.raft.storage import MemoryLog
 from kactors.runtime.disk import Disk
 from kactors.storage.errors import SnapshotCorruptError, SnapshotMissingError, join
 from kactors.storage.segment import Record
@@ -49,24 +48,41 @@ from kactors.storage.snapshot import SnapshotStore, SnapshotWriter
 from kactors.storage.wal import Wal
 from kactors.wire import decode, encode, evolve
 
+ContentT = TypeVar("ContentT")
+ContentT_co = TypeVar("ContentT_co", covariant=True)
+
 WAL_DIRECTORY: Final = "wal"
 SNAPSHOT_DIRECTORY: Final = "snapshots"
+#: A start's number has 31 bits (`kactors.raft.read_index` puts 32 more behind it).
+STARTS_MAX: Final = 1 << 30
 _RECORD_BYTES_MAX: Final = 4 << 20
 _QUICK_BYTES_MAX: Final = 64 << 10
 _OVERHEAD_BYTES: Final = 1 << 10
 """Upper bound of the disk space of an entry or a hard state, besides its data."""
 
 
+class SnapshotDecoder(Protocol[ContentT_co]):
+    """Decodes one snapshot of a state machine; both methods may raise `SnapshotMalformed`."""
+
+    def feed(self, data: bytes) -> None:
+        """Take the next bytes."""
+
+    def finish(self) -> ContentT_co:
+        """Return the content, after all bytes were passed to `feed`."""
+
+
 @attrs.frozen
-class Installed:
+class Installed(Generic[ContentT]):
     """A leader's snapshot that was written and loaded."""
 
     snapshot: SnapshotMetadata
-    store: Store
+    store: ContentT
 
 
-class MemberStorage:
+class ReplicaStorage(ABC, Generic[ContentT]):
     """The log and the snapshots of one member; created by `open`.
+
+    A subclass says how the snapshots of its state machine are decoded.
 
     Attributes:
         log: the durable part of the log, in the form that Raft's core reads.
@@ -81,7 +97,7 @@ class MemberStorage:
         snapshots: SnapshotStore,
         head: LogHead,
         log: MemoryLog,
-        store: Store,
+        store: ContentT,
         numbers: list[tuple[int, int]],
     ) -> None:
         self.wal = wal
@@ -92,14 +108,25 @@ class MemberStorage:
         self._numbers = numbers
         self._hard_state = head.hard_state
         self._hard_state_owed = False
-        self._incoming: _Incoming | None = None
+        self._incoming: _Incoming[ContentT] | None = None
+
+    @staticmethod
+    @abstractmethod
+    def new_decoder() -> SnapshotDecoder[ContentT]:
+        """Return a decoder for one snapshot."""
+
+    @staticmethod
+    @abstractmethod
+    def empty_content() -> ContentT:
+        """Return the content with which a member starts that has no snapshot yet."""
 
     # Opening ----------------------------------------------------------------------------------
 
     @staticmethod
-    async def exists(disk: Disk) -> bool:
+    async def exists(disk: Disk, directory: str = "") -> bool:
         """Return whether the disk contains a member's log."""
-        return await disk.exists(WAL_DIRECTORY) and bool(await disk.list(WAL_DIRECTORY))
+        path = join(directory, WAL_DIRECTORY)
+        return await disk.exists(path) and bool(await disk.list(path))
 
     @classmethod
     async def create(
@@ -110,6 +137,7 @@ class MemberStorage:
         *,
         segment_bytes: int,
         preallocate: bool,
+        directory: str = "",
     ) -> None:
         """Initialize an empty disk, so that it can be opened.
 
@@ -119,17 +147,18 @@ class MemberStorage:
             first: the initial snapshot and its bytes; None for a member that joins a cluster.
             segment_bytes: see `Wal.open`.
             preallocate: see `Wal.open`.
+            directory: the place of the member's files on the disk.
 
         Raises:
             OSError: the disk has failed.
         """
-        snapshots = await SnapshotStore.open(disk, SNAPSHOT_DIRECTORY)
+        snapshots = await SnapshotStore.open(disk, join(directory, SNAPSHOT_DIRECTORY))
         if first is not None:
             metadata, data = first
             await snapshots.save(metadata.index, data, _file_metadata(metadata))
         wal, _ = await Wal.open(
             disk,
-            WAL_DIRECTORY,
+            join(directory, WAL_DIRECTORY),
             create=True,
             metadata=encode(head),
             carried_types=CARRIED,
@@ -140,7 +169,13 @@ class MemberStorage:
 
     @classmethod
     async def open(
-        cls, disk: Disk, *, segment_bytes: int, preallocate: bool, ahead_bytes: int = 0
+        cls,
+        disk: Disk,
+        *,
+        segment_bytes: int,
+        preallocate: bool,
+        ahead_bytes: int = 0,
+        directory: str = "",
     ) -> Self:
         """Open the log and the newest valid snapshot.
 
@@ -151,7 +186,7 @@ class MemberStorage:
         """
         wal, recovery = await Wal.open(
             disk,
-            WAL_DIRECTORY,
+            join(directory, WAL_DIRECTORY),
             carried_types=CARRIED,
             segment_bytes=segment_bytes,
             preallocate=preallocate,
@@ -164,10 +199,11 @@ class MemberStorage:
             base=(head.start.index, head.start.term),
             entries=replayed.entries,
         )
-        snapshots = await SnapshotStore.open(disk, SNAPSHOT_DIRECTORY)
-        store = Store()
+        snapshots = await SnapshotStore.open(disk, join(directory, SNAPSHOT_DIRECTORY))
         if head.start.index:
-            log.snapshot, store = await _newest(disk, snapshots, log)
+            log.snapshot, store = await _newest(disk, snapshots, log, cls.new_decoder)
+        else:
+            store = cls.empty_content()
         boot = head.boot + 1
         head = evolve(head, boot=boot)
         wal.append([Record(BOOT, encode(Boot(boot)))])
@@ -183,7 +219,7 @@ class MemberStorage:
             self._hard_state_owed = True
             self.log.hard_state = ready.hard_state
 
-    async def write(self, readies: Sequence[Ready]) -> list[Installed]:
+    async def write(self, readies: Sequence[Ready]) -> list[Installed[ContentT]]:
         """Write several `Ready` in order, and wait until they are durable.
 
         Returns:
@@ -193,7 +229,7 @@ class MemberStorage:
             WalBrokenError, OSError: the disk has failed; its content is unknown.
             SnapshotMalformed: a leader has sent a malformed snapshot.
         """
-        installed: list[Installed] = []
+        installed: list[Installed[ContentT]] = []
         must_sync = False
         for ready in readies:
             must_sync |= ready.must_sync
@@ -282,7 +318,7 @@ class MemberStorage:
                 await self._incoming.writer.close()
             metadata = chunk.snapshot
             writer = await self._snapshots.create(metadata.index, _file_metadata(metadata))
-            self._incoming = _Incoming(writer)
+            self._incoming = _Incoming(writer, self.new_decoder())
         incoming = self._incoming
         assert incoming is not None, "the first chunk of a snapshot comes first"
         assert chunk.offset == incoming.writer.size, (
@@ -290,7 +326,7 @@ class MemberStorage:
         )
         await incoming.take(chunk.data)
 
-    async def _finish_incoming(self, snapshot: SnapshotMetadata) -> Installed:
+    async def _finish_incoming(self, snapshot: SnapshotMetadata) -> Installed[ContentT]:
         incoming, self._incoming = self._incoming, None
         assert incoming is not None, f"{snapshot} is complete, but no chunk has come"
         if incoming.checksum != snapshot.checksum:
@@ -370,12 +406,12 @@ class MemberStorage:
             return None
 
 
-class _Incoming:
+class _Incoming(Generic[ContentT]):
     """A snapshot that is being received from the leader; it is written and parsed at once."""
 
-    def __init__(self, writer: SnapshotWriter) -> None:
+    def __init__(self, writer: SnapshotWriter, reader: SnapshotDecoder[ContentT]) -> None:
         self.writer = writer
-        self.reader = SnapshotDecoder()
+        self.reader = reader
         self.checksum = 0
 
     async def take(self, data: bytes) -> None:
@@ -386,8 +422,11 @@ class _Incoming:
 
 
 async def _newest(
-    disk: Disk, snapshots: SnapshotStore, log: MemoryLog
-) -> tuple[SnapshotMetadata, Store]:
+    disk: Disk,
+    snapshots: SnapshotStore,
+    log: MemoryLog,
+    new_decoder: Callable[[], SnapshotDecoder[ContentT]],
+) -> tuple[SnapshotMetadata, ContentT]:
     """Return the metadata and the content of the newest snapshot that the log refers to.
 
     Snapshots unknown to the log are deleted: the member has crashed before installing them.
@@ -399,9 +438,9 @@ async def _newest(
                 at = decode(reader.snapshot.metadata)
                 assert isinstance(at, SnapshotAt), f"snapshot {index} is another program's"
                 if log.term(index) != at.term:
-                    await disk.delete(join(SNAPSHOT_DIRECTORY, reader.snapshot.file.split("/")[-1]))
+                    await disk.delete(reader.snapshot.file)
                     continue
-                parser = SnapshotDecoder()
+                parser = new_decoder()
                 checksum = 0
                 async for piece in reader.chunks():
                     parser.feed(piece)
@@ -416,6 +455,38 @@ async def _newest(
         f"no snapshot fits the log, which begins after entry {log.first_index - 1} "
         f"({'; '.join(problems) or 'none is there'}): {REPLACE_MEMBER}"
     )
+
+
+def founding_state(
+    cluster_id: int, member_id: int, voters: Sequence[int], data: bytes
+) -> tuple[LogHead, tuple[SnapshotMetadata, bytes]]:
+    """Return what `ReplicaStorage.create` writes for an initial member of a new cluster.
+
+    Args:
+        voters: the IDs of all initial members, sorted.
+        data: the first snapshot of the state machine.
+    """
+    snapshot = SnapshotMetadata(
+        BOOTSTRAP_INDEX, BOOTSTRAP_TERM, Configuration(tuple(voters)), len(data), crc32c(data)
+    )
+    head = LogHead(
+        cluster_id,
+        member_id,
+        0,
+        HardState(term=BOOTSTRAP_TERM, commit_index=BOOTSTRAP_INDEX),
+        Position(BOOTSTRAP_INDEX, BOOTSTRAP_TERM),
+    )
+    return head, (snapshot, data)
+
+
+def joining_state(cluster_id: int, member_id: int, starts: int) -> LogHead:
+    """Return what `ReplicaStorage.create` writes for a member that joins an existing cluster.
+
+    Args:
+        starts: the initial number of its starts, below `STARTS_MAX`. It must be random, because a
+            lost disk may have counted starts before, and no number may be used twice.
+    """
+    return LogHead(cluster_id, member_id, starts, HardState(), Position(0, 0))
 
 
 def _file_metadata(snapshot: SnapshotMetadata) -> bytes:

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from kactors.etcd.driver.peer_batcher import HOLD_SECONDS, REPEATED_SECONDS, PeerBatcher
 from kactors.raft.messages import AppendEntries, AppendEntriesReply, Entry, Heartbeat, Message
+from kactors.replication.peer_batcher import HOLD_SECONDS, REPEATED_SECONDS, PeerBatcher
 from kactors.runtime import current_time, open_nursery, sim, sleep
 
 NEWS = AppendEntries(3, 7, 2, (), 7)

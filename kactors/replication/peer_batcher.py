@@ -17,7 +17,6 @@ To Raft a message held or left out is one that the network delays or loses.
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from kactors.etcd.wakeup import Wakeup
 from kactors.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
@@ -25,6 +24,7 @@ from kactors.raft.messages import (
     Message,
     entry_bytes,
 )
+from kactors.replication.wakeup import Wakeup
 from kactors.runtime import current_time, sleep_until
 
 HOLD_SECONDS: Final = 0.002

@@ -1,0 +1,27 @@
+"""Replicated state machines on Raft: write ``apply``, ``snapshot`` and ``restore``.
+
+Users need `Replica`, `ReplicaClient` and the errors. The modules, in the order of reading:
+
+* `state`: the user's state machine, with the sessions and members that are replicated beside it;
+* `replica`, `config`, `startup`: the actor on each host, and how it finds its group;
+* `client`, `messages`: finding the leader, and repeating commands so that they are applied once.
+
+The remaining modules connect a Raft core to a disk and a network, for `Replica` and for etcd:
+
+* `driver` is the loop that writes, sends and applies, with `applier`, `reads` and `peer_batcher`;
+* `storage`, `log_records` and `snapshots` keep the log and the snapshots;
+* `membership` decides when a change of members is safe.
+"""
+
+from kactors.replication.client import ReplicaClient as ReplicaClient
+from kactors.replication.config import ReplicaConfig as ReplicaConfig
+from kactors.replication.errors import ClusterUnavailable as ClusterUnavailable
+from kactors.replication.errors import CommandFailed as CommandFailed
+from kactors.replication.errors import MemberFailed as MemberFailed
+from kactors.replication.errors import MembershipRefused as MembershipRefused
+from kactors.replication.errors import OutcomeUnknown as OutcomeUnknown
+from kactors.replication.errors import ReplicaConfigError as ReplicaConfigError
+from kactors.replication.messages import GroupMember as GroupMember
+from kactors.replication.replica import Replica as Replica
+from kactors.replication.snapshots import SnapshotPolicy as SnapshotPolicy
+from kactors.replication.state import StateMachine as StateMachine

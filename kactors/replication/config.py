@@ -1,0 +1,53 @@
+"""The settings of a replica."""
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+import attrs
+
+from kactors.actors.supervision import above, at_least
+from kactors.replication.errors import ReplicaConfigError
+from kactors.replication.snapshots import SnapshotPolicy
+
+ELECTION_TICKS: Final = 10
+
+
+@attrs.frozen(kw_only=True)
+class ReplicaConfig:
+    """The settings of a `Replica`; the defaults suit a group in one data centre.
+
+    Attributes:
+        election_seconds: a follower waits this long, and up to twice this long, for a leader. The
+            leader sends ten heartbeats in this time.
+        snapshots: when to take snapshots.
+        sessions_max: the number of clients whose latest results are remembered. When another
+            client comes, the one that has been idle longest loses its session.
+
+    Raises:
+        PolicyError: a number is out of range.
+    """
+
+    election_seconds: float = attrs.field(default=1.0, validator=above(0))
+    snapshots: SnapshotPolicy = attrs.field(factory=SnapshotPolicy)
+    sessions_max: int = attrs.field(default=10_000, validator=at_least(1))
+
+    @property
+    def tick_seconds(self) -> float:
+        """The interval between ticks of the Raft clock."""
+        return self.election_seconds / ELECTION_TICKS
+
+
+def host_names(members: Iterable[str]) -> tuple[str, ...]:
+    """Return the names of a group's hosts, sorted.
+
+    Raises:
+        ReplicaConfigError: ``members`` is not a list of different host names.
+    """
+    names: tuple[Any, ...] = () if isinstance(members, str) else tuple(members)
+    if not names or not all(isinstance(name, str) and name and "/" not in name for name in names):
+        raise ReplicaConfigError(
+            f"members is {members!r}: give the names of hosts, such as ['a', 'b', 'c']"
+        )
+    if len(dict.fromkeys(names)) < len(names):
+        raise ReplicaConfigError(f"members is {names!r}: name each host only once")
+    return tuple(sorted(names))

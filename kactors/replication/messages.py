@@ -1,0 +1,170 @@
+"""The messages between replicas and their clients, and the encoding of users' values in them."""
+
+from typing import Any, Final
+
+from kactors.actors.request import Request
+from kactors.raft.messages import Message
+from kactors.wire import (
+    EncodeError,
+    Limits,
+    decode,
+    decode_value,
+    encode,
+    encode_value,
+    message,
+    tag_of,
+)
+
+COMMAND_LIMITS: Final = Limits(size_bytes=1 << 20)
+RESULT_LIMITS: Final = Limits(size_bytes=4 << 20)
+SNAPSHOT_LIMITS: Final = Limits(size_bytes=2 << 30)
+
+_MESSAGE: Final = b"m"
+_PLAIN: Final = b"p"
+
+
+def pack(value: object, limits: Limits) -> bytes:
+    """Encode a command, a result or a snapshot, which may be a message or a plain value.
+
+    Raises:
+        WireError: the value is neither, or exceeds ``limits``.
+    """
+    try:
+        tag_of(type(value))
+    except EncodeError:
+        return _PLAIN + encode_value(value, limits)
+    return _MESSAGE + encode(value, limits)
+
+
+def unpack(data: bytes, limits: Limits) -> Any:
+    """Decode what `pack` has returned, as a new object.
+
+    Raises:
+        WireError: the data is malformed, or its message class is not declared in this program.
+    """
+    body = data[1:]
+    return decode(body, None, limits) if data[:1] == _MESSAGE else decode_value(body, limits)
+
+
+# Between clients and replicas -------------------------------------------------------------------
+
+
+@message("replication.result")
+class Result:
+    """The answer to a command or a query.
+
+    Attributes:
+        value: the packed result, or the packed exception.
+        hosts: the present members, so that a client can follow changes of the group.
+    """
+
+    value: bytes
+    hosts: tuple[str, ...]
+
+
+@message("replication.open_session")
+class OpenSession(Request[Result]):
+    """Asks for a new session, whose ID is the result."""
+
+
+@message("replication.submit")
+class Submit(Request[Result]):
+    """Asks to apply a command, unless it was applied before; also the entry in the log.
+
+    Attributes:
+        session: the ID of the client's session.
+        sequence: the number of the command within the session.
+        oldest: the lowest number for which the client still waits. Earlier results are forgotten,
+            and earlier commands that arrive late are not applied.
+        command: the packed command.
+    """
+
+    session: int
+    sequence: int
+    oldest: int
+    command: bytes
+
+
+@message("replication.query")
+class Query(Request[Result]):
+    """Asks for a linearizable read; ``query`` is the packed argument of the read."""
+
+    query: bytes
+
+
+@message("replication.group_member")
+class GroupMember:
+    """A member of a group of replicas.
+
+    Attributes:
+        host: the name of its host.
+        id: its ID in Raft, which is never used again.
+        votes: false while a new member, or one that has lost its disk, catches up.
+        leads: whether it is the leader.
+    """
+
+    host: str
+    id: int
+    votes: bool
+    leads: bool
+
+
+@message("replication.group")
+class Group:
+    """The ID of a group, and its members."""
+
+    id: int
+    members: tuple[GroupMember, ...]
+
+
+@message("replication.list_members")
+class ListMembers(Request[Group]):
+    """Asks for the present members, as a linearizable read."""
+
+
+@message("replication.add_member")
+class AddMember(Request[Group]):
+    """Asks the leader to add a host as a learner, unless it is a member."""
+
+    host: str
+
+
+@message("replication.remove_member")
+class RemoveMember(Request[Group]):
+    """Asks the leader to remove the member with an ID, unless it is removed already."""
+
+    id: int
+
+
+# Between replicas -------------------------------------------------------------------------------
+
+
+@message("replication.raft_messages")
+class RaftMessages:
+    """Messages of Raft from one member of a group to another."""
+
+    group: int
+    sender: int
+    target: int
+    messages: tuple[Message, ...]
+
+
+@message("replication.founding")
+class Founding:
+    """What a replica knows about the beginning of its group; see `kactors.replication.startup`.
+
+    Attributes:
+        hosts: the members with which the replica was configured.
+        disk: a random number that identifies its empty disk; 0 once the disk has a log.
+        founders: the numbers of the disks with which it has founded the group, in the order of
+            ``hosts``; empty if it has not founded it.
+    """
+
+    hosts: tuple[str, ...]
+    disk: int
+    founders: tuple[int, ...] = ()
+
+
+@message("replication.ask_founding")
+class AskFounding(Request[Founding]):
+    """Asks a replica for its `Founding`."""

@@ -1,0 +1,324 @@
+"""One replica of a user's state machine, as an actor."""
+
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from typing import Final, Generic, TypeVar, cast
+
+from kactors.actors.actor import Actor
+from kactors.actors.handlers import handles, serves
+from kactors.raft.config import Config
+from kactors.raft.configuration import Action, ConfChange, MemberChange
+from kactors.raft.core import Raft
+from kactors.raft.errors import ConfChangeRefused
+from kactors.raft.messages import Message
+from kactors.replication.config import ELECTION_TICKS, ReplicaConfig, host_names
+from kactors.replication.driver import Driver, DriverErrors
+from kactors.replication.errors import (
+    CommandFailed,
+    LeadershipLost,
+    MembershipRefused,
+    Redirect,
+    SessionExpired,
+)
+from kactors.replication.membership import due_change, keeps_majority
+from kactors.replication.messages import (
+    COMMAND_LIMITS,
+    AddMember,
+    AskFounding,
+    Founding,
+    Group,
+    GroupMember,
+    ListMembers,
+    OpenSession,
+    Query,
+    RaftMessages,
+    RemoveMember,
+    Result,
+    Submit,
+    unpack,
+)
+from kactors.replication.peer_batcher import batches
+from kactors.replication.snapshots import Snapshotter
+from kactors.replication.startup import Startup
+from kactors.replication.state import NewSession, ReplicatedState, StateApplier, StateMachine
+from kactors.runtime import open_nursery, sleep
+from kactors.transport.envelope import Address
+from kactors.wire import WireError, encode
+
+MachineT = TypeVar("MachineT", bound=StateMachine)
+_Driver = Driver[ReplicatedState, bytes | SessionExpired, Redirect | LeadershipLost]
+
+#: A later member's ID is this plus the index of the entry that adds it, so no ID is used twice.
+_ADDED_IDS: Final = 1000
+_INFLIGHT_BYTES_MAX: Final = 8 << 20
+
+
+class Replica(Actor, Generic[MachineT]):
+    """One replica of a state machine. Deploy it under the same name on each host of its group.
+
+    The replica keeps its log and snapshots on its host's disk, in the directory ``replica-NAME``.
+    Use a `kactors.replication.ReplicaClient` to send it commands.
+
+    Args:
+        machine: returns the `StateMachine` in its initial state; usually its class.
+        members: the hosts of the group's first members. It matters only while the disk is empty:
+            a new group starts when all of them are up, and a replica that was added later or has
+            lost its disk asks them how to join.
+        config: timing and limits.
+
+    Raises:
+        ReplicaConfigError: ``members`` is not a list of hosts, or the state machine lacks a method.
+    """
+
+    def __init__(
+        self,
+        machine: Callable[[], MachineT],
+        members: Iterable[str],
+        config: ReplicaConfig | None = None,
+    ) -> None:
+        self._first_hosts = host_names(members)
+        self._config = config or ReplicaConfig()
+        self._state = ReplicatedState(machine, lambda problem: self.logger.exception("%s", problem))
+        self._driver: _Driver | None = None
+        #: The hosts of the members, and of senders that this replica's log does not name yet.
+        self._peers: dict[int, str] = {}
+        self._hosts: tuple[str, ...] = ()
+        self._warned_of_other_id = False
+
+    @property
+    def machine(self) -> MachineT:
+        """This replica's state machine, which may lag behind the leader's; do not change it."""
+        return cast("MachineT", self._state.machine)
+
+    @property
+    def leads(self) -> bool:
+        """True if this replica believes that it is the leader."""
+        return self._driver is not None and self._driver.leads()
+
+    async def on_start(self) -> None:
+        """Open the disk and start Raft in the background; requests are redirected until then."""
+        self._startup = Startup(self, self._first_hosts, self._state)
+        self.start_soon(self._run, name="replica")
+
+    async def on_stop(self) -> None:
+        """Transfer the leadership, write pending data and close the disk."""
+        if self._driver is not None:
+            if self._driver.hand_over():
+                await sleep(self._config.tick_seconds / 2)  # the messages need a moment to leave
+            await self._driver.close()
+
+    async def _run(self) -> None:
+        storage = await self._startup.open_storage()
+        state = self._state
+        if storage.store is not None:
+            state.restore(storage.store)
+            storage.store = None  # it would keep a second copy of the state in memory
+        raft = Raft(
+            Config(
+                member=storage.head.member_id,
+                boot=storage.head.boot,
+                chance=lambda term, attempt: self.random("election", term, attempt),
+                joining=True,  # the startup has decided whether the storage may be empty
+                election_ticks=ELECTION_TICKS,
+                max_inflight_bytes=_INFLIGHT_BYTES_MAX,
+                forward_proposals=False,
+            ),
+            storage.log,
+            applied_index=state.applied_index,
+        )
+        errors: DriverErrors[Redirect | LeadershipLost] = DriverErrors(
+            self._redirect, lambda: self._busy("too many entries are uncommitted"), LeadershipLost
+        )
+        driver = self._driver = Driver(
+            raft,
+            storage,
+            StateApplier(state),
+            self,
+            tick_seconds=self._config.tick_seconds,
+            errors=errors,
+        )
+        self._snapshots = Snapshotter(
+            driver,
+            self._config.snapshots,
+            dump=state.dump,
+            size=lambda: (0, state.snapshot_bytes),
+            log=self.logger.info,
+            warn=self.logger.warning,
+        )
+        self.applied()
+        async with open_nursery() as nursery:
+            nursery.start_soon(driver.run, name="driver")
+            nursery.start_soon(self._snapshots.run, name="snapshots")
+            nursery.start_soon(self._maintain_voters, name="voters")
+
+    def _running_driver(self) -> _Driver:
+        """Return the driver; raise `Redirect` if the replica has not started yet."""
+        if self._driver is None:
+            raise self._busy(self._startup.status)
+        return self._driver
+
+    def _redirect(self, leader: int | None) -> Redirect:
+        host = None if leader is None else self._peers.get(leader)
+        return Redirect(host, self._hosts, f"its leader is {host}" if host else "it has no leader")
+
+    def _busy(self, reason: str) -> Redirect:
+        return Redirect(None, self._hosts, reason)
+
+    # Callbacks of the driver ------------------------------------------------------------------
+
+    def send_to_member(self, member: int, messages: Sequence[Message]) -> None:
+        """Send Raft messages to another member."""
+        host = self._peers.get(member)
+        if host is not None:
+            head = self._running_driver().storage.head
+            for batch in batches(messages):
+                self.send(
+                    Address(host, self.name),
+                    RaftMessages(head.cluster_id, head.member_id, member, batch),
+                )
+
+    def role_changed(self) -> None:
+        """Log the new role."""
+        raft = self._running_driver().raft
+        leader = self._redirect(raft.leader)
+        self.logger.info("%s in term %d; %s", raft.role.value, raft.term, leader)
+
+    def applied(self) -> None:
+        """Take a snapshot if one is due, and follow changes of the members."""
+        driver = self._running_driver()
+        self._snapshots.follow()
+        if driver.applier.members_changed:
+            driver.applier.members_changed = False
+            self._peers.update(self._state.hosts)
+            self._hosts = tuple(self._state.hosts.values())
+            self.logger.info("the members are %s", ", ".join(self._hosts) or "not known yet")
+
+    def ticked(self) -> None:
+        """Let another member lead while this one's disk does not respond."""
+        driver = self._running_driver()
+        if driver.disk_hangs():
+            driver.hand_over()
+
+    # Messages of other replicas ---------------------------------------------------------------
+
+    @handles
+    def on_raft_messages(self, batch: RaftMessages, sender: Address) -> None:
+        """Pass messages of another member of this group to Raft."""
+        if self._driver is None:
+            return
+        head = self._driver.storage.head
+        if (batch.group, batch.target) != (head.cluster_id, head.member_id):
+            if not self._warned_of_other_id:
+                self._warned_of_other_id = True
+                self.logger.warning(
+                    "%s takes this replica for another member. If this host was removed and added "
+                    "again, stop it and delete the replica's directory.",
+                    sender.host,
+                )
+        elif self._peers.setdefault(batch.sender, sender.host) == sender.host:
+            self._driver.step(batch.messages, batch.sender)
+
+    @serves
+    def on_ask_founding(self, _request: AskFounding) -> Founding:
+        """Tell a replica with an empty disk how this one has begun."""
+        if self._startup.founding is None:
+            raise self._busy(self._startup.status)
+        return self._startup.founding
+
+    # Requests of clients ----------------------------------------------------------------------
+
+    @serves
+    async def on_open_session(self, _request: OpenSession) -> Result:
+        """Open a session through the log."""
+        return await self._propose(NewSession(self._config.sessions_max))
+
+    @serves
+    async def on_submit(self, request: Submit) -> Result:
+        """Apply a command through the log."""
+        _decoded(request.command)  # a command that no replica can decode would stop them all
+        return await self._propose(request)
+
+    async def _propose(self, entered: NewSession | Submit) -> Result:
+        value = await self._running_driver().propose(encode(entered), entered)
+        assert isinstance(value, bytes), "the driver raises results that are errors"
+        return Result(value, self._hosts)
+
+    @serves
+    async def on_query(self, request: Query) -> Result:
+        """Answer a query after everything that was committed before it is applied here."""
+        await self._running_driver().read_barrier()
+        return Result(self._state.query(_decoded(request.query)), self._hosts)
+
+    @serves
+    async def on_list_members(self, _request: ListMembers) -> Group:
+        """Return the present members."""
+        await self._running_driver().read_barrier()
+        return self._group()
+
+    @serves
+    async def on_add_member(self, request: AddMember) -> Group:
+        """Add a host as a learner; `_maintain_voters` promotes it."""
+        raft = await self._current_leader()
+        if request.host not in self._hosts:
+            step = MemberChange(Action.ADD_LEARNER, _ADDED_IDS + raft.log.last_index + 1)
+            await self._change(ConfChange((step,), context=request.host.encode()))
+        return self._group()
+
+    @serves
+    async def on_remove_member(self, request: RemoveMember) -> Group:
+        """Remove a member, unless the others could not continue without it."""
+        raft = await self._current_leader()
+        host = self._state.hosts.get(request.id)
+        if host is not None:
+            if not keeps_majority(raft, request.id):
+                raise MembershipRefused(
+                    f"without {host}, the members that are up would not be a majority: start the "
+                    "others, or remove those that are down first"
+                )
+            await self._change(ConfChange((MemberChange(Action.REMOVE, request.id),)))
+        return self._group()
+
+    async def _current_leader(self) -> Raft:
+        """Return Raft's core, after making sure that this replica leads and knows the members."""
+        driver = self._running_driver()
+        await driver.read_barrier()
+        if not driver.leads():
+            raise driver.not_leader()
+        if driver.raft.membership.active_index > self._state.applied_index:
+            raise self._busy("it is applying another change of members")
+        return driver.raft
+
+    async def _change(self, change: ConfChange) -> None:
+        try:
+            await self._running_driver().change_configuration(change)
+        except ConfChangeRefused as refused:
+            raise self._busy(refused.reason.value) from refused
+
+    def _group(self) -> Group:
+        driver = self._running_driver()
+        raft = driver.raft
+        members = [
+            GroupMember(
+                host, member, raft.membership.active.is_voter(member), member == raft.leader
+            )
+            for member, host in self._state.hosts.items()
+        ]
+        return Group(driver.storage.head.cluster_id, tuple(members))
+
+    async def _maintain_voters(self) -> None:
+        """As leader, give a vote to members that were added or have lost their disks."""
+        driver = self._running_driver()
+        while True:
+            await sleep(self._config.tick_seconds)
+            step = due_change(driver.raft) if driver.leads() else None
+            if step is not None:
+                with suppress(Redirect, LeadershipLost):  # the leader tries again
+                    await self._change(ConfChange((step,)))
+
+
+def _decoded(data: bytes) -> object:
+    """Return a client's command or query; raise `CommandFailed` if this program cannot read it."""
+    try:
+        return unpack(data, COMMAND_LIMITS)
+    except WireError as problem:
+        raise CommandFailed(f"the replica cannot read the command: {problem}") from problem

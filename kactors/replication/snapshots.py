@@ -1,0 +1,149 @@
+"""Taking snapshots of a state machine in the background, and truncating the log behind them."""
+
+from collections.abc import AsyncIterator, Callable, Iterable
+from typing import Any, Final
+
+import attrs
+
+from kactors.actors.supervision import at_least
+from kactors.raft.messages import entry_bytes
+from kactors.replication.driver import Driver
+from kactors.replication.errors import SnapshotFailed
+from kactors.replication.wakeup import Wakeup
+from kactors.runtime import checkpoint
+
+#: Minimum entries or bytes between snapshots, as a divisor of the state's size.
+_SHARE: Final = 4
+
+
+@attrs.frozen(kw_only=True)
+class SnapshotPolicy:
+    """How often a member takes a snapshot, and how much of the log it keeps afterwards.
+
+    Attributes:
+        entries: the number of applied entries between two snapshots.
+        size_bytes: the size of applied entries between two snapshots, if it is reached first.
+        catch_up_entries: the number of entries kept after a snapshot, so that a member that lags
+            slightly needs no snapshot; half of ``entries`` by default.
+        catch_up_bytes: the maximum size of these entries.
+
+    Raises:
+        PolicyError: a number is out of range.
+    """
+
+    entries: int = attrs.field(default=10_000, validator=at_least(1))
+    size_bytes: int = attrs.field(default=64 << 20, validator=at_least(0))
+    catch_up_entries: int = attrs.field(
+        default=attrs.Factory(lambda policy: policy.entries // 2, takes_self=True),
+        validator=at_least(0),
+    )
+    catch_up_bytes: int = attrs.field(default=32 << 20, validator=at_least(0))
+
+
+class Snapshotter:
+    """Takes the snapshots of one member.
+
+    Args:
+        driver: the member's driver.
+        policy: when to take snapshots.
+        dump: captures the state at once, and returns its encoded form in pieces.
+        size: returns the number of items in the state, and its size in bytes.
+        log: called with a message for each snapshot.
+        warn: called with a message for each snapshot that could not be written.
+    """
+
+    def __init__(
+        self,
+        driver: Driver[Any, Any, Any],
+        policy: SnapshotPolicy,
+        *,
+        dump: Callable[[], Iterable[bytes]],
+        size: Callable[[], tuple[int, int]],
+        log: Callable[[str], None],
+        warn: Callable[[str], None],
+    ) -> None:
+        self._driver = driver
+        self._store = driver.applier.store
+        self._policy = policy
+        self._dump = dump
+        self._size = size
+        self._log = log
+        self._warn = warn
+        self._next_index = driver.storage.log.snapshot.index + policy.entries
+        self._next_bytes = policy.size_bytes
+        self._due = Wakeup()
+
+    def follow(self) -> None:
+        """Check whether a snapshot is due after entries were applied; never waits."""
+        if self._is_due():
+            self._due.set()
+
+    async def run(self) -> None:
+        """Take snapshots when they are due, until cancelled.
+
+        Raises:
+            WalBrokenError: writing the log has failed.
+        """
+        while True:
+            await self._due.wait()
+            if self._is_due():
+                await self.snapshot()
+                self._schedule_next()
+
+    def _is_due(self) -> bool:
+        return (
+            self._store.applied_index >= self._next_index
+            or self._driver.applier.applied_bytes >= self._next_bytes
+        )
+
+    def _schedule_next(self) -> None:
+        """Compute when the next snapshot is due.
+
+        A snapshot contains the whole state. The larger that is, the longer the interval, so that
+        the cost of snapshots is never more than a few times that of the entries themselves.
+        """
+        items, size_bytes = self._size()
+        self._next_index = self._store.applied_index + max(self._policy.entries, items // _SHARE)
+        self._next_bytes = self._driver.applier.applied_bytes + max(
+            self._policy.size_bytes, size_bytes // _SHARE
+        )
+
+    def _kept_behind(self, index: int) -> int:
+        """Return how many entries up to ``index`` to keep for members that lag slightly."""
+        log = self._driver.storage.log
+        size = retained = 0
+        while retained < self._policy.catch_up_entries and index - retained >= log.first_index:
+            (entry,) = log.entries(index - retained, index - retained + 1)
+            size += entry_bytes(entry)
+            if size > self._policy.catch_up_bytes:
+                break
+            retained += 1
+        return retained
+
+    async def snapshot(self) -> None:
+        """Write a snapshot and truncate the log.
+
+        If the disk has no space for it, or the state cannot be encoded, the member continues and
+        the log grows. The next attempt follows after the usual number of entries.
+
+        Raises:
+            WalBrokenError: writing the log has failed.
+        """
+        raft, storage = self._driver.raft, self._driver.storage
+        metadata = raft.snapshot_metadata(self._store.applied_index)
+        if metadata is None or metadata.index <= storage.log.snapshot.index:
+            return
+        try:
+            saved = await storage.save_snapshot(metadata, _unhurried(self._dump()))
+        except (OSError, SnapshotFailed) as problem:
+            self._warn(f"the snapshot at {metadata.index} could not be written: {problem}")
+            return
+        await storage.compact(saved, keep=self._kept_behind(saved.index))
+        self._log(f"snapshot at {saved.index}, {saved.size_bytes} bytes")
+
+
+async def _unhurried(pieces: Iterable[bytes]) -> AsyncIterator[bytes]:
+    """Yield pieces, and let other tasks run between them."""
+    for piece in pieces:
+        yield piece
+        await checkpoint()

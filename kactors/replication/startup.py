@@ -1,0 +1,239 @@
+"""The startup of a replica: opens its storage, after founding or joining a group if it is empty.
+
+A replica with an empty disk is either a first member of a new group, or it has lost its data. In
+the second case it must not vote, because it may have voted before (`kactors.raft.recovery`). The
+replicas tell the cases apart without a flag that somebody could set wrongly.
+
+Each empty disk gets a random number. A replica *founds* the group when all first members have
+answered, and each either has an empty disk or has founded the group with this very disk. So no log
+in the group is older than this disk, and no earlier disk of this host can have voted in it. If any
+member has a log that began without this disk, the replica *joins* instead: it asks the group for
+its ID, and the leader lets it vote once it has caught up.
+
+The group's ID is derived from the numbers of the founders' disks. So a group that is founded anew
+under the same host names never takes the messages of an earlier one for its own.
+"""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from hashlib import blake2b
+from typing import Final
+from urllib.parse import quote
+
+from kactors.actors.actor import Actor
+from kactors.actors.errors import RequestError
+from kactors.raft.storage import BOOTSTRAP_INDEX
+from kactors.replication.errors import MemberFailed, Redirect
+from kactors.replication.messages import AskFounding, Founding, ListMembers
+from kactors.replication.state import ReplicatedState, StateStorage
+from kactors.replication.storage import STARTS_MAX, founding_state, joining_state
+from kactors.runtime import current_time, open_nursery, sleep
+from kactors.storage.errors import WalCorruptError, join
+from kactors.storage.wal import SEGMENT_BYTES
+from kactors.transport.envelope import Address
+from kactors.wire import WireError, decode, encode, evolve
+
+_ASK_SECONDS: Final = 1.0
+_PAUSE_SECONDS: Final = 0.1
+#: A replica that has waited this long logs what it waits for.
+_PATIENCE_SECONDS: Final = 5.0
+_FOUNDING_FILE: Final = "founding"
+
+
+class Startup:
+    """Opens the storage of one replica.
+
+    Args:
+        actor: the replica.
+        hosts: the members with which it is configured, sorted.
+        state: the initial state, which becomes the first snapshot of a new group.
+
+    Attributes:
+        founding: what the replica tells others about its disk; None until that is durable.
+        status: what the replica is doing, in words.
+    """
+
+    def __init__(self, actor: Actor, hosts: tuple[str, ...], state: ReplicatedState) -> None:
+        self._actor = actor
+        self._hosts = hosts
+        self._state = state
+        self._disk = actor.host.disk
+        self._directory = f"replica-{quote(actor.name, safe='')}"
+        self._others = [host for host in hosts if host != actor.host.name]
+        self._began = current_time()
+        self._logged = ""
+        self.founding: Founding | None = None
+        self.status = "it is opening its disk"
+
+    async def open_storage(self) -> StateStorage:
+        """Open the replica's storage, and initialize it first if it is empty.
+
+        Raises:
+            MemberFailed, OSError: the disk cannot be used.
+        """
+        founding = await self._load_founding()
+        await self._save(founding)
+        if founding.disk:
+            if not founding.founders and self._actor.host.name in self._hosts:
+                founding = evolve(founding, hosts=self._hosts, founders=await self._find_founders())
+                await self._save(founding)
+            await (self._found(founding) if founding.founders else self._join())
+            await self._save(evolve(founding, disk=0))
+        try:
+            return await StateStorage.open(
+                self._disk,
+                segment_bytes=SEGMENT_BYTES,
+                preallocate=False,
+                directory=self._directory,
+            )
+        except WalCorruptError as problem:
+            raise self._damaged(problem) from problem
+
+    async def _load_founding(self) -> Founding:
+        """Return the stored `Founding`, or one with a new number if the disk is empty."""
+        path = join(self._directory, _FOUNDING_FILE)
+        founding = Founding(self._hosts, disk=0)
+        if await self._disk.exists(path):
+            async with await self._disk.open(path) as file:
+                try:
+                    founding = decode(await file.read(0, file.size), Founding)
+                except WireError as problem:
+                    raise self._damaged(problem) from problem
+        if founding.founders and founding.disk:
+            return founding  # the replica has crashed while it founded the group
+        if founding.disk:
+            return evolve(founding, hosts=self._hosts)
+        if await StateStorage.exists(self._disk, self._directory):
+            return founding
+        return Founding(self._hosts, disk=self._random_number(1 << 62))
+
+    async def _save(self, founding: Founding) -> None:
+        """Replace the file with the `Founding` atomically, and only then tell others about it."""
+        disk, path = self._disk, join(self._directory, _FOUNDING_FILE)
+        temporary = f"{path}.new"
+        await disk.make_directory(self._directory)
+        await disk.sync_directory()
+        if await disk.exists(temporary):
+            await disk.delete(temporary)
+        async with await disk.open(temporary, create=True) as file:
+            await file.append(encode(founding))
+            await file.sync()
+        await disk.rename(temporary, path)
+        await disk.sync_directory(self._directory)
+        self.founding = founding
+
+    def _damaged(self, problem: Exception) -> MemberFailed:
+        return MemberFailed(
+            f"{problem}: delete the directory {self._directory} on this host's disk, and the "
+            "replica gets the state from the others"
+        )
+
+    def _random_number(self, bound: int) -> int:
+        # The time is part of the key, because a live program may be started twice with one seed.
+        return 1 + self._actor.random("disk", self._actor.host.clock.wall_ns()).below(bound - 1)
+
+    def _note_waiting(self, status: str) -> None:
+        self.status = status
+        if status != self._logged and current_time() - self._began > _PATIENCE_SECONDS:
+            self._logged = status
+            self._actor.logger.warning("the replica has not started: %s", status)
+
+    # Founding ---------------------------------------------------------------------------------
+
+    async def _find_founders(self) -> tuple[int, ...]:
+        """Return the disks with which to found the group; nothing if this replica must join."""
+        assert self.founding is not None, "the disk has its number"
+        me = self._actor.host.name
+        while True:
+            answers = {me: self.founding, **await self._ask_others()}
+            if any(_excludes(answer, me, self.founding.disk) for answer in answers.values()):
+                return ()
+            silent = [host for host in self._hosts if host not in answers]
+            differing = [host for host in sorted(answers) if answers[host].hosts != self._hosts]
+            if differing:
+                self._note_waiting(
+                    f"its members are {list(self._hosts)}, but those of {differing[0]} are "
+                    f"{list(answers[differing[0]].hosts)}; give all first members the same list"
+                )
+            elif silent:
+                self._note_waiting(
+                    f"a new group starts when all members are up, and {', '.join(silent)} "
+                    "did not answer"
+                )
+            else:
+                founded = [answers[host].founders for host in self._hosts if answers[host].founders]
+                return founded[0] if founded else tuple(answers[host].disk for host in self._hosts)
+            await sleep(_PAUSE_SECONDS)
+
+    async def _ask_others(self) -> Mapping[str, Founding]:
+        answers: dict[str, Founding] = {}
+
+        async def ask(host: str) -> None:
+            """Ask one member, and store its answer."""
+            with suppress(RequestError, Redirect):  # then it is asked again
+                answers[host] = await self._actor.request(
+                    Address(host, self._actor.name), AskFounding(), timeout=_ASK_SECONDS
+                )
+
+        async with open_nursery() as nursery:
+            for host in self._others:
+                nursery.start_soon(ask, host)
+        return answers
+
+    async def _found(self, founding: Founding) -> None:
+        state = self._state
+        state.applied_index = BOOTSTRAP_INDEX
+        state.hosts = dict(enumerate(founding.hosts, 1))
+        group = int.from_bytes(blake2b(repr(founding.founders).encode(), digest_size=6).digest())
+        me = founding.founders.index(founding.disk) + 1
+        head, first = founding_state(group, me, list(state.hosts), b"".join(state.dump()))
+        await StateStorage.create(
+            self._disk,
+            head,
+            first,
+            segment_bytes=SEGMENT_BYTES,
+            preallocate=False,
+            directory=self._directory,
+        )
+
+    # Joining ----------------------------------------------------------------------------------
+
+    async def _join(self) -> None:
+        group, member = await self._find_own_id()
+        await StateStorage.create(
+            self._disk,
+            joining_state(group, member, self._random_number(STARTS_MAX)),
+            None,
+            segment_bytes=SEGMENT_BYTES,
+            preallocate=False,
+            directory=self._directory,
+        )
+
+    async def _find_own_id(self) -> tuple[int, int]:
+        """Wait until the group has this host as a member; return the IDs of both."""
+        me = self._actor.host.name
+        hosts = dict.fromkeys(self._others)
+        while True:
+            status = "its disk is empty, and it needs a majority of the group to join"
+            for host in list(hosts):
+                try:
+                    group = await self._actor.request(
+                        Address(host, self._actor.name), ListMembers(), timeout=_ASK_SECONDS
+                    )
+                except (RequestError, Redirect):
+                    continue
+                for member in group.members:
+                    if member.host == me:
+                        return group.id, member.id
+                    hosts[member.host] = None
+                status = f"the group has no member {me!r}; call add_member({me!r}) on a client"
+                break
+            self._note_waiting(status)
+            await sleep(_PAUSE_SECONDS)
+
+
+def _excludes(answer: Founding, host: str, disk: int) -> bool:
+    """Return whether a replica belongs to a group that began without this disk of ``host``."""
+    if answer.founders:
+        return (host, disk) not in zip(answer.hosts, answer.founders, strict=True)
+    return not answer.disk
