@@ -32,7 +32,7 @@ from kactors.scenario import (
     service,
 )
 
-LATE = ("m2", "m3")
+LATE = "m[23]"
 MANAGERS = "*/kube-controller-manager*"
 REPLICA_SET = Sent("api.request", MANAGERS, where={"verb": "create", "resource": "replicasets"})
 
@@ -47,17 +47,11 @@ SCENARIO = Scenario(
     faults=FaultPlan(
         (
             # The leader reads from m1 from now on, and sees what is new there.
-            *(
-                Drop(Messages("*", MANAGERS, f"{name}/kube-apiserver"), start=At(1), end=Until(15))
-                for name in LATE
-            ),
-            *(
-                Hold(
-                    Messages("etcd.watch_response", "*/etcd", f"{name}/kube-apiserver"),
-                    start=When(REPLICA_SET),
-                    end=Until(70),
-                )
-                for name in LATE
+            Drop(Messages("*", MANAGERS, f"{LATE}/kube-apiserver"), start=At(1), end=Until(15)),
+            Hold(
+                Messages("etcd.watch_response", "*/etcd", f"{LATE}/kube-apiserver"),
+                start=When(REPLICA_SET),
+                end=Until(70),
             ),
             Bounce("@controllers", start=At(28), end=For(8)),
             # Lists of pods come from m1 only, of ReplicaSets and Jobs from late replicas only.
@@ -72,12 +66,7 @@ SCENARIO = Scenario(
                     start=At(27),
                     end=Until(70),
                 )
-                for name, resource in (
-                    ("m1", "replicasets"),
-                    ("m1", "jobs"),
-                    ("m2", "pods"),
-                    ("m3", "pods"),
-                )
+                for name, resource in (("m1", "replicasets"), ("m1", "jobs"), (LATE, "pods"))
             ),
         )
     ),

@@ -10,7 +10,7 @@ import click
 
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, replay_seed_option
-from kactors.cli.output import is_stdout, write_json
+from kactors.cli.output import echo, is_stdout, write_json
 from kactors.cli.progress import StatusLine, say_interrupted
 from kactors.cli.scenarios import VIOLATED, ScenarioFile, broken_files_end
 
@@ -124,19 +124,19 @@ def _show(comparison: Comparison) -> None:
     verdict = (
         "INTERRUPTED" if not comparison.complete else "alike" if comparison.alike else "DIFFERENT"
     )
-    click.echo(f"{comparison.scenario}, seed {comparison.seed}: {verdict}")
+    echo(f"{comparison.scenario}, seed {comparison.seed}: {verdict}")
     for name, outcome in (("built-in", comparison.ours), ("programs", comparison.theirs)):
         if outcome is not None:
             times = f"{outcome.virtual_s:.0f} virtual s in {outcome.wall_s:.1f} s"
-            click.echo(f"  {name}: {outcome.verdict}, {times}")
+            echo(f"  {name}: {outcome.verdict}, {times}")
     objects: dict[tuple[str, str, str], list[str]] = {}
     for difference in comparison.differences:
         key = (difference.field, _value_text(difference.ours), _value_text(difference.theirs))
         objects.setdefault(key, []).append(difference.what)
     for (field, ours, theirs), names in objects.items():
         more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
-        click.echo(f"  {', '.join(names[:_NAMED])}{more}")
-        click.echo(f"    {field or 'number'}: built-in {ours}, programs {theirs}")
+        echo(f"  {', '.join(names[:_NAMED])}{more}")
+        echo(f"    {field or 'number'}: built-in {ours}, programs {theirs}")
 
 
 def _value_text(value: Any) -> str:

@@ -9,6 +9,7 @@ from typing import Any, Final
 import click
 
 from kactors.cli.options import data_option, namespace_option, parse_duration
+from kactors.cli.output import echo
 
 #: ``data``: a folder.
 play_data_option: Final = click.option(
@@ -126,7 +127,7 @@ def step(data: Path) -> None:
     """
     reply = ask(data, "step")
     for change in reply["changes"]:
-        click.echo(_change(change))
+        echo(_change(change))
     click.echo(line_of(reply) if reply["changes"] else "nothing has changed for 10 minutes")
 
 
@@ -163,9 +164,9 @@ def status(data: Path) -> None:
     reply = ask(data, "status")
     click.echo(line_of(reply))
     for text, _, begun_s in reply["faults"]:
-        click.echo(f"  since {clock_of(begun_s)}  {text}")
+        echo(f"  since {clock_of(begun_s)}  {text}")
     for text in reply["violations"]:
-        click.echo(f"  violated: {text}")
+        echo(f"  violated: {text}")
     if reply.get("incident"):
         report = ask(data, "incident")
         felt = f"users have felt it for {report['felt_s']} s"
@@ -194,7 +195,7 @@ def why(pod: str, namespace: str, data: Path) -> None:
     reply = ask(data, "why", name=pod, namespace=namespace or "default")
     show_explanations(map(explanation_of, reply["pods"]))
     if reply["conclusion"]:
-        click.echo(f"The scheduler: {reply['conclusion']}")
+        echo(f"The scheduler: {reply['conclusion']}")
 
 
 @click.command()

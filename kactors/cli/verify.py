@@ -8,7 +8,7 @@ from typing import IO, TYPE_CHECKING
 import click
 
 from kactors.cli.options import json_option, replay_seed_option, replays_option
-from kactors.cli.output import is_stdout, write_json
+from kactors.cli.output import echo, is_stdout, write_json
 from kactors.cli.scenarios import (
     VIOLATED,
     ScenarioFile,
@@ -103,7 +103,7 @@ def verify(
         if verification.same:
             click.echo(f"the same: {verification.events} events, digest {verification.digest}")
         else:
-            click.echo(difference)
+            echo(difference)
     context.exit(0 if verification.same else VIOLATED)
 
 

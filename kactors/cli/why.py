@@ -56,8 +56,8 @@ def why(
 
     Exit status:
       0  the pods were there
-      1  the run was interrupted
       2  usage error, a broken file, or no such pod
+      3  the run was interrupted
     """
     from kactors.scenario.loader import located
     from kactors.scenario.runner.run import Options, run

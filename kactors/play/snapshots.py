@@ -130,7 +130,7 @@ class Worlds:
                 if kind in {"tick", "ready"}:
                     self.now.update(frame["picture"])
                 if kind == "ready":
-                    self.problems = frame["problems"]
+                    self.problems = frame.get("problems", [])  # a resumed snapshot sends none
                     self.ready.set()
                 self._take(frame)
 

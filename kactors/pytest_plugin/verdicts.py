@@ -52,10 +52,10 @@ class Verdicts:
             for warning in warnings:
                 terminalreporter.line(f"  warning: {warning}")
 
-    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+    def pytest_sessionfinish(self, session: pytest.Session, exitstatus: int) -> None:
         """Exit as the commands do, if every test that did not pass was inconclusive."""
         # A worker of pytest-xdist that ends with status 3 would count as crashed.
         is_worker = hasattr(session.config, "workerinput")
-        has_failed = session.exitstatus == pytest.ExitCode.TESTS_FAILED
+        has_failed = exitstatus == pytest.ExitCode.TESTS_FAILED
         if has_failed and not is_worker and 0 < self._inconclusive == session.testsfailed:
             session.exitstatus = EXIT_STATUS["inconclusive"]

@@ -52,3 +52,4 @@ def test_a_recipe_holds(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPat
 
     assert [violation.text for violation in outcome.violations] == []
     assert all(counts.felt for counts in outcome.faults.values())
+    assert (outcome.verdict, outcome.as_json()["warnings"]) == ("held", [])

@@ -42,4 +42,5 @@ def test_a_cheap_scenario_holds(name: str) -> None:
     outcome, _ = run(load(FOLDER / f"{name}.py").scenario, 0)
 
     assert outcome.verdict == "held", outcome.violations
+    assert outcome.as_json()["warnings"] == []
     assert all(counts["felt"] for counts in outcome.as_json()["faults"].values())

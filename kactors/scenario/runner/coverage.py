@@ -5,11 +5,14 @@ from fnmatch import fnmatchcase
 from ipaddress import ip_address
 from typing import Final
 
+import attrs
+
 from kactors.api.objects import field
 from kactors.cluster.pod_query import PodQuery
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.injector import WithoutEffect
+from kactors.faults.message import Drop
 from kactors.faults.reasons import OF_HOSTS, why_no_effect, why_not_started
 from kactors.faults.services import VolumeFault
 from kactors.faults.when import At
@@ -19,6 +22,7 @@ from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_y
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
 from kactors.scenario.why.records import fault_text
+from kactors.wire import registered
 
 Untested = Iterator[tuple[str, str]]
 """Parts that were not tested: a key that is equal for all seeds, and a sentence."""
@@ -91,15 +95,37 @@ def _has_struck(missed: WithoutEffect, known: KnownObjects) -> bool:
 
 
 def _untested_faults(environment: RunEnvironment, missed: Sequence[WithoutEffect]) -> Untested:
+    without_effect = [entry.fault for entry in missed]
+    effective = [
+        fault
+        for injector in environment.injectors
+        for fault in injector.plan.faults
+        if isinstance(fault, Drop) and fault not in without_effect
+    ]
     for entry in missed:
         fault = entry.fault
-        if entry.began and isinstance(fault, OF_HOSTS):
+        if entry.began and (isinstance(fault, OF_HOSTS) or _is_part_of(fault, effective)):
             continue
         if _has_struck(entry, environment.known):
             text = f"had no effect: it began, but {why_no_effect(fault)}"
         else:
             text = f"never started: {_why_never_started(environment, entry)}"
         yield f"fault {fault.key}", f"the fault {fault_text(fault)} {text}"
+
+
+def _is_part_of(fault: Fault, effective: Sequence[Drop]) -> bool:
+    """Return whether a fault only adds another existing kind of message to one that had an effect.
+
+    A pattern has one tag, so `expired_certificate` needs a fault for the API and one for etcd. A
+    node sends nothing to etcd, but its certificate was tested.
+    """
+    if not isinstance(fault, Drop):
+        return False
+    tag = fault.messages.tag
+    return any(fnmatchcase(known, tag) for known in registered()) and any(
+        attrs.evolve(other, messages=attrs.evolve(other.messages, tag=tag)) == fault
+        for other in effective
+    )
 
 
 def _why_never_started(environment: RunEnvironment, missed: WithoutEffect) -> str:
