@@ -21,7 +21,14 @@ from kactors.replication import (
     ReplicaConfigError,
     SnapshotPolicy,
 )
-from kactors.replication.messages import COMMAND_LIMITS, Submit, pack
+from kactors.replication.messages import (
+    COMMAND_LIMITS,
+    RESULT_LIMITS,
+    OpenSession,
+    Submit,
+    pack,
+    unpack,
+)
 from kactors.runtime import open_nursery
 from kactors.storage.live_disk import LiveDisk
 from kactors.wire import WireError, message, remote_error
@@ -168,10 +175,14 @@ def test_a_snapshot_holds_the_results_that_clients_may_ask_for_again() -> None:
     group = Group(hosts=("a",))
 
     async def submit(system: System, sequence: int) -> bytes:
-        request = Submit(session.id, sequence, 0, pack(sequence, COMMAND_LIMITS))
+        request = Submit(session, sequence, 0, pack(sequence, COMMAND_LIMITS))
         return (await system.ref("a/journal").request(request)).value
 
-    session = group.call(group.client._open_session, group.client._begin(None))
+    async def open_session(system: System) -> int:
+        return unpack((await system.ref("a/journal").request(OpenSession())).value, RESULT_LIMITS)
+
+    group.leader()
+    session = group.world.call("client", open_session)
     results = [group.world.call("client", submit, sequence) for sequence in range(30)]
     group.world.crash("a")
     group.restart("a")

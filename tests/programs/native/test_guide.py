@@ -21,6 +21,6 @@ def test_a_crash_after_a_write_doubles_a_secret(go_program: Compile, tmp_path: P
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
     said = guide.partition("--pattern crash\n...\n")[2].partition("```")[0].splitlines()
-    assert len(said) == 4
+    assert len(said) == 5
     for line in said[1:]:
         assert line in done.stdout, done.stderr[-2000:]
