@@ -123,10 +123,14 @@ def _references(thing: Any) -> Iterable[object]:
 
 
 def _of_class(cls: type) -> Iterator[object]:
-    declared = cls.uses_asyncio if Actor in cls.__mro__ else None  # type: ignore[attr-defined]  # it is an Actor
+    is_actor = Actor in cls.__mro__
+    declared = cls.uses_asyncio if is_actor else None  # type: ignore[attr-defined]  # it is an Actor
     if declared is not None:
         yield Use.ASYNCIO | Use.DECLARED if declared else Use.NOTHING
-    elif (use := _use_of_package(cls.__module__)) is not None:
+    # A class that `exec` has defined without a module name claims to be a builtin.
+    elif (use := _use_of_package(cls.__module__)) is not None and not (
+        is_actor and cls.__module__ == "builtins"
+    ):
         yield use
     else:
         yield from cls.__bases__

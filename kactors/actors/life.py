@@ -16,6 +16,8 @@ from kactors.runtime import (
     CancelScope,
     Nursery,
     cancelled_class,
+    checkpoint,
+    current_effective_deadline,
     move_on_after,
     open_nursery,
     sleep,
@@ -116,10 +118,19 @@ class Life:
             self._started = True
             self.cell.begin_running()
             await self._handle_messages()
+        except cancelled_class():
+            if current_effective_deadline() != -math.inf:  # by asyncio's `Task.cancel`
+                self.nursery.start_soon(self._end_without_main, name="end")
+            raise
         finally:
             self.cell.end_running()
         await self._run_on_stop()
         self.nursery.cancel_scope.cancel("the actor has stopped")
+
+    async def _end_without_main(self) -> None:
+        """End the other tasks, after the nursery has seen how the main task has ended."""
+        await checkpoint()
+        self.nursery.cancel_scope.cancel("the actor's main task was cancelled")
 
     async def _handle_messages(self) -> None:
         while (item := await self.mailbox.take()) is not None:

@@ -20,16 +20,20 @@ import gc
 import os
 import sys
 from collections.abc import Callable, Coroutine, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from contextvars import Context
 from typing import Any, Final, NoReturn, TypeVar
+from weakref import WeakSet
 
 from kactors.programs import patches
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated, ProgramError
 from kactors.programs.garbage import COLLECT_SECONDS, own_garbage
 from kactors.programs.loop import ProgramLoop, ProgramPolicy, ProgramTask
+from kactors.programs.module_space import leave
 from kactors.programs.modules import ModuleGlobals
+from kactors.programs.patches.locks import is_real_queue
 from kactors.programs.process import Process, ProcessGlobals
 from kactors.programs.thread import ProgramThread
 from kactors.runtime import interface
@@ -67,6 +71,36 @@ class _HostLoop(ProgramLoop):
         super().__init__(process)
         self.set_debug(False)  # the debug mode refuses calls from other threads
         self._collect_at = self.time() + COLLECT_SECONDS
+        self._executors: dict[ThreadPoolExecutor, ThreadPoolExecutor] = {}
+        self._users_tasks: WeakSet[Any] = WeakSet()
+
+    def create_task(self, coro: Any, **options: Any) -> Any:
+        """Create a task that belongs to no nursery."""
+        task = super().create_task(coro, **options)
+        self._users_tasks.add(task)
+        return task
+
+    def report_unretrieved_errors(self) -> None:
+        """Log the errors of tasks that nobody has awaited, as asyncio does when Python exits."""
+        for task in sorted(self._users_tasks, key=hash):
+            if task._log_traceback:
+                message = "Task exception was never retrieved"
+                self.call_exception_handler(
+                    {"message": message, "exception": task.exception(), "future": task}
+                )
+
+    def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> Any:  # type: ignore[override]  # any arguments
+        """Run a blocking function in a simulated thread."""
+        # A pool that was created outside, such as a module's global, would block for real.
+        if isinstance(executor, ThreadPoolExecutor) and is_real_queue(executor._work_queue):
+            if executor not in self._executors:
+                self._executors[executor] = ThreadPoolExecutor(
+                    executor._max_workers,
+                    initializer=getattr(executor, "_initializer", None),
+                    initargs=getattr(executor, "_initargs", ()),
+                )
+            executor = self._executors[executor]
+        return super().run_in_executor(executor, func, *args)
 
     def next_hash(self) -> int:
         """Return the hash for a new task or future, whoever creates it."""
@@ -177,6 +211,8 @@ class _ActorProcess(Process):
         network: Any = host.network
         self._own = _ActorGlobals()
         super().__init__(host, network.stack, _NAME, _LIFE, self._own)
+        # Libraries such as tempfile create a generator in the first run of a test process only.
+        self.seeds = host.random("seeds of", _NAME)
         self.loop = _HostLoop(self)
         self.runtime = self._own.runtime = _HostRuntime(self)
         self._loop_thread = ProgramThread(self, self.loop.run_forever)
@@ -233,6 +269,8 @@ class _ActorProcess(Process):
             self._killed = True
             self._until_killed.callback(self._forget)
             with self._until_killed:
+                leave()  # or a program's logging configuration would take the records
+                self.loop.report_unretrieved_errors()
                 super().kill()
 
     def close_loops(self) -> None:

@@ -98,6 +98,7 @@ class Process:
         dead: True if it was killed; then nothing that its code does has an effect.
         loops: the event loops that it has created.
         random: the stream of chance from which all its random numbers come.
+        seeds: the stream for the seeds of generators that its code creates; `random` by default.
         handlers: the handlers of signals, by number.
         status: the exit status, once it is known.
         interrupted: True if it was sent SIGINT.
@@ -117,7 +118,7 @@ class Process:
         self.globals = own
         self.dead = False
         self.loops: list[ProgramLoop] = []
-        self.random = host.random("program", name, life)
+        self.random = self.seeds = host.random("program", name, life)
         self.handlers: dict[int, Any] = {}
         self.status: int | None = None
         self.interrupted = False
@@ -319,13 +320,15 @@ def _silence() -> Iterator[None]:
     Warning filters need no change, because they are replaced together with the process's modules.
     """
     disabled, hook, show = logging.root.manager.disable, sys.unraisablehook, warnings.showwarning
-    logging.root.manager.disable = logging.CRITICAL
+    # Not by setting the attribute: loggers cache what is enabled, and would stay silent for good.
+    logging.disable(logging.CRITICAL)
     sys.unraisablehook = lambda _: None
     warnings.showwarning = lambda *_, **__: None
     try:
         yield
     finally:
-        logging.root.manager.disable, sys.unraisablehook = disabled, hook
+        logging.disable(disabled)
+        sys.unraisablehook = hook
         warnings.showwarning = show
 
 

@@ -425,3 +425,20 @@ def test_a_bug_in_an_actor_cancels_the_body_of_the_world() -> None:
 
     with pytest.raises(AssertionError, match="a bug"):
         asyncio.run(main())
+
+
+def test_an_actor_whose_main_task_is_cancelled_stops(stage: Stage) -> None:
+    class Quitter(Actor):
+        async def on_start(self) -> None:
+            self.start_soon(sleep_forever)
+
+        @handles
+        async def note(self, note: Note) -> None:
+            asyncio.current_task().cancel()
+            await asyncio.sleep(1000)
+
+    async def work(actor: Actor) -> None:
+        actor.send(actor.spawn(Quitter, "quitter"), Note(1))
+        await until(lambda: "worker/quitter" not in actor.life.system.cells)
+
+    assert stage.run(work) == Answer(1)

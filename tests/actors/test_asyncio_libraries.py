@@ -2,7 +2,9 @@
 
 import asyncio
 import gc
+import queue
 import random  # noqa: TID251 - as users' actors do
+import threading  # noqa: TID251 - its classes are replaced
 import time  # noqa: TID251 - as above
 import uuid  # noqa: TID251 - as above
 from concurrent.futures import ThreadPoolExecutor
@@ -352,3 +354,46 @@ def test_a_plain_handler_that_blocks_is_told_what_to_do() -> None:
         world.hosts["b"].deploy(Blocker, "blocker")
         with pytest.raises(ActorFailedError, match="make it `async def`"):
             world.call("a", ask)
+
+
+def test_a_global_pool_and_a_lazy_generator_do_not_tie_one_run_to_another() -> None:
+    pool, generators = ThreadPoolExecutor(2), []
+
+    async def work(_: System) -> Any:
+        if not generators:
+            generators.append(random.Random())
+        loop = asyncio.get_running_loop()
+        await asyncio.gather(*(loop.run_in_executor(pool, time.sleep, 1) for _ in range(4)))
+        return round(time.monotonic()), random.random()
+
+    def run() -> Any:
+        with small_world() as world:
+            return world.call("a", work)
+
+    first = run()
+
+    assert first[0] == 2
+    assert run() == first
+
+
+def test_an_error_of_a_task_that_nobody_awaits_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    class Careless(Actor):
+        async def on_start(self) -> None:
+            self.task = asyncio.create_task(asyncio.wait_for(asyncio.sleep(5), 1))
+
+    with small_world() as world:
+        world.hosts["a"].deploy(Careless, "careless")
+        world.run_for(2)
+
+    assert "never retrieved" in caplog.text
+    assert "TimeoutError" in caplog.text
+
+
+def test_replaced_classes_of_the_standard_library_remain_classes() -> None:
+    """Libraries that are imported later subscript them, and use them in annotations."""
+    with small_world() as world:
+        inside = world.call("a", lambda _: asyncio.to_thread(queue.SimpleQueue))
+
+    assert isinstance(inside, queue.SimpleQueue)
+    assert isinstance(queue.SimpleQueue[int](), queue.SimpleQueue)
+    assert isinstance(threading.Lock(), threading.Lock | None)

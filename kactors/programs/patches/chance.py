@@ -56,7 +56,8 @@ def _simulated_seed(
     thread: "ProgramThread", generator: random.Random, a: Any = None, version: int = 2
 ) -> None:
     if a is None:
-        a = _chance_of(thread).getrandbits(64)
+        chance = _chance_of(thread)
+        a = (chance if chance is _for_modules else thread.process.seeds).getrandbits(64)
     _original_seed(generator, a, version)
 
 

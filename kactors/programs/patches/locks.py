@@ -59,9 +59,25 @@ class ProgramLock:
         self.release()
 
 
-def _new_lock() -> Any:
-    """Return a simulated lock for programs and their modules; otherwise a real one."""
-    return _allocate() if current.thread is None and not current.preparing else ProgramLock()
+class _Either(type):
+    """The type of a replacement class whose calls return an instance of one of its ``kinds``."""
+
+    kinds: tuple[type, ...]
+
+    def __instancecheck__(cls, instance: object) -> bool:
+        if "kinds" in vars(cls):
+            return isinstance(instance, cls.kinds)
+        return super().__instancecheck__(instance)  # a user's subclass
+
+
+class _Lock(metaclass=_Either):
+    """Replaces `threading.Lock`; a class, as since Python 3.13, for use in annotations."""
+
+    kinds = (type(_allocate()), ProgramLock)
+
+    def __new__(cls) -> Any:
+        """Return a simulated lock for programs and their modules; otherwise a real one."""
+        return _allocate() if current.thread is None and not current.preparing else ProgramLock()
 
 
 _original_rlock: Final[Any] = threading.RLock
@@ -76,17 +92,10 @@ _RealQueue: Final[Any] = queue.SimpleQueue
 _PythonQueue: Final[Any] = queue._PySimpleQueue  # type: ignore[attr-defined]
 
 
-class _EitherQueue(type):
-    """Lets the replacement of `queue.SimpleQueue` recognise the instances that it returns."""
-
-    def __instancecheck__(cls, instance: object) -> bool:
-        if cls is _SimpleQueue:
-            return isinstance(instance, _RealQueue | _PythonQueue)
-        return super().__instancecheck__(instance)
-
-
-class _SimpleQueue(_RealQueue, metaclass=_EitherQueue):  # type: ignore[misc]  # the base is Any
+class _SimpleQueue(_RealQueue, metaclass=_Either):  # type: ignore[misc]  # the base is Any
     """Replaces `queue.SimpleQueue`; a class, because libraries subscript it and derive from it."""
+
+    kinds = (_RealQueue, _PythonQueue)
 
     def __new__(cls, *arguments: Any, **options: Any) -> Any:
         if cls is _SimpleQueue:
@@ -94,8 +103,15 @@ class _SimpleQueue(_RealQueue, metaclass=_EitherQueue):  # type: ignore[misc]  #
         return super().__new__(cls, *arguments, **options)
 
 
+def is_real_queue(candidate: object) -> bool:
+    """Return whether an object is a `queue.SimpleQueue` that blocks in real time."""
+    return isinstance(candidate, _RealQueue)
+
+
 def replacements() -> Iterator[Replacement]:
     """Yield replacements for locks, on which conditions and queues are based."""
-    yield threading, "Lock", _new_lock
+    # Before Python 3.13 the two are one object, and replacing either would be enough.
+    yield threading, "_allocate_lock", _Lock
+    yield threading, "Lock", _Lock
     yield threading, "RLock", _new_rlock
     yield queue, "SimpleQueue", _SimpleQueue
