@@ -1,4 +1,4 @@
-"""A web server on asyncio that has its stock kept by actors.
+"""A web server on asyncio whose actors run on trio, as a guest of the asyncio loop.
 
 ``python asyncio_host.py`` serves ``http://127.0.0.1:8080/take/apples`` until interrupted;
 ``python asyncio_host.py --shop 100`` serves itself a hundred customers and ends. The guide is

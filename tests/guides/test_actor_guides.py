@@ -1,0 +1,67 @@
+"""The guides to asyncio, transports and hypothesis do what they say."""
+
+import re
+from functools import cache
+from typing import Any
+
+import pytest
+from hypothesis import Phase, given, settings
+from hypothesis.stateful import run_state_machine_as_test
+
+from kactors.testkit import fault_plans, seeds
+from tests.guides.programs import GUIDES
+
+pytestmark = pytest.mark.live
+
+SEARCH = settings(
+    max_examples=200,
+    derandomize=True,
+    phases=(Phase.generate, Phase.shrink),
+    report_multiple_bugs=False,
+)
+
+
+@cache
+def names_of(guide: str) -> dict[str, Any]:
+    """Run the code blocks of a guide, once; return what they define."""
+    path = GUIDES / f"{guide}.md"
+    names: dict[str, Any] = {"__name__": f"guide_{guide}"}
+    for block in re.findall(r"```python\n(.*?)```", path.read_text(), re.DOTALL):
+        exec(compile(block, path, "exec"), names)
+    return names
+
+
+def test_the_shop_runs_live_simulated_and_in_a_guest_run() -> None:
+    assert {"main", "world", "with_guest"} <= names_of("asyncio_host").keys()
+
+
+def test_the_transport_over_tcp_can_be_created() -> None:
+    assert names_of("transports")["bank_over_tcp"](1).host == "bank"
+
+
+class TestZeroMq(names_of("transports")["TestZeroMq"]):
+    """The conformance suite, as the guide sets it up."""
+
+
+def plan_test(examples: int) -> Any:
+    body = names_of("hypothesis")["test_no_increment_is_lost"].hypothesis.inner_test
+    arguments = given(seeds(), fault_plans(["server"], seconds=5))
+    return settings(SEARCH, max_examples=examples)(arguments(body))
+
+
+def test_the_counter_passes_both_tests() -> None:
+    plan_test(15)()
+    machine = names_of("hypothesis")["CounterMachine"]
+    run_state_machine_as_test(machine, settings=settings(SEARCH, max_examples=5))
+
+
+def test_without_syncs_the_plan_shrinks_to_one_power_failure(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(names_of("hypothesis")["Counter"], "syncs", False)
+
+    with pytest.raises(AssertionError) as failure:
+        plan_test(200)()
+
+    (plan,) = re.findall(r"plan=(.*)", "\n".join(failure.value.__notes__))
+    assert re.fullmatch(r"FaultPlan\(\(Bounce\('server', [^,]*, end=For\(0.05\)\),\)\),", plan)
