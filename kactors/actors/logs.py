@@ -8,8 +8,10 @@ formatters and filters.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, MutableMapping
+import sys
+from collections.abc import Callable, Iterable, MutableMapping
 from datetime import UTC, datetime
+from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.errors import KilledError, leaves, text_of
@@ -74,15 +76,18 @@ def _describe(cell: Cell, options: MutableMapping[str, Any]) -> str:
 class SupervisorLog:
     """Reports what happens to one actor; nothing after its host has gone down."""
 
-    __slots__ = ("_cell", "_level")
+    __slots__ = ("_cell", "_expected", "_level")
 
     def __init__(self, cell: Cell) -> None:
         self._cell = cell
+        self._expected = cell.system.expect_crashes  # until a crash involves users' code
         self._level = logging.INFO  # of the news that follows the end of the latest life
 
     def crashed(self, error: Exception) -> None:
         """Report the failure of a life; one that was caused on purpose is no error."""
         causes = tuple(leaves(error))
+        cell = self._cell
+        self._expected = cell.system.expect_crashes and _is_built_in(cell.actor, causes)
         if all(isinstance(cause, KilledError) for cause in causes):
             self._write(logging.INFO, f"was killed: {causes[0]}")
         else:
@@ -111,4 +116,16 @@ class SupervisorLog:
     def _write(self, level: int, text: str, error: BaseException | None = None) -> None:
         cell = self._cell
         if cell.system.host.up and not cell.system.silent and not supervisors_are_quiet():
+            level = min(level, logging.INFO) if self._expected else level
             ActorLogger(LOGGER, lambda: cell).log(level, text, exc_info=error)
+
+
+def _is_built_in(actor: object, errors: Iterable[BaseException]) -> bool:
+    """Return whether an actor is one of kactors itself, and no code of a user has raised."""
+    modules = [type(actor).__module__]
+    for error in errors:
+        modules += (
+            str(frame.f_globals.get("__name__")) for frame, _ in walk_tb(error.__traceback__)
+        )
+    packages = {module.partition(".")[0] for module in modules}
+    return packages - {"kactors"} <= sys.stdlib_module_names

@@ -59,6 +59,7 @@ class System:
         recorder: records the lives of actors; may be None.
         on_life: called with ``start``, ``fail`` or ``stop``, and the actor's address; not when the
             host crashes.
+        expect_crashes: log the crashes of kactors' own actors as information, not as errors.
 
     Attributes:
         cells: the actors, by name.
@@ -77,8 +78,10 @@ class System:
         timing: StreamTiming | None = None,
         recorder: Recorder | None = None,
         on_life: Callable[[str, Address], None] | None = None,
+        expect_crashes: bool = False,
     ) -> None:
         self.host = host
+        self.expect_crashes = expect_crashes
         self.transport = transport
         self.incarnation = host.incarnation
         self.cells: dict[str, Cell] = {}

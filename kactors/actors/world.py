@@ -47,6 +47,8 @@ class World:
         trace: keep a structured trace in ``recorder``.
         digest: takes every delivery into account; give one that keeps events to compare runs.
         probes: the `buggify` sites and `sometimes` probes; off unless given.
+        expect_crashes: log the crashes of kactors' own actors as information, not as errors; for
+            harnesses whose faults cause them. Crashes that involve users' code remain errors.
 
     Attributes:
         simulation: the kernel and its machines.
@@ -72,6 +74,7 @@ class World:
         digest: Digest | None = None,
         probes: Probes | None = None,
         stream_timing: StreamTiming | None = None,
+        expect_crashes: bool = False,
         **limits: Any,
     ) -> None:
         self.simulation = Simulation(seed, **limits)
@@ -89,6 +92,7 @@ class World:
         self.roles: dict[str, Callable[..., str | None]] = {}
         self.services: dict[type, Any] = {}
         self.given_up: list[tuple[str, str]] = []
+        self._expect_crashes = expect_crashes
         self._power = True
 
     def add_host(self, name: str, *, zone: str = "", disk: Disk | None = None) -> WorldHost:
@@ -108,6 +112,7 @@ class World:
                 timing=self.stream_timing,
                 recorder=self.recorder,
                 on_life=self.lives.tell,
+                expect_crashes=self._expect_crashes,
             )
 
         host = self.hosts[name] = WorldHost(machine, new_system, self._gave_up, self.recorder)

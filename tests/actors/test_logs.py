@@ -13,7 +13,7 @@ from kactors.actors import Actor, Restart, RestartPolicy, World
 from kactors.actors.live_world import LiveWorld
 from kactors.cli.main import LazyGroup
 from kactors.runtime import sleep
-from tests.actors.cast import serve, small_world
+from tests.actors.cast import now, serve, small_world
 from tests.loops import run_on_loop
 
 
@@ -92,6 +92,23 @@ def test_what_is_done_on_purpose_is_no_warning(caplog: pytest.LogCaptureFixture)
         ("INFO", "was killed:"),
         ("INFO", "restarts in"),
         ("INFO", "has stopped"),
+    ]
+
+
+def test_a_harness_expects_crashes_of_built_in_actors_only(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    caplog.set_level(logging.INFO)
+    with small_world(expect_crashes=True) as world:
+        built_in = serve(world, Actor, at="a/built-in", policy=RestartPolicy(intensity=0)).last
+        serve(world, Clumsy)
+        now(world, lambda: built_in.life.fail(OSError("a full disk")))
+        world.run_for(1.01)
+
+    assert [(record.host, record.levelname) for record in caplog.records] == [
+        *[("a", "INFO")] * 3,
+        ("b", "ERROR"),
+        ("b", "WARNING"),
     ]
 
 

@@ -36,19 +36,18 @@ class TrioSocketWatch:
         """Wait for data and return them."""
         while True:
             # Waits first: an attempt to read would be in vain, since earlier data were read.
-            await self.wait_readable()
             try:
+                if self._socket.fileno() >= 0:  # `wait_readable`, without its cost for each message
+                    await trio.lowlevel.wait_readable(self._socket.fileno())
                 return self._socket.recv(max_bytes)
-            except BlockingIOError:
+            except (BlockingIOError, trio.ClosedResourceError):
                 continue
 
     async def wait_readable(self) -> None:
         """Wait until the socket is readable."""
         if (descriptor := self._socket.fileno()) >= 0:
-            try:  # noqa: SIM105 - `suppress` costs too much for every message
+            with suppress(trio.ClosedResourceError):
                 await trio.lowlevel.wait_readable(descriptor)
-            except trio.ClosedResourceError:
-                pass
 
     async def wait_writable(self) -> None:
         """Wait until the socket is writable."""

@@ -77,6 +77,7 @@ class Cluster:
             seed,
             latency_of=same_everywhere(latency),
             disk_latency=disk if sync_ns else None,
+            expect_crashes=True,
         )
         self.truth = Truth(lambda: self.world.simulation.kernel.now_ns)
         self.names = knobs.member_hosts
