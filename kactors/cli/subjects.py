@@ -14,6 +14,7 @@ from kactors.cli.hunting import Group, Hunting, hunting_options
 from kactors.cli.options import seed_option
 from kactors.cli.output import echo
 from kactors.cli.progress import progress
+from kactors.evidence.supervision_log import quiet_supervisors
 from kactors.testing.engine import Subject, shrink
 
 if TYPE_CHECKING:
@@ -220,6 +221,7 @@ def hunt_command(make: Callable[[], Subject[Any, Any]]) -> click.Command:
             outcome = make().run(make().draw(seed, replay))
             click.echo(f"{outcome.violation or 'No violation.'}\n{outcome.schedule}")
             context.exit(0 if outcome.violation is None else 1)
+        context.with_resource(quiet_supervisors())  # only a replay shows the crashes of actors
 
         def save_failure(number: int, _schedule: Any, *, shrunk: bool) -> str:
             del shrunk
