@@ -442,3 +442,20 @@ def test_an_actor_whose_main_task_is_cancelled_stops(stage: Stage) -> None:
         await until(lambda: "worker/quitter" not in actor.life.system.cells)
 
     assert stage.run(work) == Answer(1)
+
+
+@pytest.mark.parametrize("in_body", [True, False])
+def test_a_nursery_does_not_swallow_an_earlier_cancellation(stage: Stage, in_body: bool) -> None:
+    async def cancel_itself() -> None:
+        asyncio.current_task().cancel()
+        async with open_nursery() as nursery:
+            nursery.start_soon(sleep_forever)
+            if in_body:
+                await asyncio.sleep(1000)
+
+    async def work(actor: Actor) -> bool:
+        task = asyncio.create_task(cancel_itself())
+        await asyncio.wait([task])
+        return task.cancelled()
+
+    assert stage.result_of(work)

@@ -74,8 +74,10 @@ class AsyncioNursery:
             if cancellation is None or not scope.cancelled:
                 scope.cancel("the body of the nursery raised")
         state = runtime.state()
-        stray = cancellation is not None and not state.notified and not state.task.cancelling()
-        cancellation = await self._wait_for_children(state) or cancellation
+        # A cancellation that no scope has caused must survive that of this nursery's own scope.
+        foreign = None if state.notified else cancellation
+        foreign = await self._wait_for_children(state) or foreign
+        cancellation = foreign or cancellation
         error: BaseException | None = cancellation
         if self._errors:
             if scope.cancelled and (self._child_cancelled or cancellation is not None):
@@ -84,16 +86,14 @@ class AsyncioNursery:
             self._errors = []
         elif error is None and self._child_cancelled and scope.cancelled:
             error = state.cancellation()
-        remaining = scope.leave(error)
-        if stray and remaining is None:  # the body has awaited something that was cancelled
-            remaining = error
+        remaining = scope.leave(error) or foreign
         await runtime.until_resumed()
         if remaining is None or remaining is exc:
             return remaining is not exc
         try:
             raise_as_it_was(remaining)
         finally:
-            del remaining, error, exc, cancellation  # they refer to this frame
+            del remaining, error, exc, cancellation, foreign  # they refer to this frame
 
     async def _wait_for_children(self, state: TaskState) -> CancelledError | None:
         """Wait until no child is left; return a native cancellation that came meanwhile."""

@@ -113,6 +113,7 @@ class AsyncioCancelScope:
         if parent.cancelled and not self._shield:
             state.follow_scope()
             return exc
+        notified = state.notified
         state.withdraw_requests(keep=self._requests_before)
         state.forget_notification()
         state.notified = self._notified_before
@@ -120,15 +121,15 @@ class AsyncioCancelScope:
         if exc is None or not self.cancelled:
             return exc
         if isinstance(exc, BaseExceptionGroup):
-            own, rest = exc.split(lambda error: self._catches(state, error))
+            own, rest = exc.split(lambda error: self._catches(state, error, notified))
             self.cancelled_caught = own is not None
             return exc if own is None else rest
-        self.cancelled_caught = self._catches(state, exc)
+        self.cancelled_caught = self._catches(state, exc, notified)
         return None if self.cancelled_caught else exc
 
-    def _catches(self, state: TaskState, error: BaseException) -> bool:
+    def _catches(self, state: TaskState, error: BaseException, notified: bool) -> bool:
         """Return whether an exception is a cancellation that only cancel scopes have asked for."""
-        if not isinstance(error, CancelledError):
+        if not isinstance(error, CancelledError) or not (notified or error.args == (MESSAGE,)):
             return False
         native = state.native_requests()
         if native <= self._native_before:
