@@ -4,7 +4,8 @@ Users need `Replica`, `ReplicaClient` and the errors. The modules, in the order 
 
 * `state`: the user's state machine, with the sessions and members that are replicated beside it;
 * `replica`, `config`, `startup`: the actor on each host, and how it finds its group;
-* `client`, `messages`: finding the leader, and repeating commands so that they are applied once.
+* `client`, `messages`: finding the leader, and repeating commands so that they are applied once;
+* `values`: the encoding of commands, results and snapshots.
 
 The remaining modules connect a Raft core to a disk and a network, for `Replica` and for etcd:
 

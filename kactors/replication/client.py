@@ -26,8 +26,6 @@ from kactors.replication.errors import (
     SessionExpired,
 )
 from kactors.replication.messages import (
-    COMMAND_LIMITS,
-    RESULT_LIMITS,
     AddMember,
     Group,
     GroupMember,
@@ -37,14 +35,13 @@ from kactors.replication.messages import (
     RemoveMember,
     Result,
     Submit,
-    pack,
-    unpack,
 )
+from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, pack, unpack
 from kactors.runtime import Lock, current_time, move_on_at, sleep
 from kactors.transport.envelope import Address
 
 ResultT = TypeVar("ResultT")
-AnswerT = TypeVar("AnswerT", Result, Group)
+AnswerT = TypeVar("AnswerT", bound=Result | Group)
 
 _PAUSE_SECONDS: Final = 0.05
 _NOT_EXECUTED: Final = (NoSuchActorError, NotRunningError, OverloadedError, UnhandledError)
@@ -131,7 +128,7 @@ class ReplicaClient:
             ClusterUnavailable: the time is up, and the command was certainly not applied.
             OutcomeUnknown: the time is up, and the command is applied once or not at all.
             CommandFailed: ``apply`` has raised an undeclared exception.
-            WireError: the command is no message and no plain value, or is larger than 1 MiB.
+            WireError: the command has a part that cannot be encoded, or is larger than 1 MiB.
         """
         data = pack(command, COMMAND_LIMITS)
         call = self._begin(timeout)

@@ -1,50 +1,8 @@
-"""The messages between replicas and their clients, and the encoding of users' values in them."""
-
-from typing import Any, Final
+"""The messages between replicas and their clients."""
 
 from kactors.actors.request import Request
 from kactors.raft.messages import Message
-from kactors.wire import (
-    EncodeError,
-    Limits,
-    decode,
-    decode_value,
-    encode,
-    encode_value,
-    message,
-    tag_of,
-)
-
-COMMAND_LIMITS: Final = Limits(size_bytes=1 << 20)
-RESULT_LIMITS: Final = Limits(size_bytes=4 << 20)
-SNAPSHOT_LIMITS: Final = Limits(size_bytes=2 << 30)
-
-_MESSAGE: Final = b"m"
-_PLAIN: Final = b"p"
-
-
-def pack(value: object, limits: Limits) -> bytes:
-    """Encode a command, a result or a snapshot, which may be a message or a plain value.
-
-    Raises:
-        WireError: the value is neither, or exceeds ``limits``.
-    """
-    try:
-        tag_of(type(value))
-    except EncodeError:
-        return _PLAIN + encode_value(value, limits)
-    return _MESSAGE + encode(value, limits)
-
-
-def unpack(data: bytes, limits: Limits) -> Any:
-    """Decode what `pack` has returned, as a new object.
-
-    Raises:
-        WireError: the data is malformed, or its message class is not declared in this program.
-    """
-    body = data[1:]
-    return decode(body, None, limits) if data[:1] == _MESSAGE else decode_value(body, limits)
-
+from kactors.wire import message
 
 # Between clients and replicas -------------------------------------------------------------------
 

@@ -22,7 +22,6 @@ from kactors.replication.errors import (
 )
 from kactors.replication.membership import due_change, keeps_majority
 from kactors.replication.messages import (
-    COMMAND_LIMITS,
     AddMember,
     AskFounding,
     Founding,
@@ -35,12 +34,12 @@ from kactors.replication.messages import (
     RemoveMember,
     Result,
     Submit,
-    unpack,
 )
 from kactors.replication.peer_batcher import batches
 from kactors.replication.snapshots import Snapshotter
 from kactors.replication.startup import Startup
 from kactors.replication.state import NewSession, ReplicatedState, StateApplier, StateMachine
+from kactors.replication.values import COMMAND_LIMITS, unpack
 from kactors.runtime import open_nursery, sleep
 from kactors.transport.envelope import Address
 from kactors.wire import WireError, encode

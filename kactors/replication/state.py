@@ -26,15 +26,9 @@ from kactors.replication.errors import (
     SnapshotFailed,
     SnapshotMalformed,
 )
-from kactors.replication.messages import (
-    COMMAND_LIMITS,
-    RESULT_LIMITS,
-    SNAPSHOT_LIMITS,
-    Submit,
-    pack,
-    unpack,
-)
+from kactors.replication.messages import Submit
 from kactors.replication.storage import ReplicaStorage
+from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, SNAPSHOT_LIMITS, pack, unpack
 from kactors.wire import WireError, decode, encode, message
 
 _PIECE_BYTES: Final = 256 * 1024
@@ -47,9 +41,9 @@ LogException = Callable[[str], None]
 class StateMachine(Protocol):
     """The part of a replicated service that its author writes.
 
-    Commands, results and snapshots are messages (`kactors.wire.message`) or plain values: what
-    JSON could hold, and bytes. For linearizable reads add a method ``query(self, query)``, which
-    must not change the state.
+    Commands, results and snapshots consist of Python's built-in values and containers, deques, and
+    messages (`kactors.wire.message`). For linearizable reads add a method ``query(self, query)``,
+    which must not change the state.
     """
 
     def apply(self, command: Any, /) -> Any:

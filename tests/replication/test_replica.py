@@ -21,14 +21,8 @@ from kactors.replication import (
     ReplicaConfigError,
     SnapshotPolicy,
 )
-from kactors.replication.messages import (
-    COMMAND_LIMITS,
-    RESULT_LIMITS,
-    OpenSession,
-    Submit,
-    pack,
-    unpack,
-)
+from kactors.replication.messages import OpenSession, Submit
+from kactors.replication.values import COMMAND_LIMITS, RESULT_LIMITS, pack, unpack
 from kactors.runtime import open_nursery
 from kactors.storage.live_disk import LiveDisk
 from kactors.wire import WireError, message, remote_error
@@ -64,8 +58,8 @@ class Account:
         self.balance = 100
 
     def apply(self, command: Any) -> Any:
-        if command == "a set, please":
-            return {1}
+        if command == "a range, please":
+            return range(1)
         if command.amount > self.balance:
             raise Overdrawn(self.balance)
         self.balance -= command.amount
@@ -111,7 +105,7 @@ def test_a_command_that_raises_stops_no_replica(caplog: pytest.LogCaptureFixture
     with pytest.raises(CommandFailed, match=r"Account\.apply raised AttributeError"):
         group.apply("not a withdrawal")
     with pytest.raises(CommandFailed, match="has run, but its result cannot be sent"):
-        group.apply("a set, please")
+        group.apply("a range, please")
     with pytest.raises(CommandFailed, match="Account has no method query"):
         group.query()
     assert group.apply(Withdraw(1)) == 99
@@ -119,7 +113,7 @@ def test_a_command_that_raises_stops_no_replica(caplog: pytest.LogCaptureFixture
     assert not any(group.world.hosts[host].system.failures for host in HOSTS)
 
 
-@pytest.mark.parametrize("command", [{1, 2}, object(), b"x" * (2 << 20)], ids=type)
+@pytest.mark.parametrize("command", [object(), b"x" * (2 << 20)], ids=type)
 def test_a_command_that_cannot_be_encoded_is_refused_by_the_client(command: object) -> None:
     group = Group()
     with pytest.raises(WireError):
@@ -132,7 +126,9 @@ def test_a_command_that_the_leader_cannot_decode_does_not_enter_the_log() -> Non
     leader = group.leader()
 
     async def submit(system: System) -> None:
-        await system.ref(f"{leader}/journal").request(Submit(3, 0, 0, b"m\x91\xa7unknown"))
+        await system.ref(f"{leader}/journal").request(
+            Submit(3, 0, 0, b"\xc7\x09\x00\x91\xa7unknown")
+        )
 
     with pytest.raises(CommandFailed, match="cannot read the command"):
         group.world.call("client", submit)
@@ -143,7 +139,7 @@ def test_a_snapshot_that_fails_is_logged_and_the_replica_continues(
 ) -> None:
     class Forgetful(Journal):
         def snapshot(self) -> Any:
-            return set(self.lines) or []
+            return iter(self.lines) if self.lines else []
 
     group = Group(machine=Forgetful)
     assert [group.apply(number) for number in range(20)] == list(range(20))

@@ -5,7 +5,7 @@ from contextlib import suppress
 import pytest
 from hypothesis import given, settings
 
-from kactors.faults import At, Cut, FaultPlan, For, LoseDisk, Partition
+from kactors.faults import At, Cut, FaultPlan, For, LoseDisk, Partition, SlowDisk
 from kactors.replication import ClusterUnavailable, OutcomeUnknown
 from kactors.runtime import current_time, open_nursery, sleep
 from kactors.testing.mutants import Edit, edited
@@ -15,7 +15,8 @@ from tests.replication.group import HOSTS, Group
 from tests.replication.test_members import lose_the_only_reachable_copy
 
 SECONDS = 10
-SURVIVABLE = [kind for kind in KINDS if kind is not LoseDisk]
+#: Two lost disks stop a group for good, and two slowdowns of one disk multiply to many minutes.
+SURVIVABLE = [kind for kind in KINDS if kind not in (LoseDisk, SlowDisk)]
 
 
 def check_journal(seed: int, plan: FaultPlan) -> None:
