@@ -100,6 +100,7 @@ def run_of(subject: Subject[Any, Any], number: int, outcome: Any) -> Run:
         text=str(outcome.violation) if failed else "",
         virtual_s=getattr(outcome, "virtual_s", 0.0),
         faults=faults,
+        probes=getattr(outcome, "probes", {}),
         coverage=getattr(outcome, "coverage", coverage),
         sums={name: getattr(outcome, name) for name in subject.sums},
         outcome=outcome if failed or subject.returns_outcomes else None,

@@ -20,6 +20,7 @@ class SubjectOutcome(Protocol):
     run; ``faults``, a `kactors.faults.injector.Counts` for each kind of fault; and ``limits``,
     sentences that become warnings, such as those of `Simulation.limits_met`. An outcome that knows
     more about what it has tested gives a whole `kactors.evidence.verdict.Coverage` as ``coverage``.
+    Its ``probes`` count the states that it has reached, by name.
     """
 
     @property
@@ -52,6 +53,8 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
         together: the number of schedules that one process runs, to save the cost of its start.
         returns_outcomes: campaigns see the outcomes of all runs, not only those of failures.
         limit_s: CPU seconds after which a run is taken for an endless loop.
+        patience: shrinking ends after this many runs in a row without a smaller `size`; None to
+            try everything.
     """
 
     name: str = ""
@@ -61,6 +64,7 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
     together: int = 20
     returns_outcomes: bool = False
     limit_s: float = 600.0
+    patience: int | None = None
 
     @abstractmethod
     def draw(self, seed: int, number: int) -> ScheduleT:
@@ -77,6 +81,10 @@ class Subject(ABC, Generic[ScheduleT, OutcomeT]):
     def faults(self, schedule: ScheduleT) -> int:
         """Return the number of faults in a schedule."""
         return len(self.parts[0](schedule)[0]) if self.parts else 0
+
+    def size(self, schedule: ScheduleT) -> tuple[int, ...]:
+        """Return the measures by which a schedule is easier to read, the most important first."""
+        return (self.faults(schedule),)
 
     def can_shrink(self, outcome: OutcomeT) -> bool:
         """Return whether shrinking a schedule is worth the time."""
@@ -201,7 +209,7 @@ def shrink(
 ) -> tuple[ScheduleT, OutcomeT]:
     """Return the smallest schedule that fails in the same way, with its outcome.
 
-    Every part of the result is necessary, unless the limit was reached.
+    Every part of the result is necessary, unless a limit was reached or `Subject.patience` ended.
 
     Args:
         subject: the system under test.
@@ -214,18 +222,24 @@ def shrink(
     wanted = subject.signature(outcome)
     assert wanted is not None, "a run that broke nothing cannot be made smaller"
     tried: set[ScheduleT] = set()
+    size, fruitless = subject.size(outcome.schedule), 0
     quicker: Callable[[ScheduleT], ScheduleT]
 
     def try_schedule(schedule: ScheduleT) -> OutcomeT | None:
+        nonlocal size, fruitless
         if schedule in tried:
             return None
         tried.add(schedule)
         outcome = subject.run(quicker(schedule))
         if progress is not None:
             progress(search.best)
-        if is_late():
+        fails = subject.signature(outcome) == wanted
+        fruitless += 1
+        if fails and subject.size(schedule) < size:
+            size, fruitless = subject.size(schedule), 0
+        if is_late() or fruitless == subject.patience:
             search.left = 0
-        return outcome if subject.signature(outcome) == wanted else None
+        return outcome if fails else None
 
     best: ScheduleT = outcome.schedule
     search = Search(best, outcome, try_schedule, sys.maxsize if runs is None else runs)
