@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
     from kactors.raft.trace import TraceEvent
     from kactors.testing.engine.campaign import Campaign
+    from kactors.testing.raft.protocol import Capability
     from kactors.testing.raft.schedule import Schedule
     from kactors.testing.raft.subject import Scope
 
@@ -133,9 +134,9 @@ def hunt_command(
     """Run random schedules of faults until one violates a property.
 
     A schedule runs a cluster in virtual time with crashes, lost messages, partitions, slow disks
-    and wrong clocks, and checks the safety of Raft after every step. Then the faults end, and the
-    cluster has to elect a leader and commit again. A failure is saved in --pages at once, and then
-    shrunk. Ctrl-C ends the hunt with the results until then.
+    and wrong clocks, and checks the safety of Raft after every step. Then the cluster, or only a
+    quorum of it, is healed, and has to elect a leader and commit again. A failure is saved in
+    --pages at once, and then shrunk. Ctrl-C ends the hunt with the results until then.
 
     Examples:
       kactors raft hunt --implementation myraft:Raft
@@ -148,6 +149,7 @@ def hunt_command(
       2  usage error
       3  inconclusive: nothing was tested, runs are missing, or the hunt was interrupted
     """
+    from kactors.testing.raft.load import load_implementation
     from kactors.testing.raft.subject import RaftSubject, Scope
 
     if implementation:
@@ -176,6 +178,7 @@ def hunt_command(
         preload=["kactors.testing.raft", *filter(None, [implementation.partition(":")[0]])],
     )
     body = as_json(campaign, hunting, schedules, explanation, tests_all=not implementation)
+    body |= states_json(campaign, load_implementation(implementation).capabilities)
     judgement = hunting.judge(campaign, untested_faults(campaign, body["never_felt"]))
     hunting.write(campaign, body, lambda: echo(as_text(body, explanation, judgement)), judgement)
     context.exit(judgement.exit_status)
@@ -358,6 +361,26 @@ def as_json(
     }
 
 
+def states_json(campaign: Campaign, capabilities: frozenset[Capability]) -> dict[str, Any]:
+    """Return the fields of ``--json`` about the abstract states that the schedules have reached."""
+    from kactors.testing.raft.coverage import possible_states
+
+    states = {name: campaign.probes.get(name, 0) for name in possible_states(capabilities)}
+    never = [name for name, schedules in states.items() if not schedules]
+    return {"states": states, "states_never_reached": never}
+
+
+def _states_text(body: dict[str, Any]) -> list[str]:
+    """Return the number of states that were reached, and the others by role and place."""
+    total, never = len(body["states"]), body["states_never_reached"]
+    lines = [f"States reached: {total - len(never)} of {total}."]
+    if never and not body["violated"]:
+        lines[0] += " Never reached:"
+        for member, names in groupby(never, lambda name: name.rpartition(", ")[0]):
+            lines.append(f"  {member}: {', '.join(name.rpartition(', ')[2] for name in names)}")
+    return lines
+
+
 def _ranges(numbers: Iterable[int]) -> list[list[int]]:
     """Return the ranges of consecutive numbers as ``[start, stop]`` pairs."""
     places = count()
@@ -386,6 +409,7 @@ def as_text(body: dict[str, Any], explanation: str, judgement: Judgement) -> str
         for kind, counts in body["faults"].items()
         if counts["armed"]
     )
+    lines.extend(_states_text(body))
     return "\n".join(lines)
 
 

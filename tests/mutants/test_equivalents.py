@@ -9,6 +9,7 @@ import pytest
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, hunt, survives
+from kactors.testing.raft.rules import Rule
 
 TIMER = Edit(
     "kactors.raft.election",
@@ -30,13 +31,21 @@ ACKNOWLEDGE = Edit(
 )
 
 
-@pytest.mark.parametrize("edit", [TIMER, COMMIT, ACKNOWLEDGE], ids=["row 21", "row 14", "row 15"])
+@pytest.mark.parametrize("edit", [COMMIT, ACKNOWLEDGE], ids=["row 14", "row 15"])
 def test_what_is_equivalent_survives(edit: Edit) -> None:
     """Storms with their calms find nothing."""
     with edited(edit)():
         result = hunt(21, range(16))
 
     assert result.found is None, result.found
+
+
+def test_a_timer_that_a_refused_candidate_restarts_is_late() -> None:
+    """Row 21 only delays an election, but that is more than the declared timers allow."""
+    with edited(TIMER)():
+        found = hunt(21, range(16)).found
+
+    assert found.violation.invariant == Rule.CAMPAIGNS.text
 
 
 def test_a_refused_candidate_cannot_keep_the_others_waiting() -> None:

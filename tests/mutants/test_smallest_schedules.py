@@ -82,7 +82,7 @@ ONE_IS_GONE = Schedule(calm=Calm.MAJORITY, warm_up_ms=750, wind_down_ms=0)
         ("lease-outlives-a-transfer", READ_AFTER_TRANSFER, "a read sees all"),
         ("lease-returns-with-an-aborted-transfer", READ_AFTER_GIVING_UP, "a read sees all"),
         ("learners-confirm-reads", LEFT_WITH_A_LEARNER, "a read sees all"),
-        ("joint-commits-by-the-new-half", JOINT, "what is committed is durable"),
+        ("joint-commits-by-the-new-half", JOINT, "a leader commits its own entries"),
         ("leader-of-an-older-term-not-answered", UNHEARD_TERM, "liveness: "),
         ("changes-outlive-truncation", LOST_CHANGE, ""),
         ("vote-refused-to-a-newer-but-shorter-log", LOGS_THAT_PART, "liveness: "),

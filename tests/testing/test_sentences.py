@@ -14,7 +14,7 @@ from kactors.testing.etcd.truth import Truth
 from kactors.testing.etcd.violation import Promise
 from kactors.testing.etcd.watching import watch_violations
 from kactors.testing.etcd.workers import KeptAlive, lease_violations
-from kactors.testing.raft import OURS, Calm, Knobs
+from kactors.testing.raft import OURS, Calm, Knobs, Members, recovery_phase
 from kactors.testing.raft.recovery_phase import Goal, RecoveryPhase, run_recovery_phase
 from kactors.testing.raft.world import Broken, World
 from tests.checking.test_raft_invariants import Cluster
@@ -113,20 +113,21 @@ def _raft() -> Iterator[tuple[str, str]]:
 
 NEWER_TERMS = itertools.count(1)
 #: What keeps a healed cluster from each goal.
-RECOVERY: dict[Goal, tuple[type, str, Callable[..., object]]] = {
+RECOVERY: dict[Goal, tuple[object, str, Callable[..., object]]] = {
     Goal.SERVES: (RecoveryPhase, "serves", lambda _: False),
     Goal.SETTLES: (RecoveryPhase, "settled", lambda _: False),
     Goal.CONVERGES: (RecoveryPhase, "converged", lambda _: False),
     Goal.READS: (RecoveryPhase, "read", lambda _: False),
     Goal.TRANSFERS: (Raft, "transfer_leadership", lambda *_: None),
     Goal.RESTS: (RecoveryPhase, "terms", lambda _: [next(NEWER_TERMS)]),
+    Goal.AGREES: (recovery_phase, "members_of", lambda view: Members((view.role == "leader",))),
 }
 
 
 def _recovery() -> Iterator[tuple[str, str]]:
     assert set(RECOVERY) == set(Goal)
     for goal, broken in RECOVERY.items():
-        world = World(OURS, Knobs(load_ms=0), seed=6)
+        world = World(OURS, Knobs(load_ms=0), seed=6, liveness=False)
         world.begin()
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(*broken)

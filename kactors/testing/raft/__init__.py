@@ -8,9 +8,11 @@ use it:
   steps;
 * `hunt` runs thousands of schedules from a seed, and `minimise` shrinks those that fail.
 
-Start reading with `protocol`, then `schedule`, `storm` and `world`.
+Start reading with `protocol`, then `schedule`, `storm` and `world`. `traits` and `rules` hold an
+implementation to what it declares.
 """
 
+from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.errors import HarnessError, InvalidSchedule
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.ours import OURS
@@ -22,16 +24,18 @@ from kactors.testing.raft.protocol import (
     FullMember,
     Implementation,
     Member,
+    Members,
     Output,
     Rng,
     Seat,
     Storage,
 )
 from kactors.testing.raft.run import RaftOutcome, run
-from kactors.testing.raft.schedule import Calm, Fault, Kind, Schedule, Target
+from kactors.testing.raft.schedule import Calm, Fault, Kind, Moment, Schedule, Target
 from kactors.testing.raft.storm import storm
 from kactors.testing.raft.subject import Hunt, hunt, minimise, nth_schedule
 from kactors.testing.raft.survive import PropertyBroken, explain, survives
+from kactors.testing.raft.traits import Trait
 
 __all__ = [
     "OURS",
@@ -49,6 +53,8 @@ __all__ = [
     "Kind",
     "Knobs",
     "Member",
+    "Members",
+    "Moment",
     "Output",
     "PropertyBroken",
     "RaftOutcome",
@@ -57,6 +63,8 @@ __all__ = [
     "Seat",
     "Storage",
     "Target",
+    "Trait",
+    "aimed_storm",
     "explain",
     "hunt",
     "minimise",

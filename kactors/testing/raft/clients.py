@@ -4,15 +4,18 @@ Every number is written only once, which makes the history easy to check; see
 `kactors.checking.linearizability`.
 """
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import attrs
 
 from kactors.checking.actions import Get, Put
 from kactors.checking.operation import Operation
+from kactors.testing.raft import requests
 from kactors.testing.raft.dice import Dice, mix
 from kactors.testing.raft.machine import REGISTERS, StateMachine, command, number_of
 from kactors.testing.raft.protocol import Capability
+from kactors.testing.raft.rules import Rule
 
 if TYPE_CHECKING:
     from kactors.testing.raft.process import Process
@@ -25,7 +28,9 @@ _MS = 1_000_000
 class _Write:
     member: int
     call_ns: int
+    is_forwarded: bool = False
     return_ns: int | None = None
+    index: int = 0
 
 
 @attrs.define
@@ -75,7 +80,7 @@ class Clients:
         process = self._choose(dice)
         if process is None:
             return
-        if self._reading and dice.below(3) == 0:
+        if self._reading and dice.below(3) < self._world.knobs.read_thirds:
             self.read(process)
         else:
             self.write(process)
@@ -84,7 +89,7 @@ class Clients:
         """Return the member for a request: mostly one that considers itself the leader."""
         running = [process for process in self._world.processes.values() if process.up]
         leaders = [process for process in running if process.leads]
-        if leaders and dice.below(8):
+        if leaders and not self._world.knobs.ask_any and dice.below(8):
             running = leaders
         return running[dice.below(len(running))] if running else None
 
@@ -99,8 +104,22 @@ class Clients:
 
     def _propose_write(self, process: "Process", number: int) -> None:
         world = self._world
-        if process.core.propose(command(number, world.knobs.payload_bytes)):
-            self._writes[number] = _Write(process.member, world.now_ns)
+        if requests.propose(process, command(number, world.knobs.payload_bytes)):
+            self._writes[number] = _Write(process.member, world.now_ns, not process.leads)
+
+    def write_batch(self, process: "Process", sizes: Sequence[int | None]) -> None:
+        """Propose commands of these sizes at once; None stands for an empty command."""
+        process.do(self._propose_batch, process, sizes)
+
+    def _propose_batch(self, process: "Process", sizes: Sequence[int | None]) -> None:
+        commands = []
+        for size_bytes in sizes:
+            self._number += 1
+            commands.append(b"" if size_bytes is None else command(self._number, size_bytes))
+        if requests.propose_many(process, commands):
+            for data in filter(None, commands):
+                write = _Write(process.member, self._world.now_ns, not process.leads)
+                self._writes[number_of(data)] = write
 
     def read(self, process: "Process") -> int:
         """Request a register from ``process``; return the number of the request."""
@@ -113,15 +132,23 @@ class Clients:
         self._reads[number] = _Read(
             process.member, world.now_ns, world.observer.highest, number % REGISTERS
         )
-        if not process.core.read(number):
+        if not requests.read(process, number):
             del self._reads[number]
 
     # Answers
 
-    def applied(self, member: int, data: bytes) -> None:
+    def applied(self, member: int, data: bytes, index: int = 0) -> None:
         """Record an applied command, and answer the client that waits for it."""
         write = self._writes.get(number_of(data))
-        if write is not None and write.member == member and write.return_ns is None:
+        if write is None:
+            text = f"applied command {number_of(data)} as entry {index}, which had been refused"
+            self._world.rulebook.report(Rule.AT_MOST_ONCE, member, text)
+            return
+        write.index = write.index or index
+        if index != write.index and not write.is_forwarded:
+            text = f"applied command {number_of(data)} twice, as entries {write.index} and {index}"
+            self._world.rulebook.report(Rule.AT_MOST_ONCE, member, text)
+        if write.member == member and write.return_ns is None:
             write.return_ns = self._world.now_ns
             self.acknowledged += 1
 
@@ -139,6 +166,18 @@ class Clients:
         """Return whether a write was acknowledged."""
         write = self._writes.get(number)
         return write is not None and write.return_ns is not None
+
+    def readers(self, processes: Sequence["Process"]) -> list["Process"]:
+        """Return the members that have to accept a read once the faults have ended.
+
+        Requests that were lost on their way to the leader may have used up a follower's limit.
+        """
+        is_limited = self._world.knobs.pending_reads < len(self._reads) + len(processes)
+        return [process for process in processes if process.leads or not is_limited]
+
+    def was_accepted(self, number: int) -> bool:
+        """Return whether a member has accepted a read."""
+        return number in self._reads
 
     def is_served(self, number: int) -> bool:
         """Return whether a read was answered."""

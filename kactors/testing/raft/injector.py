@@ -6,14 +6,15 @@ leases are used).
 """
 
 from collections.abc import Callable, Iterable
-from functools import partial
 from typing import TYPE_CHECKING
 
+from kactors.testing.raft import requests
 from kactors.testing.raft.dice import Dice
 from kactors.testing.raft.operator import Operator
 from kactors.testing.raft.process import Process
 from kactors.testing.raft.protocol import Capability
 from kactors.testing.raft.schedule import Effect, Fault, Kind, Target
+from kactors.testing.raft.workload import WORKLOAD
 
 if TYPE_CHECKING:
     from kactors.testing.raft.world import World
@@ -37,6 +38,9 @@ class Injector:
         world.tally.counts[fault.kind].armed += 1
         if fault.kind in _AT_CLUSTER:
             fired = _AT_CLUSTER[fault.kind](self, fault, effect)
+        elif fault.kind in WORKLOAD:
+            process = self.victim(fault)
+            fired = effect.felt = process is not None and WORKLOAD[fault.kind](process, fault.pick)
         else:
             process = self.victim(fault)
             fired = process is not None and _AT_MEMBERS[fault.kind](self, fault, effect, process)
@@ -71,12 +75,15 @@ class Injector:
                 return min(others, key=_last_index)
             case Target.MOST_AHEAD if others:
                 return max(others, key=_last_index)
-            case Target.LAST_VOTER:
-                for process in running:
-                    if process.member == self.world.last_voter:
-                        return process
             case _:
-                pass
+                member = {
+                    Target.LAST_VOTER: self.world.last_voter,
+                    Target.LAST_ACKNOWLEDGER: self.world.last_acknowledger,
+                    Target.INVOLVED: self.world.coverage.involved,
+                }.get(fault.target)
+                for process in running:
+                    if process.member == member:
+                        return process
         return running[fault.pick % len(running)]
 
     def everyone(self) -> list[int]:
@@ -102,10 +109,12 @@ class Injector:
         return True
 
     def crash_later(self, fault: Fault, effect: Effect, process: Process) -> bool:
-        """Cut the power after a few more steps of the driver, or during the next large write."""
-        if process.fuse or process.tear:
+        """Stop a member after a few more steps of its driver, or during one of its next writes."""
+        if process.fuse or process.tear or process.writes_fail:
             return False
-        if fault.kind is Kind.TORN_WRITE:
+        if fault.kind is Kind.DISK_ERROR:
+            process.writes_fail = True
+        elif fault.kind is Kind.TORN_WRITE:
             process.tear = 1 + fault.pick % 4
         else:
             process.fuse = 1 + fault.pick % 12
@@ -116,6 +125,7 @@ class Injector:
     def _revive(self, process: Process) -> None:
         """Restart a process, and cancel its planned crash."""
         process.fuse = process.tear = 0
+        process.writes_fail = False
         process.start()
 
     def bounce_all(self, fault: Fault, effect: Effect) -> bool:
@@ -127,11 +137,32 @@ class Injector:
             self._crash_and_restart(fault, process, effect, delay)
         return bool(running)
 
+    def bounce_majority(self, fault: Fault, effect: Effect, process: Process) -> bool:
+        """Cut the power of the target and of enough others to make a majority of those that run."""
+        others = [other for other in self.world.running if other is not process]
+        dice = Dice(self.world.seed, fault.pick, 0xB1)
+        others.sort(key=lambda _: dice.below(1 << 30))
+        for victim in (process, *others[: (len(others) + 1) // 2]):
+            self._crash_and_restart(fault, victim, effect, 1 + dice.below(max(1, fault.span_ms)))
+        return True
+
+    def corrupt(self, fault: Fault, effect: Effect, process: Process) -> bool:
+        """Restart a member with damaged data; if that is in its log, it has to discard its disk."""
+        may_wipe = self.operator.may_wipe(process)
+        process.crash(power=False)
+        if getattr(process.storage, "corrupt", bool)():
+            effect.felt = True
+        elif may_wipe:
+            return self._replace_disk(fault, effect, process)
+        self.world.after(fault.span_ms * _MS, process.start)
+        return True
+
     def wipe(self, fault: Fault, effect: Effect, process: Process) -> bool:
         """Delete a disk, if the cluster still has a majority without it."""
+        return self.operator.may_wipe(process) and self._replace_disk(fault, effect, process)
+
+    def _replace_disk(self, fault: Fault, effect: Effect, process: Process) -> bool:
         world = self.world
-        if not self.operator.may_wipe(process):
-            return False
         effect.felt = True
         process.wipe()
         world.wiped.append(process.member)
@@ -140,7 +171,9 @@ class Injector:
         return True
 
     def pause(self, fault: Fault, effect: Effect, process: Process) -> bool:
-        """Pause a process."""
+        """Pause a process; leases depend on its timers running first afterwards."""
+        if fault.kind is Kind.STOP and self.world.knobs.lease_reads:
+            return False
         process.pauses.append(effect)
         self.world.after(fault.span_ms * _MS, process.resume, effect)
         return True
@@ -167,6 +200,14 @@ class Injector:
             return False
         effect.felt = True
         process.rush(self.world.knobs.election_ticks * (1 + fault.pick % 2))
+        return True
+
+    def clock_back(self, fault: Fault, effect: Effect, process: Process) -> bool:
+        """Set a clock back by the span of the fault, unless leases depend on it."""
+        if self.world.knobs.lease_reads:
+            return False
+        effect.felt = fault.span_ms >= self.world.knobs.tick_ms
+        process.ticks_from_ns = self.world.now_ns + fault.span_ms * _MS
         return True
 
     def slow_disk(self, fault: Fault, effect: Effect, process: Process) -> bool:
@@ -212,12 +253,9 @@ class Injector:
             pairs += [(other, member) for member in inside for other in others]
         self._cut_links(fault, effect, pairs)
         if fault.kind is Kind.PROPOSE_AND_ISOLATE:
-            self._propose_writes(process, 1 + fault.pick % 4)
+            for _ in range(1 + fault.pick % 4):
+                self.world.clients.write(process)
         return True
-
-    def _propose_writes(self, process: Process, count: int) -> None:
-        for _ in range(count):
-            self.world.clients.write(process)
 
     def cut_link(self, fault: Fault, effect: Effect, process: Process) -> bool:
         """Disconnect the target from another member, in one or both directions."""
@@ -274,10 +312,14 @@ class Injector:
             pairs = [(other, member) for other in members if other != member]
             # Each half of the span has its own order; one effect stands for all.
             part = Effect(fault.kind)
-            world.after(dice.below(span // 2) * _MS, partial(world.network.hold, part, pairs))
+            world.after(dice.below(span // 2) * _MS, self._hold_part, part, pairs)
             end = (span // 2 + dice.below(span // 2)) * _MS
             world.after(end, self._release_part, effect, part)
         return bool(chosen)
+
+    def _hold_part(self, part: Effect, pairs: list[tuple[int, int]]) -> None:
+        if not self.world.resting:
+            self.world.network.hold(part, pairs)
 
     def _release_part(self, effect: Effect, part: Effect) -> None:
         effect.felt = effect.felt or part.felt
@@ -294,6 +336,12 @@ class Injector:
             now_ns = self.world.now_ns
             if self.world.network.replay(now_ns, *pair, fault.pick // 2, backwards=backwards):
                 effect.felt = True
+        return True
+
+    def drop(self, fault: Fault, effect: Effect, process: Process) -> bool:
+        """Lose the messages of the target that are under way."""
+        del fault
+        effect.felt = self.world.drop_messages(process.member) > 0
         return True
 
     def burst_of_faults(self, fault: Fault, effect: Effect) -> bool:
@@ -321,6 +369,11 @@ class Injector:
         self._change_later(fault.pick, effect, 16, None)
         return True
 
+    def any_change(self, fault: Fault, effect: Effect) -> bool:
+        """Ask the leader for a change that may be pointless or invalid."""
+        effect.felt = self.operator.change(fault.pick, is_arbitrary=True)
+        return self.world.leader() is not None
+
     def _change_later(self, pick: int, effect: Effect, tries: int, seen: Process | None) -> None:
         """Change the membership after a leader has been stable for half an election timeout."""
         world = self.world
@@ -345,27 +398,7 @@ class Injector:
                 return False
             process = others[fault.pick % len(others)]
         effect.felt = True
-        leader.do(self._transfer_leadership, leader, process.member)
-        return True
-
-    def _transfer_leadership(self, leader: Process, to: int) -> None:
-        leader.core.transfer(to)
-
-    def compact(self, fault: Fault, effect: Effect, process: Process) -> bool:
-        """Create a snapshot."""
-        if Capability.SNAPSHOTS not in self.world.implementation.capabilities:
-            return False
-        effect.felt = True
-        process.do(process.compact, fault.pick % 3)
-        return True
-
-    def burst(self, fault: Fault, effect: Effect, process: Process) -> bool:
-        """Propose many commands, and read from every member that considers itself the leader."""
-        effect.felt = True
-        self._propose_writes(process, 4 << fault.pick % 4)
-        for running in self.world.running:
-            if running.leads and Capability.READS in self.world.implementation.capabilities:
-                self.world.clients.read(running)
+        leader.do(requests.transfer, leader, process.member)
         return True
 
     def heal(self, fault: Fault, effect: Effect) -> bool:
@@ -404,8 +437,12 @@ _AT_MEMBERS: dict[Kind, Callable[[Injector, Fault, Effect, Process], bool]] = {
     Kind.CUT_LINK: Injector.cut_link,
     Kind.HOLD: Injector.hold,
     Kind.REPLAY: Injector.replay,
-    Kind.COMPACT: Injector.compact,
-    Kind.BURST: Injector.burst,
+    Kind.BOUNCE_MAJORITY: Injector.bounce_majority,
+    Kind.STOP: Injector.pause,
+    Kind.CLOCK_BACK: Injector.clock_back,
+    Kind.DISK_ERROR: Injector.crash_later,
+    Kind.CORRUPTION: Injector.corrupt,
+    Kind.DROP: Injector.drop,
 }
 #: Faults of several members.
 _AT_CLUSTER: dict[Kind, Callable[[Injector, Fault, Effect], bool]] = {
@@ -419,4 +456,5 @@ _AT_CLUSTER: dict[Kind, Callable[[Injector, Fault, Effect], bool]] = {
     Kind.CHANGE: Injector.change,
     Kind.TRANSFER: Injector.transfer,
     Kind.HEAL: Injector.heal,
+    Kind.ANY_CHANGE: Injector.any_change,
 }

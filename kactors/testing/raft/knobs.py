@@ -44,6 +44,11 @@ class Knobs:
         payload_bytes: size of a command.
         forward: members pass proposals on to their leader; a repeated message then repeats
             the command.
+        apply_early: the driver applies committed entries without waiting for the disk, if the
+            implementation allows that.
+        read_thirds: the share of reads among the clients' requests, from 0 to 3 thirds.
+        ask_any: clients ask any member, instead of mostly the leader.
+        pending_reads: the most reads that wait at one member.
     """
 
     members: int = 3
@@ -75,6 +80,10 @@ class Knobs:
     load_ms: int = 200
     payload_bytes: int = 0
     forward: bool = False
+    apply_early: bool = False
+    read_thirds: int = 1
+    ask_any: bool = False
+    pending_reads: int = 16_384
 
     def __attrs_post_init__(self) -> None:
         if not 1 <= self.members <= 7:

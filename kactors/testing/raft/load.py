@@ -7,6 +7,7 @@ from kactors.errors import KactorsError
 from kactors.testing.raft.class_adapter import ClassRaft, UnknownShape
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
+from kactors.testing.raft.traits import missing_for_traits
 from kactors.testing.user_code import CannotLoad, load_named, located
 
 
@@ -62,4 +63,6 @@ def load_implementation(text: str) -> Implementation:
             "message) and propose(command), or inherit from kactors.testing.raft.Adapter, and add "
             f"{', '.join(missing)}"
         )
+    if problem_with_traits := missing_for_traits(implementation):
+        raise NoImplementation(f"{text} cannot be tested: {problem_with_traits}")
     return implementation

@@ -180,6 +180,11 @@ class Network:
         self.bursts.clear()
         self.heal(now_ns)
 
+    def forget_order(self) -> None:
+        """Let new messages overtake earlier ones, after those were dropped."""
+        for link in self._links.values():
+            link.last_ns = 0
+
     def heal(self, now_ns: int) -> None:
         """End all disconnections, and deliver all delayed messages."""
         for link in self._links.values():

@@ -5,6 +5,7 @@ It only knows what a real operator could know: the leader's configuration.
 
 from typing import TYPE_CHECKING
 
+from kactors.testing.raft import requests
 from kactors.testing.raft.process import Process
 from kactors.testing.raft.protocol import Capability, Change
 
@@ -28,8 +29,12 @@ class Operator:
 
     # Changes
 
-    def change(self, pick: int) -> bool:
-        """Propose the membership change ``pick``; return whether the leader accepted it."""
+    def change(self, pick: int, *, is_arbitrary: bool = False) -> bool:
+        """Propose the membership change ``pick``; return whether the leader accepted it.
+
+        Args:
+            is_arbitrary: choose among all changes, and not only among the sensible ones.
+        """
         world = self._world
         leader = world.leader()
         if (
@@ -40,7 +45,11 @@ class Operator:
             or Capability.MEMBERSHIP not in world.implementation.capabilities
         ):
             return False
-        change = self._choose_change(leader, leader.view, pick)
+        change: Change | None
+        if is_arbitrary:
+            change = self._arbitrary_change(leader, pick)
+        else:
+            change = self._choose_change(leader, leader.view, pick)
         if change is None:
             return False
         took = self.propose(leader, change)
@@ -50,10 +59,29 @@ class Operator:
     def propose(self, leader: Process, change: Change) -> bool:
         """Propose ``change``; return whether the leader accepted it."""
         taken: list[bool] = []
-        leader.do(lambda: taken.append(leader.core.change(change)))
+        leader.do(lambda: taken.append(requests.change(leader, change)))
         if taken == [True] and leader.view is not None:
             self._proposed, self._pending = leader.view.last_index, change
         return taken == [True]
+
+    def _arbitrary_change(self, leader: Process, pick: int) -> Change:
+        """Return the change whose style is ``pick % 3``, with one digit in base 4 for each member.
+
+        The lowest digit is the leader's, and the one after all members is for a new member. A digit
+        leaves its member alone (0), or makes it a voter (1), a learner (2) or nothing (3).
+        """
+        world = self._world
+        digits, style = divmod(pick, 3)
+        newcomer = max(world.processes) + 1
+        others = [member for member in world.processes if member != leader.member]
+        groups: tuple[list[int], ...] = ([], [], [], [])
+        for member in (leader.member, *others, newcomer)[:_MOST_MEMBERS]:
+            digits, digit = divmod(digits, 4)
+            groups[digit].append(member)
+        _, voters, learners, removed = map(tuple, groups)
+        if newcomer in voters or newcomer in learners:
+            world.add_member()
+        return Change(voters, learners, removed, style)
 
     def _choose_change(self, leader: Process, view: "MemberView", pick: int) -> Change | None:
         world = self._world

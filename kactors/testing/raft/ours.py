@@ -2,7 +2,7 @@
 
 import zlib
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeAlias
 
 import attrs
@@ -33,8 +33,10 @@ from kactors.raft import (
 )
 from kactors.raft import Role as CoreRole
 from kactors.raft.describe import describe
+from kactors.testing.raft import our_meanings
 from kactors.testing.raft.knobs import Knobs
-from kactors.testing.raft.protocol import Capability, Change, Command, Output, Seat
+from kactors.testing.raft.protocol import Capability, Change, Command, Members, Output, Seat
+from kactors.testing.raft.traits import Trait
 
 _ROLES: Final = {
     CoreRole.FOLLOWER: Role.FOLLOWER,
@@ -129,6 +131,18 @@ class OurStorage:
         index = self.log.snapshot.index
         return (index, b"" if self.data is None else self.data[1]) if index else None
 
+    def snapshot_metadata(self) -> tuple[int, Members]:
+        """Return the term and the configuration of the latest snapshot."""
+        stored = self.log.snapshot.configuration
+        return self.log.snapshot.term, Members(
+            stored.voters, stored.outgoing, stored.learners, stored.learners_next, stored.auto_leave
+        )
+
+    def corrupt(self) -> bool:
+        """Discard the incomplete snapshot as damaged; return whether there was one."""
+        damaged, self.pending = self.pending, None
+        return damaged is not None
+
     def bytes_of(self, snapshot: SnapshotMetadata) -> bytes | None:
         """Return the bytes of ``snapshot`` if it is the latest one."""
         if self.data is None:
@@ -185,6 +199,22 @@ class OurMember:
         """Transfer leadership."""
         return _is_taken(self.raft.transfer_leadership, to)
 
+    def propose_many(self, commands: Sequence[bytes]) -> bool:
+        """Propose several commands at once."""
+        return _is_taken(self.raft.propose_many, commands)
+
+    def campaign(self) -> None:
+        """Campaign now."""
+        self.raft.campaign()
+
+    def forget_leader(self) -> None:
+        """Stop protecting the leader."""
+        self.raft.forget_leader()
+
+    def report_unreachable(self, member: int) -> None:
+        """Report that messages to a member are probably lost."""
+        self.raft.report_unreachable(member)
+
     def compact(self, index: int, data: bytes, keep: int) -> None:
         """Store a snapshot of the state machine."""
         snapshot = self.raft.snapshot_metadata(
@@ -223,6 +253,7 @@ class OurMember:
             snapshot,
             tuple([Command(entry.index, entry.term, entry.data) for entry in ready.committed]),
             tuple([(state.context, state.index) for state in ready.read_states]),
+            ready.reads_dropped,
         )
 
     def _records(self, ready: Ready) -> tuple[Any, ...]:
@@ -311,6 +342,7 @@ def config_of(seat: Seat) -> Config:
         snapshot_chunk_bytes=knobs.chunk_bytes,
         snapshot_window=knobs.chunk_window,
         forward_proposals=knobs.forward,
+        max_pending_reads=knobs.pending_reads,
     )
 
 
@@ -319,6 +351,9 @@ class Ours:
 
     name = "kactors.raft"
     capabilities = frozenset(Capability)
+    traits = frozenset(Trait)
+    meaning = staticmethod(our_meanings.meaning)
+    change_in = staticmethod(our_meanings.change_in)
 
     def bootstrap(self, member: int, voters: tuple[int, ...]) -> OurStorage:
         """Return the disk of an initial member."""

@@ -6,13 +6,18 @@ any two of its steps.
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kactors.checking.raft_view import MemberView, Role, Vote
+from kactors.testing.raft.applier import Applier
+from kactors.testing.raft.coverage import Circumstance
 from kactors.testing.raft.dice import Dice, mix
 from kactors.testing.raft.machine import StateMachine
-from kactors.testing.raft.protocol import Capability, Output, Seat, Storage
-from kactors.testing.raft.schedule import Effect
+from kactors.testing.raft.protocol import Output, Seat, Storage
+from kactors.testing.raft.rules import MemberRules
+from kactors.testing.raft.schedule import Effect, Kind, Moment
+from kactors.testing.raft.traits import Trait
 
 if TYPE_CHECKING:
     from kactors.testing.raft.world import World
@@ -35,6 +40,7 @@ class Process:
         member: its id.
         core: the running member, ``None`` while it is down.
         view: the latest observed state.
+        rules: checks each step; None while it is down, or if the implementation declares nothing.
         boot: counts its starts.
         joining: whether it may start with an empty disk.
         gone: whether it will never be started again.
@@ -45,6 +51,10 @@ class Process:
         tick_ns: the duration of its ticks.
         slowness: a factor on the time that the disk needs.
         stalled_until_ns: no write is durable before.
+        checkpoint: the state machine's own copy on disk.
+        writes_fail: whether the next write stops the member.
+        ticks_from_ns: no tick comes before.
+        sync_done_ns: the end of the latest sync.
     """
 
     def __init__(self, world: "World", member: int, storage: Storage, *, joining: bool) -> None:
@@ -63,13 +73,20 @@ class Process:
         self.tick_ns = world.knobs.tick_ms * _MS
         self.slowness = 1
         self.disk_effects: list[Effect] = []
-        self.stalled_until_ns = 0
+        self.stalled_until_ns = self.ticks_from_ns = self.sync_done_ns = 0
+        self.writes_fail = False
+        self._applies_early = world.knobs.apply_early and (
+            Trait.APPLIES_EARLY in world.rulebook.traits
+        )
         self.machine = StateMachine()
-        self._checkpoint = StateMachine()
+        self.checkpoint = StateMachine()
         self._forget()
 
     def _forget(self) -> None:
         """Discard the state in memory."""
+        self.rules: MemberRules | None = None
+        #: The view after an event, while no output can have changed it; views are expensive.
+        self._latest_view: MemberView | None = None
         #: Written without a sync: a power loss may take it.
         self.cached: list[Any] = []
         #: Taken from the core, and not durable.
@@ -78,13 +95,10 @@ class Process:
         self._written = 0
         self._syncing = 0
         self._syncs = 0
-        self._applying: deque[Output] = deque()
+        self._applier = Applier(self)
         self._missed_ticks = 0
-        self._backlog: list[tuple[Callable[..., None], tuple[Any, ...]]] = []
+        self._backlog: list[tuple[Callable[..., object], tuple[Any, ...]]] = []
         self._draining = False
-        self._compacted_at = 0
-        #: (index, context) of reads whose index is not applied yet.
-        self._reads: list[tuple[int, Any]] = []
 
     @property
     def up(self) -> bool:
@@ -106,8 +120,8 @@ class Process:
         self.boot += 1
         snapshot = self.storage.snapshot
         self.machine = StateMachine.load(*snapshot) if snapshot is not None else StateMachine()
-        if self._checkpoint.index > self.machine.index:
-            self.machine = self._checkpoint.copy()
+        if self.checkpoint.index > self.machine.index:
+            self.machine = self.checkpoint.copy()
         seed, boot = mix(world.seed, self.member), self.boot
         seat = Seat(
             member=self.member,
@@ -128,9 +142,26 @@ class Process:
             return
         world.note(self.member, "start", f"boot {boot}")
         world.observer.started(self.member, self.view, self.core, self.storage)
+        world.coverage.stepped(self.member, self.view)
+        if boot > 1:
+            self.note(Circumstance.RESTARTED)
+        if world.rulebook.meaning is not None:
+            self._start_rules(self.view)
         phase = mix(seed, boot) % self.tick_ns
         world.after(phase, self._clock, boot)
         self.act(self._nothing)
+
+    def _start_rules(self, view: MemberView) -> None:
+        world, member = self.world, self.member
+        on_snapshot = partial(self.note, Circumstance.SNAPSHOT)
+        self.rules = MemberRules(world.rulebook, member, self.core, self.storage, view, on_snapshot)
+        lease_ns = world.rulebook.leases_until_ns.get(member, 0) - world.now_ns
+        self.rules.elections.lease_ticks = lease_ns // (world.knobs.tick_ms * _MS)
+
+    def note(self, circumstance: Circumstance) -> None:
+        """Record for the coverage that the member is in a circumstance."""
+        if self.view is not None:
+            self.world.coverage.note(self.member, self.view, circumstance)
 
     def _nothing(self) -> None:
         """Do nothing, so that only the outputs of the member are handled."""
@@ -155,8 +186,16 @@ class Process:
 
     def stop(self) -> None:
         """Stop the member permanently, because it was removed."""
+        world = self.world
+        if self.rules is not None:
+            self.rules.stopped()
+        if self.rules is not None and world.knobs.lease_reads:
+            left_ns = self.rules.elections.protection_ticks() * world.knobs.tick_ms * _MS
+            world.rulebook.leases_until_ns[self.member] = world.now_ns + left_ns
         self.core = None
         self.fuse = self.tear = 0
+        self.writes_fail = False
+        world.coverage.stopped(self.member)
         self.pauses.clear()
         self._forget()
         self.world.observer.stopped(self.member)
@@ -166,8 +205,9 @@ class Process:
         """Crash the process, and replace its disk by an empty one."""
         self.crash(power=True)
         self.world.observer.wiped(self.member)
+        self.world.rulebook.wiped_in[self.member] = self.world.coverage.term
         self.storage = self.world.implementation.empty(self.member)
-        self._checkpoint = StateMachine()
+        self.checkpoint = StateMachine()
         self.joining = True
 
     def heal(self) -> None:
@@ -175,7 +215,8 @@ class Process:
         self.fuse = self.tear = 0
         self.tick_ns = self.world.knobs.tick_ms * _MS
         self.slowness = 1
-        self.stalled_until_ns = 0
+        self.stalled_until_ns = self.ticks_from_ns = 0
+        self.writes_fail = False
         self.disk_effects.clear()
         for effect in list(self.pauses):
             self.resume(effect)
@@ -191,31 +232,52 @@ class Process:
             self._missed_ticks += 1
             for effect in self.pauses:
                 effect.felt = True
-        else:
-            self.act(self.core.tick)
+        elif self.world.now_ns >= self.ticks_from_ns:
+            self.act(self._tick)
+            if self.world.coverage.awaited is Moment.STEADY and self._is_steady_leader():
+                self.world.coverage.moment(Moment.STEADY, self.member)
+
+    def _is_steady_leader(self) -> bool:
+        view = self.view
+        is_latest = view is not None and self.leads and self.world.leader() is self
+        return is_latest and view is not None and view.commit_index == view.last_index
+
+    def _tick(self) -> None:
+        self.core.tick()
+        if self.rules is not None:
+            self._latest_view = view = self.core.view()
+            self.rules.ticked(view)
 
     def rush(self, ticks: int) -> None:
         """Execute many ticks at once."""
         for _ in range(ticks):
             if self.core is not None and not self.pauses:
-                self.act(self.core.tick)
+                self.act(self._tick)
 
     def resume(self, effect: Effect) -> None:
-        """End a pause; after the last one, execute all postponed actions, ticks first."""
+        """End a pause; after the last one, execute all postponed ticks and actions."""
         if effect not in self.pauses:
             return
         self.pauses.remove(effect)
         if self.pauses:
             return
         missed, self._missed_ticks = self._missed_ticks, 0
-        self.rush(missed)
         backlog, self._backlog = self._backlog, []
-        for action, arguments in backlog:
+        early = 0
+        if effect.kind is Kind.STOP:
+            # Some of the input wins the race, and a timer may fire only once for all it missed.
+            dice = Dice(self.world.seed, self.member, self.world.now_ns)
+            early = (len(backlog), dice.below(len(backlog) + 1), 0)[dice.below(3)]
+            missed = min(missed, 1) if dice.below(2) else missed
+        for action, arguments in backlog[:early]:
+            self.do(action, *arguments)
+        self.rush(missed)
+        for action, arguments in backlog[early:]:
             self.do(action, *arguments)
 
     # Events
 
-    def do(self, action: Callable[..., None], *arguments: Any) -> None:
+    def do(self, action: Callable[..., object], *arguments: Any) -> None:
         """Execute an action, or postpone it until the end of a pause."""
         if self.core is None:
             return
@@ -232,15 +294,20 @@ class Process:
             core = self.core
             if core is None:
                 return
+            is_drained = not world.drain_ns or action == self._settle
             if not world.drain_ns:
                 self._settle()
             # No further drain after a drain: those found nothing, and were most events of a
             # schedule.
-            elif not self._draining and action != self._settle:
+            elif not self._draining and not is_drained:
                 self._draining = True
                 world.after(world.drain_ns, self._drain, self.boot)
-            self.view = view = core.view()
-            world.observer.stepped(self.member, view, core)
+            view, self._latest_view = self._latest_view or core.view(), None
+            if view != self.view:
+                self._note_view(view)
+            if is_drained and self.rules is not None:
+                applied = None if self._applier.queue else self.machine.index
+                self.rules.drained(is_written=not self.pipeline, applied_index=applied)
             if world.recorder is not None:
                 lost = world.observer.rewritten(self.member)
                 world.recorder.viewed(world.now_ns, self.member, view, lost)
@@ -252,10 +319,27 @@ class Process:
             world.stopped_by(self.member, problem)
         world.check()
 
+    def _note_view(self, view: MemberView) -> None:
+        world, before = self.world, self.view
+        self.view = view
+        world.observer.stepped(self.member, view, self.core)
+        world.coverage.stepped(self.member, view)
+        if (
+            before is not None
+            and view[5:7] != before[5:7]
+            and world.observer.rewritten(self.member)
+        ):
+            self.note(Circumstance.TRUNCATING)
+        if self.rules is not None:
+            self.rules.stepped(view)
+
     def receive(self, source: int, message: Any) -> None:
         """Process a message."""
         if self.core is not None:
             self.core.receive(source, message)
+            if self.rules is not None:
+                self._latest_view = view = self.core.view()
+                self.rules.received(source, message, view)
 
     def _drain(self, boot: int) -> None:
         """Process the member's outputs, unless it has restarted meanwhile."""
@@ -274,10 +358,16 @@ class Process:
     # The contract
 
     def _handle_output(self, output: Output) -> None:
+        if self.rules is not None:
+            self._latest_view = None
+            self.rules.produced(output)
         for to, message in output.messages_now:
             self._send_message(to, message)
+        if self._applies_early and output.committed and self._is_next_to_apply(output):
+            self._applier.add(output)
+            output = output._replace(committed=(), reads=())
         if self.fuse:
-            self._count_down_to_crash()
+            self.count_down_to_crash()
         slow = self.world.sync_ns or self.slowness > 1 or self.stalled_until_ns
         if self.pipeline or (output.sync and slow):
             self.pipeline.append(output)
@@ -285,6 +375,12 @@ class Process:
         else:
             self._finish(output)
             self._written = 0
+
+    def _is_next_to_apply(self, output: Output) -> bool:
+        """Return whether no snapshot or entry that has to be applied first waits for the disk."""
+        return output.snapshot is None and not any(
+            earlier.committed or earlier.snapshot is not None for earlier in self.pipeline
+        )
 
     def _sync(self) -> None:
         """Start a sync if the disk is idle and there is unsynced data."""
@@ -301,6 +397,7 @@ class Process:
             needed = max(wait, needed)
             for effect in self.disk_effects:
                 effect.felt = True
+        self.sync_done_ns = world.now_ns + needed
         world.after(needed, self._synced, self.boot)
 
     def _synced(self, boot: int) -> None:
@@ -322,21 +419,21 @@ class Process:
             self._write_records(output)
         core = self.core
         core.persisted(output.number)
+        if output.sync and self.rules is not None:
+            self.rules.stepped(core.view())
         for to, message in output.messages:
             if self.fuse:
-                self._count_down_to_crash()
+                self.count_down_to_crash()
             self._send_message(to, message)
         if output.committed or output.reads or output.snapshot is not None:
-            if self.world.apply_ns:
-                self._applying.append(output)
-                self.world.after(self.world.apply_ns, self._apply_next, self.boot)
-            else:
-                self._apply_committed(output)
+            self._applier.add(output)
 
     def _write_records(self, output: Output) -> None:
         if not output.sync:
             self.cached.extend(output.records)
             return
+        if self.writes_fail:
+            raise StepCrash
         storage = self.storage
         for record in self.cached:
             storage.write(record)
@@ -345,12 +442,14 @@ class Process:
         torn_at = min(self.tear, last) if self.tear and last else None
         for index, record in enumerate(output.records):
             if self.fuse:
-                self._count_down_to_crash()
+                self.count_down_to_crash()
             if index == torn_at:
                 raise TornWrite
             storage.write(record)
             self._written = index + 1
         self.world.observer.wrote(self.member, storage)
+        if self.rules is not None:
+            self.rules.wrote()
 
     def _send_message(self, to: int, message: Any) -> None:
         world = self.world
@@ -359,72 +458,27 @@ class Process:
             world.observer.sent(self.member, promises, self.storage)
             if isinstance(promises[0], Vote) and promises[0].candidate != self.member:
                 world.last_voter = self.member
+            elif not isinstance(promises[0], Vote):
+                world.last_acknowledger = self.member
         if to in world.processes:
             world.transmit(self.member, to, self.view.term if self.view else 0, message)
 
     def _write_by_itself(self, messages: Sequence[tuple[int, Any]]) -> None:
         """Cut the power before a write by the member itself, if that is planned."""
+        if self.writes_fail:
+            raise StepCrash
         if self.fuse == 1:
             for to, message in messages:
                 self._send_message(to, message)
         if self.fuse:
-            self._count_down_to_crash()
+            self.count_down_to_crash()
 
-    def _count_down_to_crash(self) -> None:
+    def count_down_to_crash(self) -> None:
+        """Count one small step of the driver, and cut the power if it was the last."""
         self.fuse -= 1
         if not self.fuse:
             raise StepCrash
 
-    # Applying
-
-    def _apply_next(self, boot: int) -> None:
-        if boot == self.boot and self.core is not None:
-            self.do(self._apply_oldest)
-
-    def _apply_oldest(self) -> None:
-        if self._applying:
-            self._apply_committed(self._applying.popleft())
-
-    def _apply_committed(self, output: Output) -> None:
-        world, machine = self.world, self.machine
-        if output.snapshot is not None:
-            self.machine = machine = StateMachine.load(*output.snapshot)
-            world.observer.restored(self.member, machine.index, machine.digest)
-            self.core.applied(machine.index)
-        for index, _, data in output.committed:
-            if self.fuse:
-                self._count_down_to_crash()
-            expected = machine.index + 1
-            machine.apply(index, data)
-            world.observer.applied(self.member, index, expected, machine.digest)
-            if data:
-                world.clients.applied(self.member, data)
-        if output.committed:
-            self.core.applied(machine.index)
-            if world.knobs.snapshot_every:
-                self._maybe_compact()
-        if world.knobs.durable_state and (output.committed or output.snapshot is not None):
-            self._checkpoint = machine.copy()
-        for context, index in output.reads:
-            self._reads.append((index, context))
-        if self._reads:
-            self._answer_reads()
-
-    def _answer_reads(self) -> None:
-        waiting = []
-        for index, context in self._reads:
-            if index <= self.machine.index:
-                self.world.clients.answered(self.member, context, index, self.machine)
-            else:
-                waiting.append((index, context))
-        self._reads = waiting
-
-    def _maybe_compact(self) -> None:
-        if self.machine.index - self._compacted_at >= self.world.knobs.snapshot_every:
-            self.compact(self.world.knobs.snapshot_keep)
-
     def compact(self, keep: int) -> None:
         """Create a snapshot of the state machine, and compact the log."""
-        if Capability.SNAPSHOTS in self.world.implementation.capabilities:
-            self._compacted_at = self.machine.index
-            self.core.compact(self.machine.index, self.machine.save(), keep)
+        self._applier.compact(keep)

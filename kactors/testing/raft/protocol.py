@@ -21,6 +21,9 @@ storage survives.
 
 Messages may be any values; they are not changed once they are sent. What is not offered
 (`Capability`) is not used.
+
+An implementation that declares `kactors.testing.raft.traits.Trait` is held to more; see
+`DeclaringImplementation`. With ``Trait.APPLIES_EARLY``, step 3 may come before step 1.
 """
 
 from abc import ABC, abstractmethod
@@ -32,6 +35,8 @@ import attrs
 
 from kactors.checking.raft_view import DurableState, LogView, MemberView, Promise
 from kactors.testing.raft.knobs import Knobs
+from kactors.testing.raft.meanings import Meaning
+from kactors.testing.raft.traits import Trait
 
 
 class Rng(Protocol):
@@ -75,6 +80,7 @@ class Output(NamedTuple):
         messages_now, messages: ``(member, message)``.
         snapshot: ``(index, data)``: the new state of the state machine.
         reads: ``(context, index)``: reads that may be answered once ``index`` is applied.
+        reads_dropped: the contexts of reads that will not be answered; for ``Trait.READ_INDEX``.
     """
 
     number: int
@@ -85,6 +91,7 @@ class Output(NamedTuple):
     snapshot: tuple[int, bytes] | None = None
     committed: tuple[Command, ...] = ()
     reads: tuple[tuple[Any, int], ...] = ()
+    reads_dropped: tuple[Any, ...] = ()
 
 
 @attrs.frozen
@@ -103,8 +110,29 @@ class Change:
     style: int = 0
 
 
+class Members(NamedTuple):
+    """A configuration; each group is sorted.
+
+    Attributes:
+        outgoing: the old voters of a joint configuration.
+        demoted: the old voters that become learners when it is left.
+        auto_leave: whether the leader leaves it by itself.
+    """
+
+    voters: tuple[int, ...]
+    outgoing: tuple[int, ...] = ()
+    learners: tuple[int, ...] = ()
+    demoted: tuple[int, ...] = ()
+    auto_leave: bool = False
+
+
 class Storage(DurableState, Protocol):
-    """The contents of a disk, as found after a restart."""
+    """The contents of a disk, as found after a restart.
+
+    Two further methods are optional. ``snapshot_metadata()`` returns the term and the `Members` of
+    the latest snapshot, which are then compared with the log. ``corrupt()`` damages a part that the
+    member can do without, and returns whether there was one.
+    """
 
     def write(self, record: Any) -> None:
         """Write one record of an `Output`."""
@@ -184,6 +212,22 @@ class FullMember(Member, Protocol):
         """
 
 
+class HintedMember(Member, Protocol):
+    """A member that takes the hints of a driver, as in etcd/raft; see ``Trait.HINTS``."""
+
+    def campaign(self) -> None:
+        """Campaign now, as after an election timeout."""
+
+    def forget_leader(self) -> None:
+        """Stop protecting the leader, unless leases depend on that."""
+
+    def report_unreachable(self, member: int) -> None:
+        """Record that messages to ``member`` are probably lost."""
+
+    def propose_many(self, commands: Sequence[bytes]) -> bool:
+        """Propose all commands or none; return whether they were accepted."""
+
+
 class Implementation(Protocol):
     """A Raft implementation under test."""
 
@@ -209,6 +253,20 @@ class Implementation(Protocol):
 
     def describe(self, message: Any) -> str:
         """Return ``message`` in one line."""
+
+
+class DeclaringImplementation(Implementation, Protocol):
+    """An implementation that declares its choices, so that each of its steps can be checked."""
+
+    @property
+    def traits(self) -> frozenset[Trait]:
+        """What it promises beyond the safety of Raft."""
+
+    def meaning(self, message: Any) -> Meaning:
+        """Return the meaning of one of its messages."""
+
+    def change_in(self, payload: Any) -> Change | None:
+        """Return the change in an entry's payload, or None; for ``Trait.CHANGES_AT_COMMIT``."""
 
 
 class Adapter(ABC):

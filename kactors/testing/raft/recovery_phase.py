@@ -13,11 +13,14 @@ Source: two phases as in TigerBeetle's simulator; the bugs that only this finds 
 that Raft's safety properties permit (raft.md, mutants 19 to 24, 29 and 37).
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from enum import StrEnum
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from kactors.checking.raft_view import members_text
+from kactors.testing.raft import requests
+from kactors.testing.raft.configurations import describe_members, members_of
 from kactors.testing.raft.dice import Dice
 from kactors.testing.raft.machine import StateMachine
 from kactors.testing.raft.operator import Operator
@@ -26,6 +29,7 @@ from kactors.testing.raft.schedule import Calm, Effect, Kind
 from kactors.testing.raft.transcript import describe_view
 
 if TYPE_CHECKING:
+    from kactors.testing.raft.process import Process
     from kactors.testing.raft.world import World
 
 _MS = 1_000_000
@@ -44,6 +48,42 @@ class Goal(StrEnum):
     SETTLES = "liveness: a change of the members comes to its end"
     TRANSFERS = "liveness: a healthy leader can hand over"
     RESTS = "liveness: nobody campaigns against a healthy leader"
+    AGREES = "members that have applied the same entries have the same configuration"
+
+
+def end_slowness(world: "World") -> None:
+    """End the faults of the network, and make links, disks and drivers fast."""
+    knobs = world.knobs
+    latency = min(knobs.latency_ms, _LATENCY_MS, max(1, knobs.tick_ms // 10))
+    world.network.calm_down(world.now_ns, latency_ms=latency)
+    world.sync_ns = min(world.sync_ns, knobs.tick_ms * _MS // 10)
+    world.apply_ns = min(world.apply_ns, knobs.tick_ms * _MS // 10)
+    world.drain_ns = min(world.drain_ns, knobs.tick_ms * _MS // 20)
+
+
+def report(world: "World", goal: str, problem: str) -> None:
+    """Record a violation with the state of all members, and end the run."""
+    members = "; ".join(
+        f"member {process.member}: "
+        + ("down" if process.view is None or not process.up else describe_view(process.view))
+        for process in world.processes.values()
+    )
+    world.observer.note(goal, f"{problem[0].upper()}{problem[1:]}. At the end, {members}.", 0)
+    world.check()
+
+
+def compare_configurations(world: "World", processes: Sequence["Process"]) -> None:
+    """Check that members which have applied all entries have the same configuration."""
+    views = [(process.member, process.view) for process in processes if process.view is not None]
+    for (first, its_view), (other, view) in pairwise(views):
+        if members_of(view) != members_of(its_view):
+            report(
+                world,
+                Goal.AGREES,
+                f"after the same entries, member {first} has "
+                f"{describe_members(members_of(its_view))}, but member {other} has "
+                f"{describe_members(members_of(view))}",
+            )
 
 
 class RecoveryPhase:
@@ -63,7 +103,7 @@ class RecoveryPhase:
     def _may_be_partial(self, calm: Calm) -> bool:
         """Return whether the cluster must recover even if only a majority is healed."""
         world, knobs = self.world, self.world.knobs
-        if world.changes or world.wiped:
+        if world.changes or world.wiped or calm is Calm.QUORUM:
             return False
         if calm is Calm.MAJORITY:
             return True
@@ -72,12 +112,8 @@ class RecoveryPhase:
 
     def heal(self) -> None:
         """End all faults; with `Calm.MAJORITY`, the other members stay down."""
-        world, knobs = self.world, self.world.knobs
-        latency = min(knobs.latency_ms, _LATENCY_MS, max(1, knobs.tick_ms // 10))
-        world.network.calm_down(world.now_ns, latency_ms=latency)
-        world.sync_ns = min(world.sync_ns, knobs.tick_ms * _MS // 10)
-        world.apply_ns = min(world.apply_ns, knobs.tick_ms * _MS // 10)
-        world.drain_ns = min(world.drain_ns, knobs.tick_ms * _MS // 20)
+        world = self.world
+        end_slowness(world)
         dead = self._choose_members_to_stay_down() if self.calm is Calm.MAJORITY else []
         for process in list(world.processes.values()):
             process.heal()
@@ -134,9 +170,8 @@ class RecoveryPhase:
             if world.now_ns >= end_ns:
                 leaderless = "no member is the leader"
                 text = leaderless if world.leader() is None else problem()
-                self._note(
-                    goal, f"{text}, {_PATIENCE} election timeouts after the faults had ended"
-                )
+                when = f"{_PATIENCE} election timeouts after the faults had ended"
+                report(world, goal, f"{text}, {when}")
             world.run_for(self.timeout_ns // 4)
 
     def _backlog_ns(self) -> int:
@@ -145,17 +180,6 @@ class RecoveryPhase:
         round_trip = 12 * _LATENCY_MS * _MS + 2 * world.sync_ns + world.drain_ns + world.apply_ns
         heartbeat = world.knobs.heartbeat_ticks * world.knobs.tick_ms * _MS
         return (world.observer.highest + 50) * (round_trip + heartbeat // 4)
-
-    def _note(self, goal: Goal, problem: str) -> None:
-        """Record a violation with the state of all members, and end the run."""
-        members = "; ".join(
-            f"member {process.member}: "
-            + ("down" if process.view is None or not process.up else describe_view(process.view))
-            for process in self.world.processes.values()
-        )
-        text = f"{problem[0].upper()}{problem[1:]}. At the end, {members}."
-        self.world.observer.note(goal, text, 0)
-        self.world.check()
 
     def _leader_text(self) -> str:
         """Return the name of the leader, for use in messages."""
@@ -251,7 +275,7 @@ class RecoveryPhase:
         asked = self._asked
         if asked and all(clients.is_served(number) for number in asked):
             return True
-        self._asked = [clients.read(process) for process in self.world.running]
+        self._asked = [clients.read(process) for process in clients.readers(self.world.running)]
         return False
 
     def hand_over(self) -> None:
@@ -276,7 +300,7 @@ class RecoveryPhase:
                 return True
             if present is not None:
                 world.clients.write(present)
-                present.do(lambda: present.core.transfer(heir.member))
+                present.do(requests.transfer, present, heir.member)
             return False
 
         self.wait(
@@ -294,7 +318,7 @@ class RecoveryPhase:
         down = [process for process in self.world.processes.values() if process.gone]
         heir = next((process.member for process in down if process.member in voters), None)
         if heir is not None:
-            leader.do(lambda: leader.core.transfer(heir))
+            leader.do(requests.transfer, leader, heir)
             self._probes.clear()
             self.wait(Goal.SERVES, self.serves, self.not_served)
 
@@ -315,7 +339,8 @@ class RecoveryPhase:
             self._report_needless_election(before)
 
     def _report_needless_election(self, before: list[int]) -> None:
-        self._note(
+        report(
+            self.world,
             Goal.RESTS,
             "a member stood for election although there was a leader that it could hear: term "
             f"{max(before)} was followed by term {max(self.terms())}, and no fault was active",
@@ -340,6 +365,8 @@ def run_recovery_phase(world: "World", calm: Calm) -> None:
     if Capability.MEMBERSHIP in phase.offered:
         phase.wait(Goal.SETTLES, phase.settled, lambda: "a change of the members is not complete")
     phase.wait(Goal.CONVERGES, phase.converged, phase.not_converged)
+    if Capability.MEMBERSHIP in phase.offered:
+        compare_configurations(world, world.running)
     if Capability.READS in phase.offered:
         phase.wait(Goal.READS, phase.read, lambda: "reads are not answered")
     if Capability.TRANSFER in phase.offered:

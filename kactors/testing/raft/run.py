@@ -11,6 +11,7 @@ from kactors.faults.injector import Counts
 from kactors.testing.raft.injector import Injector
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
+from kactors.testing.raft.progress_phase import run_progress_phase
 from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.recorder import Recorder
 from kactors.testing.raft.recovery_phase import run_recovery_phase
@@ -19,6 +20,8 @@ from kactors.testing.raft.specification import compared
 from kactors.testing.raft.world import Broken, World
 
 _MS = 1_000_000
+#: Election timeouts for which a fault waits for its moment.
+_WAIT_TIMEOUTS = 3
 
 
 @attrs.frozen(eq=False)
@@ -32,6 +35,7 @@ class RaftOutcome:
         digest: equal runs have equal digests.
         acknowledged, served: writes and reads that clients were answered.
         terms: the newest term that had a leader.
+        probes: the abstract states that were reached, each with the count 1.
         history: the history of the clients, if requested.
     """
 
@@ -45,6 +49,7 @@ class RaftOutcome:
     served: int
     terms: int
     history: tuple[Operation, ...] = ()
+    probes: dict[str, int] = attrs.field(factory=dict)
 
     @property
     def virtual_s(self) -> float:
@@ -80,11 +85,14 @@ def run(
     if schedule.specification:
         observe = compared(observe)
     tested = implementation_of(implementation)
-    world = World(tested, schedule.knobs, schedule.seed, recorder=recorder, observe=observe)
+    liveness = schedule.calm is not Calm.NONE
+    world = World(
+        tested, schedule.knobs, schedule.seed, recorder=recorder, observe=observe, liveness=liveness
+    )
     violation: Violation | None = None
     try:
         _run_chaos_phase(world, schedule)
-        if schedule.calm is not Calm.NONE:
+        if liveness and not run_progress_phase(world, schedule.calm):
             run_recovery_phase(world, schedule.calm)
     except Broken as broken:
         violation = broken.violation
@@ -102,15 +110,19 @@ def run(
         served=clients.served,
         terms=max(world.observer.leaders, default=0),
         history=tuple(clients.history()) if with_history else (),
+        probes=world.coverage.states,
     )
 
 
 def _run_chaos_phase(world: World, schedule: Schedule) -> None:
     injector = Injector(world)
+    timeout_ns = schedule.knobs.election_ticks * schedule.knobs.tick_ms * _MS
     world.begin()
     world.run_for(schedule.warm_up_ms * _MS)
     for fault in schedule.faults:
         world.run_for(fault.after_ms * _MS)
+        if fault.when is not None:
+            world.run_until(fault.when, _WAIT_TIMEOUTS * timeout_ns)
         injector.inject(fault)
         world.check()
     world.run_for(schedule.wind_down_ms * _MS)

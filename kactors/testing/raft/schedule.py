@@ -84,6 +84,28 @@ class Kind(_Named):
     BURST = "burst"
     #: All cuts and holds end, and all members are up.
     HEAL = "heal"
+    #: The power fails at a majority that includes the target.
+    BOUNCE_MAJORITY = "bounce majority"
+    #: The process is stopped while its kernel buffers; on waking, input races with the timers.
+    STOP = "stop"
+    #: The clock jumps back, so that no tick comes during the span.
+    CLOCK_BACK = "clock back"
+    #: Writes fail; at the first one the member stops, and it is back after the span.
+    DISK_ERROR = "disk error"
+    #: The target restarts and finds damaged data: an incomplete snapshot, or else its whole disk.
+    CORRUPTION = "corruption"
+    #: The messages of the target that are under way are lost.
+    DROP = "drop"
+    #: The leader is asked for any change of the members, also a pointless or an invalid one.
+    ANY_CHANGE = "any change"
+    #: The target is asked to transfer leadership to any member, also one that cannot lead.
+    ANY_TRANSFER = "any transfer"
+    #: Clients read from every member at once.
+    READS = "reads"
+    #: The target is given several commands at once, some of them empty or large.
+    BATCH = "batch"
+    #: The target's driver tells it to campaign, to forget its leader, or that a member is silent.
+    HINT = "hint"
 
 
 class Target(_Named):
@@ -95,6 +117,37 @@ class Target(_Named):
     MOST_AHEAD = "most ahead"
     LAST_VOTER = "last voter"
     ANY = "any"
+    #: The member that has most recently acknowledged entries to a leader.
+    LAST_ACKNOWLEDGER = "last acknowledger"
+    #: The member to which the last awaited `Moment` has happened.
+    INVOLVED = "involved"
+
+
+class Moment(_Named):
+    """An event that a fault can wait for, because it lasts too briefly to be hit by chance."""
+
+    #: The latest leader ticks, and has committed its whole log.
+    STEADY = "steady"
+    #: A member becomes a candidate.
+    CAMPAIGN = "campaign"
+    #: A member votes for another one.
+    VOTE = "vote"
+    #: A member becomes the leader.
+    ELECTION = "election"
+    #: A leader commits entries.
+    COMMIT = "commit"
+    #: A member's configuration changes.
+    CONFIGURATION = "configuration"
+    #: A member replaces entries of its log.
+    TRUNCATION = "truncation"
+    #: A member receives a part of a snapshot.
+    SNAPSHOT = "snapshot"
+    #: A member replaces its log by a leader's snapshot.
+    INSTALLATION = "installation"
+    #: A member starts again.
+    RESTART = "restart"
+    #: A member is in an abstract state that is new in this run.
+    NEW_STATE = "new state"
 
 
 class Calm(_Named):
@@ -108,6 +161,8 @@ class Calm(_Named):
     BRIDGE = "bridge"
     #: Nothing: the run ends with the chaos, and only safety is checked.
     NONE = "none"
+    #: A quorum of the present configuration; the others stay broken, each in its own way.
+    QUORUM = "quorum"
 
 
 @attrs.frozen(repr=False)
@@ -119,6 +174,7 @@ class Fault:
         after_ms: since the fault before.
         span_ms: the duration, for faults that have one.
         pick: chooses among what the kind leaves open; 0 is the plainest.
+        when: after ``after_ms``, wait for this moment, but at most three election timeouts.
     """
 
     kind: Kind
@@ -126,6 +182,7 @@ class Fault:
     after_ms: int = 0
     span_ms: int = 0
     pick: int = 0
+    when: Moment | None = None
 
     def __repr__(self) -> str:
         return short_repr(self)
@@ -152,7 +209,7 @@ class Schedule:
 
     @property
     def chaos_ms(self) -> int:
-        """The duration of the fault phase."""
+        """The duration of the fault phase, without the waits for moments."""
         return self.warm_up_ms + self.wind_down_ms + sum(fault.after_ms for fault in self.faults)
 
     def __repr__(self) -> str:

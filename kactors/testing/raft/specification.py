@@ -16,6 +16,10 @@ DEVIATION: Final = "every step is one of the TLA+ specification"
 #: The features that the specification lacks, or treats as atomic.
 _UNKNOWN: Final = {
     Kind.CHANGE: "joint configurations",
+    Kind.ANY_CHANGE: "joint configurations",
+    Kind.CORRUPTION: "member that loses its disk",
+    Kind.DISK_ERROR: "partly written disk",
+    Kind.BOUNCE_MAJORITY: "partly written disk",
     Kind.WIPE: "member that loses its disk",
     Kind.CRASH_AT_STEP: "partly written disk",
     Kind.POWER_LOSS: "partly written disk",

@@ -1,7 +1,7 @@
 """A hypothesis strategy for schedules.
 
-The generator is the one that hunts (`kactors.testing.raft.storm`); only what it draws from is
-another. A property in one line::
+The generators are those of hunts (`kactors.testing.raft.storm` and `aimed_storm`), with hypothesis
+as their source of numbers. A property in one line::
 
     @given(raft_schedules())
     def test_my_raft_survives(schedule: Schedule) -> None:
@@ -14,11 +14,13 @@ import attrs
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
 
+from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.schedule import Schedule
 from kactors.testing.raft.storm import storm
+from kactors.testing.raft.traits import traits_of
 
 #: Hypothesis rejects slow draws, but here a draw is worth seconds of time.
 _PATIENT = [HealthCheck.too_slow, HealthCheck.data_too_large, HealthCheck.large_base_example]
@@ -52,4 +54,7 @@ class _DrawnRng:
 @st.composite
 def raft_schedules(draw: st.DrawFn, implementation: Implementation | type[Any] = OURS) -> Schedule:
     """Return a strategy for schedules, which shrink to few faults in a small cluster."""
-    return storm(_DrawnRng(draw), implementation_of(implementation).capabilities)
+    tested, rng = implementation_of(implementation), _DrawnRng(draw)
+    if rng.below(2):
+        return aimed_storm(rng, tested.capabilities, traits_of(tested))
+    return storm(rng, tested.capabilities)

@@ -8,6 +8,7 @@ import attrs
 
 from kactors.testing.engine import Hunt as AnyHunt
 from kactors.testing.engine import Subject, explore, plainer, shrink
+from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.dice import Dice
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.load import implementation_of, load_implementation
@@ -17,6 +18,7 @@ from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedule import Calm, Fault, Schedule, Tally, Target
 from kactors.testing.raft.specification import with_specification
 from kactors.testing.raft.storm import storm
+from kactors.testing.raft.traits import traits_of
 
 _MILD: Final = Knobs()
 
@@ -77,6 +79,7 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
     sums = ("steps", "acknowledged", "served")
     together = 50
     limit_s = 60.0
+    patience = 150
 
     def __init__(
         self, implementation: Implementation | type[Any] | str = OURS, scope: Scope = EVERYTHING
@@ -103,6 +106,12 @@ class RaftSubject(Subject[Schedule, RaftOutcome]):
         """Return the violated property, or the exception that has stopped a member."""
         return None if outcome.violation is None else outcome.violation.invariant
 
+    def size(self, schedule: Schedule) -> tuple[int, ...]:
+        """Return the numbers of faults, of members and of unusual settings, and the seconds."""
+        pairs = zip(attrs.astuple(schedule.knobs), attrs.astuple(_MILD), strict=True)
+        unusual = sum(value != mild for value, mild in pairs)
+        return len(schedule.faults), schedule.knobs.members, unusual, schedule.chaos_ms // 1000
+
     def quicker(self, outcome: RaftOutcome) -> Callable[[Schedule], Schedule]:
         """Return a function that removes the recovery phase, if the failure does not need it."""
         short = partial(attrs.evolve, calm=Calm.NONE)
@@ -117,9 +126,12 @@ def nth_schedule(
     implementation: Implementation | type[Any] = OURS,
     scope: Scope = EVERYTHING,
 ) -> Schedule:
-    """Return schedule ``number`` of the hunt with ``seed``."""
-    offered = implementation_of(implementation).capabilities
-    return scope.limit(storm(Dice(seed, 0x40A7, number), offered))
+    """Return schedule ``number`` of the hunt with ``seed``: a storm, or an aimed one."""
+    tested, dice = implementation_of(implementation), Dice(seed, 0x40A7, number)
+    # Aimed storms are mostly about what the specification lacks: changes, hints and snapshots.
+    if number % 2 and not scope.specification:
+        return scope.limit(aimed_storm(dice, tested.capabilities, traits_of(tested)))
+    return scope.limit(storm(dice, tested.capabilities))
 
 
 def hunt(
@@ -185,8 +197,10 @@ def _with_only(schedule: Schedule, places: tuple[int, ...]) -> Schedule:
 def _with_milder_settings(schedule: Schedule) -> Iterator[Schedule]:
     """Yield schedules whose settings are closer to the defaults."""
     knobs = schedule.knobs
-    yield attrs.evolve(schedule, knobs=attrs.evolve(_MILD, members=knobs.members))
-    yield from plainer("knobs")(schedule)
+    mildest = attrs.evolve(schedule, knobs=attrs.evolve(_MILD, members=knobs.members))
+    for milder in (mildest, *plainer("knobs")(schedule)):
+        # The defaults have features that the specification lacks, so it would object to any run.
+        yield with_specification(milder) if schedule.specification else milder
     for members in range(1, knobs.members):
         yield attrs.evolve(schedule, knobs=attrs.evolve(knobs, members=members))
 
@@ -197,6 +211,7 @@ def _with_simpler_faults(schedule: Schedule) -> Iterator[Schedule]:
         yield attrs.evolve(schedule, calm=Calm.ALL)
     for index, fault in enumerate(schedule.faults):
         plainer = (
+            attrs.evolve(fault, when=None),
             attrs.evolve(fault, pick=0),
             attrs.evolve(fault, pick=fault.pick // 2),
             attrs.evolve(fault, target=Target.LEADER),

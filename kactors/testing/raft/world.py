@@ -10,13 +10,15 @@ from typing import Any, Final
 
 from kactors.checking.raft_invariants import RaftObserver, Violation
 from kactors.testing.raft.clients import Clients
+from kactors.testing.raft.coverage import Coverage
 from kactors.testing.raft.errors import HarnessError
 from kactors.testing.raft.knobs import Knobs
 from kactors.testing.raft.network import Network
 from kactors.testing.raft.process import Process
 from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.recorder import Recorder
-from kactors.testing.raft.schedule import Effect, Tally
+from kactors.testing.raft.rules import Rulebook
+from kactors.testing.raft.schedule import Effect, Moment, Tally
 from kactors.testing.user_code import located
 
 _MS = 1_000_000
@@ -39,9 +41,15 @@ class Broken(Exception):
 class World:
     """A cluster in virtual time.
 
+    Args:
+        liveness: whether the rules of progress apply to single steps.
+
     Attributes:
         processes: the members, running or not, by id.
         last_voter: the last member that voted for another one.
+        last_acknowledger: the last member that acknowledged entries.
+        rulebook: the rules of single steps that the implementation has declared.
+        coverage: the abstract states so far.
         tally: the results of the faults.
         wiped: members that lost their disk and are not voters again yet.
         resting: the faults have ended, and no further one begins.
@@ -56,6 +64,7 @@ class World:
         *,
         recorder: Recorder | None = None,
         observe: Callable[[Any], None] | None = None,
+        liveness: bool = True,
     ) -> None:
         self.implementation = implementation
         self.knobs = knobs
@@ -63,6 +72,8 @@ class World:
         self.recorder = recorder
         self.observe = observe
         self.observer = RaftObserver()
+        self.rulebook = Rulebook(implementation, knobs, self.observer.decided, liveness=liveness)
+        self.coverage = Coverage()
         self.now_ns = 0
         self.steps = 0
         self._heap: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
@@ -73,6 +84,7 @@ class World:
         self.network = Network(seed, knobs, self._deliver_at)
         self.clients = Clients(self)
         self.last_voter: int | None = None
+        self.last_acknowledger: int | None = None
         self.tally = Tally()
         self._effects: list[Effect] = []
         self.wiped: list[int] = []
@@ -120,7 +132,35 @@ class World:
             action(*arguments)
         self.now_ns = end_ns
 
+    def run_until(self, moment: Moment, limit_ns: int) -> None:
+        """Run until the event that brings ``moment``, or for ``limit_ns`` if none does.
+
+        Raises:
+            Broken: a property does not hold.
+        """
+        end_ns = self.now_ns + limit_ns
+        heap, coverage = self._heap, self.coverage
+        coverage.awaited = moment
+        while heap and heap[0][0] <= end_ns:
+            self.now_ns, _, action, arguments = heapq.heappop(heap)
+            self.steps += 1
+            action(*arguments)
+            if not coverage.is_waiting:
+                return
+        coverage.awaited, self.now_ns = None, end_ns
+
     # The network
+
+    def drop_messages(self, source: int | None = None) -> int:
+        """Lose the messages under way, of one member or of all; return their number."""
+        count = len(self._heap)
+        self._heap[:] = [
+            event
+            for event in self._heap
+            if event[2] != self._deliver or source not in (None, event[3][0])
+        ]
+        heapq.heapify(self._heap)
+        return count - len(self._heap)
 
     def transmit(self, source: int, target: int, term: int, message: Any) -> None:
         """Send a message through the network."""
@@ -141,7 +181,7 @@ class World:
         if process.pauses:
             process.do(process.receive, source, message)
         else:
-            process.act(process.core.receive, source, message)
+            process.act(process.receive, source, message)
 
     # Findings
 
@@ -151,6 +191,9 @@ class World:
         Raises:
             Broken: a property is violated.
         """
+        # A violation of safety in the same step is the more important one.
+        if self.rulebook.broken is not None and self.observer.broken is None:
+            self.observer.broken = self.rulebook.broken
         if self.observer.broken is not None:
             raise Broken(self.observer.broken)
 
@@ -162,6 +205,7 @@ class World:
         """
         if isinstance(problem, Broken):
             raise problem
+        self.check()  # a rule that was broken earlier in this step names the cause
         kind = type(problem).__name__
         text = (
             f"{problem}."

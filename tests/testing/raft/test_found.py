@@ -5,10 +5,10 @@ Each schedule holds today, and breaks the same property when the bug is planted 
 
 import pytest
 
-from kactors.checking.raft_invariants import Invariant
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, run
 from kactors.testing.raft.recovery_phase import Goal
+from kactors.testing.raft.rules import Rule
 
 CORPUS = load_corpus("tests.mutants")
 
@@ -99,13 +99,13 @@ FOUND = [
     pytest.param(
         LATE_HEARTBEAT,
         "refusal-confirms-a-round",
-        Invariant.LINEARIZABLE_READ,
+        Rule.CONFIRMS_READS.text,
         id="refusal-confirms-a-round",
     ),
     pytest.param(
         WHOLE_SNAPSHOT,
         "whole-snapshot-not-installed",
-        Goal.CONVERGES,
+        Rule.RETRIES.text,
         id="whole-snapshot-not-installed",
     ),
     pytest.param(

@@ -32,7 +32,9 @@ def test_every_kind_is_felt_and_survived(kind: Kind) -> None:
     world = world_of(drain_ms=200 if kind is Kind.TORN_WRITE else 0)
     injector = Injector(world)
 
-    for pick in range(2):
+    for pick in (0, 3) if kind is Kind.ANY_CHANGE else (0, 1):
+        if kind is Kind.DROP:
+            world.clients.write(world.leader())
         injector.inject(Fault(kind, Target.LEADER, span_ms=1500, pick=pick))
         world.run_for(2500 * MS)
     run_recovery_phase(world, Calm.ALL)

@@ -12,7 +12,8 @@ MS = 1_000_000
 
 def world_of(members: int = 3, **knobs: bool) -> World:
     """A cluster that has a leader and some entries."""
-    world = World(OURS, Knobs(members=members, load_ms=100, **knobs), seed=6)
+    # Without the rules of single steps, which would object before a goal is missed.
+    world = World(OURS, Knobs(members=members, load_ms=100, **knobs), seed=6, liveness=False)
     world.begin()
     world.run_for(4000 * MS)
     return world

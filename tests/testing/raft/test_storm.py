@@ -5,7 +5,18 @@ from collections import Counter
 import attrs
 from hypothesis import HealthCheck, given, settings
 
-from kactors.testing.raft import OURS, Capability, Kind, Knobs, Schedule, Target, storm
+from kactors.testing.raft import (
+    OURS,
+    Capability,
+    Kind,
+    Knobs,
+    Moment,
+    Schedule,
+    Target,
+    aimed_storm,
+    nth_schedule,
+    storm,
+)
 from kactors.testing.raft.dice import Dice
 from kactors.testing.raft.fault_scripts import FAULT_SCRIPTS
 from kactors.testing.raft.strategies import raft_schedules
@@ -28,10 +39,22 @@ def many(capabilities: frozenset[Capability]) -> list[Schedule]:
 
 def test_every_kind_and_target_occurs() -> None:
     """A series of storms leaves no kind of fault out."""
-    faults = [fault for schedule in many(OURS.capabilities) for fault in schedule.faults]
+    faults = [fault for number in range(200) for fault in nth_schedule(5, number).faults]
 
     assert {fault.kind for fault in faults} == set(Kind)
     assert {fault.target for fault in faults} == set(Target)
+    assert {fault.when for fault in faults} == {None, *Moment}
+
+
+def test_aimed_storms_ask_only_for_what_is_offered() -> None:
+    kinds = {
+        fault.kind
+        for number in range(200)
+        for fault in aimed_storm(Dice(5, number), frozenset()).faults
+    }
+
+    assert {Kind.STOP, Kind.BOUNCE_MAJORITY, Kind.CLOCK_BACK, Kind.DISK_ERROR} <= kinds
+    assert not kinds & {Kind.CHANGE, Kind.ANY_CHANGE, Kind.TRANSFER, Kind.HINT, Kind.BATCH}
 
 
 def test_lengths_are_drawn_first() -> None:

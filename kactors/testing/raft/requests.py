@@ -1,0 +1,82 @@
+"""The requests of clients, operators and drivers to a member, which the rules have to see.
+
+Each function is an action for `kactors.testing.raft.process.Process.do`.
+"""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+from kactors.testing.raft.coverage import Circumstance
+from kactors.testing.raft.protocol import Change
+
+if TYPE_CHECKING:
+    from kactors.testing.raft.process import Process
+
+
+def propose(process: "Process", data: bytes) -> bool:
+    """Propose a command; return whether it was accepted."""
+    return _proposed(process, len(data), accepted=process.core.propose(data))
+
+
+def propose_many(process: "Process", commands: Sequence[bytes]) -> bool:
+    """Propose all commands or none; return whether they were accepted."""
+    return _proposed(process, sum(map(len, commands)), accepted=process.core.propose_many(commands))
+
+
+def _proposed(process: "Process", size_bytes: int, *, accepted: bool) -> bool:
+    if process.rules is not None:
+        process.rules.proposed(size_bytes, accepted=accepted)
+        process.rules.stepped(process.core.view())
+    return accepted
+
+
+def read(process: "Process", context: Any) -> bool:
+    """Request a read; return whether it was accepted."""
+    accepted: bool = process.core.read(context)
+    if process.rules is not None:
+        process.rules.read_requested(context, accepted=accepted)
+    return accepted
+
+
+def change(process: "Process", wanted: Change) -> bool:
+    """Propose a change of the members; return whether it was accepted."""
+    accepted: bool = process.core.change(wanted)
+    if accepted:
+        process.note(Circumstance.CHANGE)
+    if process.rules is not None:
+        process.rules.change_requested(wanted, accepted=accepted)
+        process.rules.stepped(process.core.view())
+    return accepted
+
+
+def transfer(process: "Process", to: int) -> None:
+    """Ask for a transfer of leadership."""
+    accepted = process.core.transfer(to)
+    if accepted and process.leads:
+        process.note(Circumstance.TRANSFER)
+    if process.rules is not None:
+        process.rules.transfer_requested(to, accepted=accepted)
+        process.rules.stepped(process.core.view())
+
+
+def campaign(process: "Process") -> None:
+    """Tell a member to campaign now."""
+    process.core.campaign()
+    if process.rules is not None:
+        process.rules.elections.may_have_restarted()
+        process.rules.stepped(process.core.view(), told=True)
+
+
+def forget_leader(process: "Process") -> None:
+    """Tell a member that its leader is down."""
+    process.core.forget_leader()
+    if process.rules is not None and not process.world.knobs.lease_reads:
+        process.rules.elections.leader = None
+
+
+def report_unreachable(process: "Process", member: int) -> None:
+    """Tell a member that its messages to another one are probably lost."""
+    process.core.report_unreachable(member)
+    leadership = None if process.rules is None else process.rules.leadership
+    if leadership is not None and member in leadership.peers:
+        leadership.peers[member].reported_unreachable()
