@@ -241,10 +241,10 @@ def test_without_a_majority_the_error_says_whether_the_command_may_be_applied() 
         group.query(timeout=5)
 
 
-def test_a_misspelt_name_is_in_the_error() -> None:
+def test_a_wrong_name_is_in_the_error() -> None:
     group = Group()
-    client = ReplicaClient(group.world.hosts["client"].system, "jurnal", HOSTS, timeout=1)
-    with pytest.raises(ClusterUnavailable, match="a/jurnal"):
+    client = ReplicaClient(group.world.hosts["client"].system, "ledger", HOSTS, timeout=1)
+    with pytest.raises(ClusterUnavailable, match="a/ledger"):
         group.call(client.apply, "line")
 
 

@@ -69,7 +69,7 @@ def check_journal(seed: int, plan: FaultPlan) -> None:
     assert all(group.replicas[host].machine.lines == journal for host in HOSTS)
 
 
-@settings(max_examples=20, deadline=None)
+@settings(max_examples=20, derandomize=True)
 @given(seeds(), fault_plans([*HOSTS], kinds=SURVIVABLE, seconds=SECONDS))
 def test_faults_of_networks_hosts_and_disks_break_no_promise(seed: int, plan: FaultPlan) -> None:
     check_journal(seed, plan)
