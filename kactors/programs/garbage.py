@@ -5,6 +5,7 @@ itself depends on all allocations of the whole test run.
 """
 
 import gc
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -19,6 +20,21 @@ class _Garbage:
 
     programs = 0
     collected = False
+    blocks = 0  # of memory, after the latest collection of everything
+
+
+def _collect_if_grown() -> None:
+    """Collect the garbage of earlier worlds if the memory has grown by a quarter.
+
+    Python would not, in a process that runs one short world after the other: it starts counting
+    again whenever objects are exempted.
+    """
+    blocks = sys.getallocatedblocks()
+    if _Garbage.blocks and blocks > _Garbage.blocks * 5 // 4:
+        gc.collect()
+        _Garbage.blocks = sys.getallocatedblocks()
+    elif not _Garbage.blocks or blocks < _Garbage.blocks:
+        _Garbage.blocks = blocks
 
 
 @contextmanager
@@ -26,6 +42,8 @@ def own_garbage() -> Iterator[None]:
     """Disable automatic garbage collection, and exempt objects that are older than the programs."""
     if not _Garbage.programs:
         _Garbage.collected = gc.isenabled()
+        if _Garbage.collected:
+            _collect_if_grown()
         gc.disable()
         gc.freeze()
     _Garbage.programs += 1

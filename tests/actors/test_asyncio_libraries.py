@@ -7,6 +7,7 @@ import random  # noqa: TID251 - as users' actors do
 import threading  # noqa: TID251 - its classes are replaced
 import time  # noqa: TID251 - as above
 import uuid  # noqa: TID251 - as above
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -397,3 +398,18 @@ def test_replaced_classes_of_the_standard_library_remain_classes() -> None:
     assert isinstance(inside, queue.SimpleQueue)
     assert isinstance(queue.SimpleQueue[int](), queue.SimpleQueue)
     assert isinstance(threading.Lock(), threading.Lock | None)
+
+
+def test_closed_worlds_are_collected_when_memory_has_grown(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise a hypothesis test would keep every one of its worlds."""
+
+    def run() -> Any:
+        with small_world() as world:
+            world.call("a", lambda _: asyncio.sleep(1))
+            return weakref.ref(world)
+
+    first = run()
+    monkeypatch.setattr("kactors.programs.garbage._Garbage.blocks", 1)
+    run()
+
+    assert first() is None
