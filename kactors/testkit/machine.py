@@ -7,7 +7,7 @@ from typing import ClassVar, TypeVar
 
 from hypothesis import currently_in_test_context, note
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
+from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
 from kactors.actors import Address, KilledError, Request, RequestError, System, World
 from kactors.faults import At, Partition
@@ -83,7 +83,9 @@ class WorldMachine(RuleBasedStateMachine):
             except RequestError:
                 return None
 
-        return self.world.call(self.client, ask)
+        answer = self.world.call(self.client, ask)
+        self.no_supervisor_gives_up()
+        return answer
 
     def up(self) -> list[str]:
         """Return the servers that are running."""
@@ -111,6 +113,7 @@ class WorldMachine(RuleBasedStateMachine):
     def wait(self, seconds: float) -> None:
         """Let time pass."""
         self.world.run_for(seconds)
+        self.no_supervisor_gives_up()
 
     @precondition(lambda self: len(self.servers) > 1)
     @rule(side=_SIDES)
@@ -144,9 +147,9 @@ class WorldMachine(RuleBasedStateMachine):
             self.world.hosts[host].machine.restart()
         self.world.run_for(0.0)
 
-    @invariant()
     def no_supervisor_gives_up(self) -> None:
         """Fail if an actor has crashed so often that its host's process has ended."""
+        # Not an invariant, which hypothesis would print after every step of a failing example.
         assert not self.world.given_up, self.world.given_up[0][1]
 
     def teardown(self) -> None:

@@ -59,7 +59,7 @@ def steps_of_failure(machine: Any) -> list[str]:
     with pytest.raises(AssertionError) as failure:
         run_state_machine_as_test(machine, settings=SEARCH)
     lines = "\n".join(failure.value.__notes__).splitlines()
-    return [line for line in lines if line.startswith(("state.", "#")) and "gives_up" not in line]
+    return [line for line in lines if line.startswith(("state.", "#"))]
 
 
 def test_a_correct_system_passes() -> None:
@@ -119,3 +119,16 @@ def test_a_crash_of_an_actor_is_shown_among_the_steps() -> None:
 
     assert "# a/server crashed at 0.00" in steps
     assert 'raise ValueError("as  asked' in steps
+
+
+def test_a_supervisor_that_gives_up_fails_the_test() -> None:
+    class Hopeless(Actor):
+        async def on_start(self) -> None:
+            raise KeyError("missing")
+
+    class Machine(WorldMachine):
+        def set_up(self, world: World) -> None:
+            world.add_host("a").deploy(Hopeless, "hopeless")
+
+    with pytest.raises(AssertionError, match="a/hopeless ended more than 5 times"):
+        run_state_machine_as_test(Machine, settings=settings(SEARCH, phases=[Phase.generate]))
