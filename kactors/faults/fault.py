@@ -118,6 +118,10 @@ class FaultTarget(Protocol):
         """Freeze a host."""
         ...
 
+    def stop(self, host: str) -> None:
+        """Stop the processes of a host, but not its kernel; `resume` continues them."""
+        ...
+
     def resume(self, host: str) -> None:
         """Resume a paused host; do nothing if it is not paused."""
         ...
@@ -244,6 +248,9 @@ def kind_of_fault(kind: type[FaultT]) -> type[FaultT]:
 
 SYMBOL = "@"
 """Begins the name of a part that a host plays, such as ``@leader``, which the world resolves."""
+
+PEER = "@peer:"
+"""Begins the name of the host that has last sent a message to another, such as ``@peer:n1``."""
 
 
 def _check_start(instance: object, field: Field, value: object) -> None:

@@ -147,29 +147,45 @@ class Reboot(HostFault):
 
 
 class _Paused(Effect[HostFault]):
-    """Freezes a host until the last pause of it has ended."""
+    """Suspends a host until the last `Pause` or `Stop` of it has ended.
+
+    While both last, the `Pause` decides: the kernel is frozen, too.
+    """
 
     def __init__(
         self, target: FaultTarget, fault: HostFault, owner: str, overlaps: Overlaps
     ) -> None:
         super().__init__(target, fault, owner, overlaps)
-        self._pauses: Overlap[None, None] = overlaps.of(_Paused, lambda _: None)
+        #: Each fault with the incarnation that it has suspended; a crash ends the suspension.
+        self._pauses: Overlap[tuple[HostFault, int], None] = overlaps.of(_Paused, lambda _: None)
 
     def begin(self) -> bool:
-        """Freeze the host if it is up."""
+        """Suspend the host if it is up."""
         host = self._fault.host
         if not self._target.up(host):
             return False
         self._felt = self._target.activity(host) > 0
-        self._pauses.add(host, self._owner, None)
-        self._target.pause(host)
+        self._pauses.add(host, self._owner, (self._fault, self._target.incarnation(host)))
+        self._suspend()
         return True
 
     def end(self) -> None:
-        """Resume the host, unless another fault still pauses it."""
+        """Resume the host, unless another fault still suspends it."""
         host = self._fault.host
-        if self._pauses.remove(host, self._owner) and not self._pauses.values(host):
-            self._target.resume(host)
+        if self._pauses.remove(host, self._owner):
+            if self._pauses.values(host):
+                self._suspend()
+            else:
+                self._target.resume(host)
+
+    def _suspend(self) -> None:
+        """Freeze the host or stop its processes, as the faults of its present incarnation say."""
+        host = self._fault.host
+        now = self._target.incarnation(host)
+        faults = [fault for fault, incarnation in self._pauses.values(host) if incarnation == now]
+        if faults and self._target.up(host):
+            only_stopped = all(isinstance(fault, Stop) for fault in faults)
+            (self._target.stop if only_stopped else self._target.pause)(host)
 
     def heal(self, core: Collection[str] | None) -> None:
         """End the pause if the host is to be healed."""
@@ -180,9 +196,22 @@ class _Paused(Effect[HostFault]):
 @kind_of_fault
 @attrs.frozen(repr=False)
 class Pause(HostFault):
-    """A host freezes while its clocks run on, as in a long garbage collection or VM migration.
+    """A host freezes, with its network, while its clocks run on, as in the migration of a VM.
 
     Finds programs that act on stale state after the pause, an expired lease for instance.
+    """
+
+    live = True
+    effect = _Paused
+
+
+@kind_of_fault
+@attrs.frozen(repr=False)
+class Stop(HostFault):
+    """All processes of a host stop, as by SIGSTOP or a long garbage collection.
+
+    The kernel still accepts connections and buffers data, so requests are waiting when the
+    processes wake, and race with their expired timers. Finds a former leader that answers them.
     """
 
     live = True

@@ -7,13 +7,13 @@ from typing import Final
 from kactors.actors.world_host import WorldHost
 from kactors.faults.disk import LoseDisk
 from kactors.faults.fault import SYMBOL, Fault
-from kactors.faults.host import Bounce, Crash, KillActor, Pause, Reboot, Restart
+from kactors.faults.host import Bounce, Crash, KillActor, Pause, Reboot, Restart, Stop
 from kactors.faults.message import Drop, Hold
 from kactors.faults.network import NetworkFault
 from kactors.faults.services import ServiceFault
 from kactors.faults.when import At, Until
 
-OF_HOSTS: Final = (Bounce, Crash, LoseDisk, Pause, Reboot, Restart)
+OF_HOSTS: Final = (Bounce, Crash, LoseDisk, Pause, Reboot, Restart, Stop)
 """Faults whose effect is that a host was down or stood still, whatever ran there."""
 
 

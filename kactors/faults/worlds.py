@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from kactors.actors.world import World
 from kactors.actors.world_host import WorldHost
 from kactors.faults.errors import UnsupportedFaultError
-from kactors.faults.fault import FaultyDisk
+from kactors.faults.fault import PEER, FaultyDisk
 from kactors.runtime import current_time_ns, sleep
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.probes import Probes
@@ -62,6 +62,10 @@ class WorldTarget(ABC):
         """Freeze a host."""
         self._hosts[host].machine.pause()
 
+    def stop(self, host: str) -> None:
+        """Stop the processes of a host; a real kernel runs on in any pause."""
+        self.pause(host)
+
     def resume(self, host: str) -> None:
         """Resume a paused host; do nothing if it is not paused."""
         self._hosts[host].machine.resume()
@@ -109,10 +113,25 @@ class SimTarget(WorldTarget):
         role.
         """
         name, colon, argument = symbol.partition(":")
+        if f"{name}{colon}" == PEER:
+            return self._last_sender_to(argument)
         role = self._world.roles.get(name)
         if role is None:
             return None
         return role(argument) if colon else role()
+
+    def _last_sender_to(self, host: str) -> str | None:
+        """Return the other host whose actors have most recently sent a message to a host."""
+        arrivals = [
+            (link.horizon_ns, link.source)
+            for link in self.rules.links()
+            if link.target == host != link.source and link.horizon_ns >= 0
+        ]
+        return max(arrivals)[1] if arrivals else None
+
+    def stop(self, host: str) -> None:
+        """Stop the processes of a host, while its kernel accepts connections and buffers data."""
+        self._world.simulation.hosts[host].stop()
 
     def now_ns(self) -> int:
         """Return true time."""

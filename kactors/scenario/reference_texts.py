@@ -47,7 +47,8 @@ OTHERWISE: Final[Mapping[str, str]] = {
     "direction": "`in`, `out` or `both`: the messages that are lost",
     "factor": "how many times as long an operation takes",
     "high": "longest latency",
-    "host": "name of a host, or `@leader`, `@scheduler`, `@controllers`, `@pod:NAMESPACE/LABELS`",
+    "host": "name of a host, or `@leader`, `@scheduler`, `@controllers`, `@pod:NAMESPACE/LABELS`, "
+    "`@peer:HOST`",
     "kind": "plural name of the object's kind",
     "latency": "distribution, such as `Constant(0.1)`",
     "low": "shortest latency",
@@ -145,6 +146,7 @@ EXAMPLES: Final[Mapping[str, str]] = {
     "Ring": f"Ring(('m1', 'm2', 'm3'), {_WHEN})",
     "SlowDisk": f"SlowDisk('m1', factor=50, {_WHEN})",
     "StalledDisk": f"StalledDisk('m1', {_WHEN})",
+    "Stop": f"Stop('@leader', {_WHEN})",
     "Throttle": f"Throttle('m1', '*', 10_000, {_WHEN})",
     "TornWrite": f"TornWrite('m1', {_WHEN})",
     "VolumeFull": f"VolumeFull('default/data-db-0', {_WHEN})",

@@ -24,7 +24,7 @@ from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call
 from kactors.faults.errors import UnknownHostError
-from kactors.faults.fault import SYMBOL
+from kactors.faults.fault import PEER, SYMBOL
 from kactors.faults.plan import FaultPlan
 from kactors.scenario.application_clients import Clients
 from kactors.scenario.assertions.goals import Goal
@@ -349,6 +349,8 @@ class Scenario:
 
     def _check_plan(self, plan: FaultPlan) -> None:
         for name in plan.hosts():
+            if name.startswith(PEER) and name.removeprefix(PEER) in self.hosts:
+                continue
             if name.startswith(SYMBOL) and name not in ROLES and not name.startswith(POD):
                 near = get_close_matches(name, ROLES, n=1) or ROLES
                 raise InvalidScenario(

@@ -195,6 +195,10 @@ class TargetWorld:
         """Freeze a host."""
         self.host(host).pause()
 
+    def stop(self, host: str) -> None:
+        """Stop a host's processes."""
+        self.host(host).stop()
+
     def resume(self, host: str) -> None:
         """Let it go on."""
         self.host(host).resume()

@@ -7,9 +7,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kactors.cluster.simulated import SimulatedCluster
+from kactors.faults import Reorder
 from kactors.faults.disk import LoseDisk, LostWrite, MisdirectedWrite
 from kactors.faults.fault import Fault
 from kactors.faults.host import Bounce, Crash, Reboot, Restart
+from kactors.faults.vocabulary import VOCABULARY
 from kactors.faults.when import At, Until
 from kactors.runtime.random import stream
 from kactors.scenario import FaultPlan, Scenario, Storm, Topology
@@ -18,10 +20,11 @@ from kactors.scenario.runner.convergence import core_of
 from kactors.scenario.storms.draw import Draw
 from kactors.scenario.storms.fault_budget import FaultBudget
 from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS, POD_PATTERNS
+from kactors.scenario.storms.member_faults import MEMBER_PATTERNS
 from kactors.scenario.storms.outages import Moment, outage
 from tests.scenario.tiny import tiny
 
-PATTERNS = {**FAULT_PATTERNS, **POD_PATTERNS}
+PATTERNS = {**MEMBER_PATTERNS, **FAULT_PATTERNS, **POD_PATTERNS}
 THREE = Topology.of(3, 4)
 
 
@@ -86,6 +89,44 @@ def test_gusts_fit_the_smallest_cluster(name: str) -> None:
     for seed in range(8):
         faults = PATTERNS[name](Draw(stream(seed, name), alone, FaultBudget(("m1",)), 60.0))
         FaultPlan(faults).check(("m1",))
+
+
+def test_a_storm_knows_every_named_fault() -> None:
+    assert Storm(VOCABULARY).patterns == tuple(VOCABULARY)
+
+
+def test_default_storms_stop_hosts_and_only_unlimited_ones_bounce_all_masters() -> None:
+    def most_down_at_once(plan: FaultPlan) -> int:
+        starts = Counter(fault.start for fault in plan if isinstance(fault, Bounce))
+        return max(starts.values(), default=0)
+
+    def plans(*, unlimited: bool) -> list[FaultPlan]:
+        storm = Storm(most=1, knobs=False)
+        return [storm.draw(seed, "x", THREE, 60.0, unlimited=unlimited).plan for seed in range(40)]
+
+    assert any(fault.kind == "Stop" for plan in plans(unlimited=False) for fault in plan)
+    assert max(map(most_down_at_once, plans(unlimited=False))) == 1
+    assert max(map(most_down_at_once, plans(unlimited=True))) == 3
+
+
+@pytest.mark.parametrize("name", ["cut", "loss", "flapping-link"])
+def test_faults_of_links_strike_links_with_traffic(name: str) -> None:
+    """Each is replaced by a harmless one, so that they can all share one cluster."""
+    faults = [
+        Reorder(
+            fault.source, fault.target, getattr(fault, "probability", 1.0),
+            spread=1e-6, one_way=fault.one_way, start=fault.start, end=fault.end,
+        )
+        for seed in range(20)
+        for fault in PATTERNS[name](Draw(stream(seed, name), THREE, FaultBudget(()), 5.0))
+    ]  # fmt: skip
+    with SimulatedCluster(THREE, 1) as cluster:
+        cluster.world.run_for(5)
+        injector = cluster.world.inject(FaultPlan(faults))
+        cluster.world.run_for(17)
+        counts = injector.counts()["Reorder"]
+
+    assert counts.felt >= 0.8 * counts.fired > 0
 
 
 def test_a_storm_may_be_limited() -> None:

@@ -14,7 +14,7 @@ import trio  # noqa: TID251 - live-only module
 from kactors.cluster.live.control import HostControl
 from kactors.cluster.live.desired_faults import DesiredRule
 from kactors.cluster.live.machines.link_faults import SwitchRules, has_live_form
-from kactors.faults.fault import FaultyDisk
+from kactors.faults.fault import PEER, FaultyDisk
 from kactors.runtime import current_time_ns
 from kactors.runtime.clock import NANOSECONDS, Clock
 from kactors.runtime.probes import Probes
@@ -55,6 +55,9 @@ class ClusterTarget:
     def resolve(self, symbol: str) -> str | None:
         """Return the host that has a role such as ``@leader`` now; None if there is none."""
         observer = self._cluster.observer
+        if symbol.startswith(PEER):  # messages are not seen here, so any other master will do
+            masters = self._cluster.topology.master_names
+            return next((name for name in masters if name != symbol.removeprefix(PEER)), None)
         parts = {
             "@leader": observer.etcd_leader,
             "@scheduler": observer.scheduler_leader,
@@ -101,6 +104,10 @@ class ClusterTarget:
     def pause(self, host: str) -> None:
         """Freeze a host."""
         self._call(self._control.pause, host)
+
+    def stop(self, host: str) -> None:
+        """Stop the processes of a host; a real kernel runs on in any pause."""
+        self.pause(host)
 
     def resume(self, host: str) -> None:
         """Resume a paused host."""

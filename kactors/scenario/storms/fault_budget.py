@@ -34,7 +34,7 @@ class FaultBudget:
     def __init__(self, masters: Sequence[str], *, unlimited: bool = False) -> None:
         self._minority = (len(masters) - 1) // 2
         self._masters = tuple(masters)
-        self._unlimited = unlimited
+        self.unlimited = unlimited
         self._claims: list[_Claim] = []
 
     def permits(
@@ -45,6 +45,7 @@ class FaultBudget:
         *,
         alone: bool = False,
         forgets: bool = False,
+        past_quorum: bool = False,
     ) -> bool:
         """Reserve a time span in which a host is down; return False if that is not permitted.
 
@@ -58,6 +59,7 @@ class FaultBudget:
                 for corrupted disks: a member that restarts with one may break its promises.
             forgets: whether the host loses its disk, and so its vote. Only a minority may ever do
                 that or, without a limit, all but one.
+            past_quorum: whether the purpose of the fault is to take the quorum down.
         """
         if host not in self._masters:
             return True
@@ -69,7 +71,7 @@ class FaultBudget:
         ]
         if any(other.host == host and (alone or other.alone) for other in overlapping):
             return False
-        if not self._bearable(claim, overlapping):
+        if not past_quorum and not self._bearable(claim, overlapping):
             return False
         self._claims.append(claim)
         return True
@@ -81,7 +83,7 @@ class FaultBudget:
     def _bearable(self, claim: _Claim, overlapping: Sequence[_Claim]) -> bool:
         """Return whether a quorum of masters with intact disks is always left, or at least one."""
         forgetful = dict.fromkeys(other.host for other in (*self._claims, claim) if other.forgets)
-        if self._unlimited:
+        if self.unlimited:
             return len(forgetful) < len(self._masters)
         down = dict.fromkeys(other.host for other in (*overlapping, claim))
         return len(down) <= self._minority and len(forgetful) <= self._minority

@@ -6,29 +6,40 @@ it returns no faults.
 """
 
 from collections.abc import Callable, Mapping
-from typing import Final
+from typing import Any, Final
+
+import attrs
 
 from kactors.cluster.addresses import APISERVER, ETCD
 from kactors.cluster.components import CONTROLLER_MANAGER, KUBELET, SCHEDULER
 from kactors.faults import disk as disks
 from kactors.faults import host as hosts
 from kactors.faults import network, services
-from kactors.faults.fault import Fault
+from kactors.faults.fault import PEER, Fault
 from kactors.faults.shapes import flapping_link, rolling_bounce, swizzle_clog
 from kactors.faults.when import At, Until
 from kactors.scenario.storms import disk_fault_patterns, message_fault_patterns
-from kactors.scenario.storms.draw import Draw, FaultPattern
+from kactors.scenario.storms.draw import Draw, FaultPattern, milliseconds
 from kactors.transport.latency import Exponential, Latency, LogNormal
 
 _MASTER_ACTORS: Final = (ETCD, APISERVER, SCHEDULER, CONTROLLER_MANAGER)
 _NODE_ACTORS: Final = (KUBELET, "kube-proxy")
 _JUMPS_S: Final = (0.5, 5.0, 60.0, 3600.0)
+#: The longest time without a message on a link in use: kubelets renew their leases every ten
+#: seconds, and etcd sends heartbeats ten times in a second.
+_NODE_SILENCE_S: Final = 10.5
+_MASTER_SILENCE_S: Final = 0.2
+#: The number of messages that a fault with a probability should affect.
+_AFFECTED: Final = 2.0
 
 # -- links ---------------------------------------------------------------------------------
 
 
 def _draw_link(draw: Draw) -> tuple[str, str]:
-    """Return the random ends of a link: masters, a master and a node, or one host and all."""
+    """Return the ends of a link with traffic: masters, a node and its master, or a host and all.
+
+    A kubelet talks to one apiserver at a time, so the links to the other masters carry nothing.
+    """
     master = draw.named_master()
     others = [name for name in draw.topology.master_names if name != master]
     nodes = draw.topology.node_names
@@ -36,14 +47,41 @@ def _draw_link(draw: Draw) -> tuple[str, str]:
         case 0 if others:
             return master, draw.pick(others)
         case 1 if nodes:
-            return master, draw.pick(nodes)
+            node = draw.pick(nodes)
+            return (f"{PEER}{node}" if others else master), node
     return "*", draw.host()
 
 
+@attrs.frozen
+class _Stretch:
+    """A link and a period in which messages cross it.
+
+    Attributes:
+        messages: about how many do so at the least.
+    """
+
+    link: tuple[str, str]
+    period: dict[str, Any]
+    messages: float
+
+    def share(self, draw: Draw) -> float:
+        """Return a random probability that is high enough to affect some of the messages."""
+        return max(draw.probability(), min(0.9, round(_AFFECTED / self.messages, 2)))
+
+
+def _stretch(draw: Draw, span: tuple[At, Until]) -> _Stretch:
+    """Return a random link, with the span extended to the time between two heartbeats on it."""
+    link, (begin, end) = _draw_link(draw), span
+    silence_s = _NODE_SILENCE_S if link[1] in draw.topology.node_names else _MASTER_SILENCE_S
+    end_s = max(end.seconds, milliseconds(begin.seconds + silence_s))
+    period = {"start": begin, "end": Until(end_s)}
+    return _Stretch(link, period, (end_s - begin.seconds) / silence_s)
+
+
 def _draw_cut(draw: Draw) -> tuple[Fault, ...]:
-    begin, end = draw.span()
-    one_way = bool(draw.chance.below(2))
-    return (network.Cut(*_draw_link(draw), start=begin, end=end, one_way=one_way),)
+    span, one_way = draw.span(), bool(draw.chance.below(2))
+    stretch = _stretch(draw, span)
+    return (network.Cut(*stretch.link, one_way=one_way, **stretch.period),)
 
 
 def _draw_isolate(draw: Draw) -> tuple[Fault, ...]:
@@ -95,42 +133,40 @@ def _draw_ring(draw: Draw) -> tuple[Fault, ...]:
 
 
 def _draw_delay(draw: Draw) -> tuple[Fault, ...]:
-    begin, end = draw.span()
-    mean = draw.pick((0.005, 0.05, 0.2, 0.5))
+    span, mean = draw.span(), draw.pick((0.005, 0.05, 0.2, 0.5))
     choices: tuple[Latency, ...] = (Exponential(mean), LogNormal(mean, 1.0))
     latency = draw.pick(choices)
-    return (network.Delay(*_draw_link(draw), latency, start=begin, end=end),)
+    stretch = _stretch(draw, span)
+    return (network.Delay(*stretch.link, latency, **stretch.period),)
 
 
 def _draw_loss(draw: Draw) -> tuple[Fault, ...]:
-    begin, end = draw.span()
-    return (network.Loss(*_draw_link(draw), draw.probability(), start=begin, end=end),)
+    stretch = _stretch(draw, draw.span())
+    return (network.Loss(*stretch.link, stretch.share(draw), **stretch.period),)
 
 
 def _draw_duplicate(draw: Draw) -> tuple[Fault, ...]:
-    begin, end = draw.span()
-    spread = draw.pick((0.01, 0.1, 1.0))
-    link, share = _draw_link(draw), draw.probability()
-    return (network.Duplicate(*link, share, spread=spread, start=begin, end=end),)
+    span, spread = draw.span(), draw.pick((0.01, 0.1, 1.0))
+    stretch = _stretch(draw, span)
+    return (network.Duplicate(*stretch.link, stretch.share(draw), spread=spread, **stretch.period),)
 
 
 def _draw_reorder(draw: Draw) -> tuple[Fault, ...]:
-    begin, end = draw.span()
-    spread = draw.pick((0.01, 0.1, 1.0))
-    link, share = _draw_link(draw), draw.probability()
-    return (network.Reorder(*link, share, spread=spread, start=begin, end=end),)
+    span, spread = draw.span(), draw.pick((0.01, 0.1, 1.0))
+    stretch = _stretch(draw, span)
+    return (network.Reorder(*stretch.link, stretch.share(draw), spread=spread, **stretch.period),)
 
 
 def _draw_throttle(draw: Draw) -> tuple[Fault, ...]:
-    begin, end = draw.span()
-    rate = draw.pick((5e3, 2e4, 2e5))
-    return (network.Throttle(*_draw_link(draw), rate, start=begin, end=end),)
+    span, rate = draw.span(), draw.pick((5e3, 2e4, 2e5))
+    stretch = _stretch(draw, span)
+    return (network.Throttle(*stretch.link, rate, **stretch.period),)
 
 
 def _draw_clog(draw: Draw) -> tuple[Fault, ...]:
-    begin, end = draw.span()
-    one_way = bool(draw.chance.below(2))
-    return (network.Clog(*_draw_link(draw), start=begin, end=end, one_way=one_way),)
+    span, one_way = draw.span(), bool(draw.chance.below(2))
+    stretch = _stretch(draw, span)
+    return (network.Clog(*stretch.link, one_way=one_way, **stretch.period),)
 
 
 def _draw_swizzle(draw: Draw) -> tuple[Fault, ...]:
@@ -141,7 +177,10 @@ def _draw_swizzle(draw: Draw) -> tuple[Fault, ...]:
 def _draw_flapping(draw: Draw) -> tuple[Fault, ...]:
     times = 2 + draw.chance.below(6)
     down, up = draw.pick((0.2, 1.0, 3.0)), draw.pick((0.2, 1.0, 5.0))
-    return flapping_link(*_draw_link(draw), at=draw.start(), times=times, down=down, up=up)
+    link = _draw_link(draw)
+    if link[1] in draw.topology.node_names:  # too quiet to notice a short cut
+        link = ("*", draw.topology.master_names[times % len(draw.topology.master_names)])
+    return flapping_link(*link, at=draw.start(), times=times, down=down, up=up)
 
 
 # -- hosts and clocks ----------------------------------------------------------------------

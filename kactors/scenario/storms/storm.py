@@ -29,6 +29,7 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.storms.draw import Draw
 from kactors.scenario.storms.fault_budget import FaultBudget
 from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS, POD_PATTERNS
+from kactors.scenario.storms.member_faults import MEMBER_PATTERNS, member_fault
 from kactors.scenario.storms.outages import Moment, outage
 
 __all__ = ["Drawn", "Storm", "controller_faults"]
@@ -37,6 +38,10 @@ _LENGTHS: Final = (1, 3, 6, 12, 24)
 _WEIGHT_MAX: Final = 100
 #: The pattern that is aimed at the steps of the script.
 OUTAGE: Final = "outage"
+#: The pattern that adds a stopped process or a power loss of several masters to some runs.
+MEMBER_FAULT: Final = "member-fault"
+_MEMBER_FAULTS: Final = 0.3
+_PATTERNS: Final = {**MEMBER_PATTERNS, **FAULT_PATTERNS, **POD_PATTERNS}
 #: Share of the runs with an outage, and of these the share without any other fault.
 _OUTAGES: Final = 0.3
 _ALONE: Final = 0.5
@@ -67,15 +72,16 @@ class Storm:
     """Random faults and settings, drawn from the seed of each run.
 
     Attributes:
-        patterns: names of what it may consist of; ``outage`` and all of
+        patterns: names of what it may consist of; ``outage``, ``member-fault`` and all of
             `kactors.scenario.storms.fault_patterns.FAULT_PATTERNS` unless given.
-            ``kill-process``, ``out-of-memory`` and ``full-volume`` are used only if named.
+            ``kill-process``, ``out-of-memory`` and ``full-volume`` are used only if named,
+            as are the other names of `kactors.faults.vocabulary`, such as ``stop``.
         most: the largest number of patterns.
         knobs: whether settings of the components may be turned, too.
     """
 
     patterns: tuple[str, ...] = attrs.field(
-        default=(*FAULT_PATTERNS, OUTAGE), converter=_name_tuple
+        default=(*FAULT_PATTERNS, OUTAGE, MEMBER_FAULT), converter=_name_tuple
     )
     most: int = attrs.field(default=24, kw_only=True)
     knobs: bool = attrs.field(default=True, kw_only=True)
@@ -84,7 +90,7 @@ class Storm:
     def _check_patterns(self, attribute: object, value: tuple[str, ...]) -> None:
         del attribute
         for name in value:
-            known = (*FAULT_PATTERNS, *POD_PATTERNS, OUTAGE)
+            known = (*_PATTERNS, OUTAGE, MEMBER_FAULT)
             if name not in known:
                 near = get_close_matches(name, known, n=1) or known
                 raise InvalidScenario(
@@ -125,11 +131,11 @@ class Storm:
         """
         budget = FaultBudget(topology.master_names, unlimited=unlimited)
         draw = Draw(stream(seed, "outage", name), topology, budget, chaos_s)
-        faults = self._draw_faults(draw, stream(seed, "storm", name), moments)
+        faults = self._draw_faults(draw, seed, name, moments)
         for at_s, later_seed in later_seeds:
             budget.forget_after(at_s)
             draw = Draw(stream(later_seed, "outage", name), topology, budget, chaos_s, at_s)
-            later = self._draw_faults(draw, stream(later_seed, "storm", name), moments)
+            later = self._draw_faults(draw, later_seed, name, moments)
             faults = [fault for fault in faults if not _begins_after(fault, at_s)]
             faults += [fault for fault in later if _begins_after(fault, at_s)]
         knobs = topology.knobs
@@ -137,12 +143,18 @@ class Storm:
             knobs = self._draw_knobs(stream(seed, "knobs", name), topology)
         return Drawn(FaultPlan(tuple(faults)), knobs)
 
-    def _draw_faults(self, draw: Draw, others: Random, moments: Sequence[Moment]) -> list[Fault]:
+    def _draw_faults(
+        self, draw: Draw, seed: int, name: str, moments: Sequence[Moment]
+    ) -> list[Fault]:
         """Return random faults; in some runs an outage, alone or among others.
+
+        The outage, the member fault and the usual faults each have their own random stream, so that
+        leaving one of them out does not change the others.
 
         Args:
             draw: for the outage.
-            others: the stream of the other faults, which do not depend on the outage's.
+            seed: the seed of the other streams.
+            name: the name of the scenario.
             moments: the steps of the script.
         """
         faults: list[Fault] = []
@@ -151,7 +163,13 @@ class Storm:
             faults += outage(draw, moments)
             if only or draw.chance.chance(_ALONE):
                 return faults
-        return faults + self._draw_usual_faults(attrs.evolve(draw, chance=others))
+        if has_usual := bool(set(self.patterns) - {OUTAGE, MEMBER_FAULT}):
+            usual = attrs.evolve(draw, chance=stream(seed, "storm", name))
+            faults += self._draw_usual_faults(usual)
+        chance = stream(seed, "member fault", name)
+        if MEMBER_FAULT in self.patterns and (not has_usual or chance.chance(_MEMBER_FAULTS)):
+            faults += member_fault(attrs.evolve(draw, chance=chance))
+        return faults
 
     def _draw_usual_faults(self, draw: Draw) -> list[Fault]:
         chance = draw.chance
@@ -160,12 +178,12 @@ class Storm:
         faults: list[Fault] = []
         for _ in range(length):
             (pattern,) = chance.choices(list(weights), list(weights.values()))
-            faults += (FAULT_PATTERNS.get(pattern) or POD_PATTERNS[pattern])(draw)
+            faults += _PATTERNS[pattern](draw)
         return faults
 
     def _weights(self, chance: Random) -> dict[str, int]:
         """Return the enabled patterns with their random weights."""
-        usual = [name for name in self.patterns if name != OUTAGE]
+        usual = [name for name in self.patterns if name not in {OUTAGE, MEMBER_FAULT}]
         count = 1 + chance.below(len(usual))
         chosen = chance.sample(usual, count)
         return {name: 1 + chance.below(_WEIGHT_MAX) for name in chosen}

@@ -27,6 +27,7 @@ from kactors.faults import (
     Reboot,
     SlowDisk,
     StalledDisk,
+    Stop,
     VolumeFull,
     VolumeLost,
     VolumeReadOnly,
@@ -210,10 +211,11 @@ def test_a_claim_has_its_capacity_and_a_full_disk_reaches_the_pod(tell):
     assert run(tell, fill.format("/disk")) == "No space left on device"
 
 
-def test_a_container_has_the_clock_of_its_node_and_stands_still_with_it(tell):
+@pytest.mark.parametrize("kind", [Pause, Stop])
+def test_a_container_has_the_clock_of_its_node_and_stands_still_with_it(tell, kind):
     start(tell, "echo up; while sleep 1; do date +%s; done")
     inject(
-        tell, Pause("n1", start=At(3), end=For(10)), ClockJump("n1", 500, start=At(20)), seconds=25
+        tell, kind("n1", start=At(3), end=For(10)), ClockJump("n1", 500, start=At(20)), seconds=25
     )
 
     seconds = list(map(int, tell(lambda user: user.log())[1:]))
