@@ -28,7 +28,12 @@ WORKLOADS: Final = (
     "broadcast", "echo", "g-counter", "g-set", "kafka", "lin-kv", "pn-counter",
     "txn-list-append", "txn-rw-register", "unique-ids",
 )  # fmt: skip
-NEMESES: Final = ("partition", "kill", "pause", "clock", "packet")
+NEMESES: Final = (
+    "partition", "kill", "pause", "clock", "packet", "stop", "crash", "power-loss",
+    "bounce-majority", "bounce-all", "bridge", "ring", "isolate", "deaf", "mute", "cut-link",
+    "slow-link", "rush", "clock-back", "drift", "slow-disk", "stall-disk", "torn-write",
+    "disk-error", "corruption", "wipe",
+)  # fmt: skip
 TOPOLOGIES: Final = ("grid", "line", "total", "tree", "tree2", "tree3", "tree4")
 MODELS: Final = (
     "read-uncommitted", "read-committed", "repeatable-read", "snapshot-isolation", "serializable",

@@ -91,6 +91,7 @@ class Clients(Actor):
     Attributes:
         history: every event, as Jepsen writes them.
         final_from: the position of the first event after the recovery.
+        last_acknowledger: the node that has last acknowledged an operation other than a read.
     """
 
     def __init__(self, cluster: Cluster, workload: Workload, settings: Settings) -> None:
@@ -105,6 +106,7 @@ class Clients(Actor):
         self._freed = Event()
         self.history: list[HistoryEvent] = []
         self.final_from = 0
+        self.last_acknowledger = ""
 
     async def on_start(self) -> None:
         """Start when all nodes are initialised."""
@@ -222,6 +224,8 @@ class Clients(Actor):
             self._cluster.fail(str(failure))
             return True
         self._record_event(process, "ok", name, answer)
+        if name != "read":
+            self.last_acknowledger = self._workers[worker].node
         return True
 
     def _record_event(

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import time  # noqa: TID251 - without the tracer, processes need real time to pass
+from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kactors.actors import Address, World
+from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.runtime import Event
 from kactors.testing.maelstrom.clients import Clients
 from kactors.testing.maelstrom.nemesis import draw_faults
@@ -29,6 +31,8 @@ _CLIENTS: Final = "clients"
 _ACTOR: Final = "maelstrom"
 #: Minimum latency of messages, so that they have an order.
 _LEAST_S: Final = 0.000_01
+#: Messages for each node by which the leader is guessed.
+_RECENT: Final = 4
 
 
 class Cluster:
@@ -55,6 +59,7 @@ class Cluster:
         self.over = False
         self.injector: Injector | None = None
         self.between_nodes = 0
+        self._senders: deque[str] = deque(maxlen=_RECENT * len(self.nodes))
         self.real_time = bool(why_no_tracer())
         self._settings = settings
         self._waiting = set(self.nodes)
@@ -74,6 +79,7 @@ class Cluster:
             host.deploy(partial(ServiceActor, make), _ACTOR)
         self.clients = Clients(self, workload, settings)
         self.world.add_host(_CLIENTS).deploy(lambda: self.clients, _ACTOR)
+        add_roles(self.world.roles, self.nodes, leader=self._leader, last_acknowledger=self._last)
 
     def run(self) -> None:
         """Run until the end of the test, or until a node fails."""
@@ -93,9 +99,24 @@ class Cluster:
             return Address(name, _ACTOR)
         return Address(_CLIENTS, _ACTOR) if name[:1] == "c" and name[1:].isdecimal() else None
 
-    def count(self, target: str) -> None:
+    def count(self, source: str, target: str) -> None:
         """Count a message of a node."""
-        self.between_nodes += target in self.nodes
+        if target in self.nodes:
+            self.between_nodes += 1
+            self._senders.append(source)
+
+    def has_broken_disk(self, name: str) -> bool:
+        """Return whether a fault has made a node's disk fail, or has damaged its data."""
+        spans = () if self.injector is None else self.injector.spans()
+        return name in damaged_hosts(span.fault for span in spans)
+
+    def _leader(self) -> str:
+        """Return the node that has recently sent most to others; the protocol names no leader."""
+        return max(self.nodes, key=self._senders.count)
+
+    def _last(self) -> str:
+        """Return the node that has most recently acknowledged an operation."""
+        return self.clients.last_acknowledger or self.nodes[0]
 
     def initialised(self, name: str) -> None:
         """Record that a node has answered its first message."""

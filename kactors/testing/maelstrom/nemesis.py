@@ -1,6 +1,7 @@
 """Draws faults of chosen kinds, as Jepsen's combined nemesis does."""
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from kactors.faults import (
@@ -18,6 +19,7 @@ from kactors.faults import (
     Reorder,
 )
 from kactors.faults.fault import Fault
+from kactors.faults.vocabulary import VOCABULARY, draw_named_fault
 from kactors.runtime import Random, stream
 from kactors.transport.latency import Exponential
 
@@ -77,14 +79,22 @@ def _draw_nodes(chance: Random, nodes: Sequence[str]) -> list[str]:
     return sorted(mixed[: (1, 1, max(1, (len(mixed) - 1) // 2), len(mixed))[chance.below(4)]])
 
 
+def _draw_named(
+    name: str, chance: Random, nodes: Sequence[str], start: At, end: For
+) -> list[Fault]:
+    faults = draw_named_fault(name, chance, nodes, start.seconds, end.seconds, victim=nodes[-1])
+    return list(faults)
+
+
 NEMESES: Final[Mapping[str, Draw]] = {
+    **{name: partial(_draw_named, name) for name in VOCABULARY},
     "partition": _partition,
     "kill": _draw_kills,
     "pause": _draw_pauses,
     "clock": _draw_clock_fault,
     "packet": _packet,
 }
-"""The kinds of faults: Maelstrom has the first, Jepsen the names of all."""
+"""The kinds of faults: those of `VOCABULARY`, and five that mean what they do in Jepsen."""
 
 
 def draw_faults(

@@ -44,11 +44,13 @@ class Node(Actor):
         self._process.write(line.text)
 
     async def _run(self) -> None:
-        """Run the node's process, and fail the run if it ends by itself."""
+        """Run the node's process, and fail the run if it ends although its disk works."""
         try:
             status = await self._process.run()
         except (CannotStart, NodeFailed, TracerError) as problem:
             self._cluster.fail(str(problem))
+            return
+        if self._cluster.has_broken_disk(self._process.name):
             return
         ending = f"signal {status - 128}" if status > 128 else f"exit status {status}"
         errors = self._process.last_errors()
@@ -69,11 +71,11 @@ class Node(Actor):
                 f"{self._process.name} has sent a message to {target!r}, and there is none: "
                 f"{text[:200]}"
             )
-        self._cluster.count(target)
+        self._cluster.count(self._process.name, target)
         self.send(address, Line(text))
 
     def _check_initialised(self) -> None:
-        if not self._initialised:
+        if not self._initialised and not self._cluster.has_broken_disk(self._process.name):
             self._cluster.fail(
                 f"{self._process.name} has not answered 'init' with 'init_ok' within "
                 f"{_INIT_TIMEOUT_S:.0f} s"

@@ -151,3 +151,13 @@ def test_the_bugs_of_the_examples_are_found(
             assert problem in "\n".join(outcome.problems)
             return
     pytest.fail("no test has found it")
+
+
+def test_the_named_faults_strike_nodes_by_their_roles(tmp_path: Path) -> None:
+    nemesis = ("stop", "bounce-majority", "bridge")
+    changes = {"nemesis": nemesis, "nemesis_interval": 0.7, "seed": 1}
+
+    outcome = run_test(settings(tmp_path, "broadcast", **changes))
+
+    assert "@leader" in outcome.plan.hosts()
+    assert all(outcome.faults[kind].fired for kind in ("Stop", "Bounce", "Bridge"))
