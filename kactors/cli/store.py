@@ -91,9 +91,10 @@ def store(
 
     STORE is a Python file with the commands of the members and a client, or one of etcd,
     etcd-serializable and redis-sentinel, which have to be installed. The members run as they are,
-    in virtual time, with crashes, power failures, pauses, partitions, slow links and wrong clocks.
-    The answers that clients get have to be linearizable, or what the file promises. Ctrl-C ends
-    the hunt with the results until then.
+    in virtual time, with crashes, power failures of one member or all, stopped processes,
+    partitions, slow links and wrong clocks, most of them aimed at the leader. The answers that
+    clients get have to be linearizable, or what the file promises. Ctrl-C ends the hunt with the
+    results until then.
 
     Examples:
       kactors store my_store.py
@@ -237,6 +238,7 @@ def as_json(
         "violation": None if failure is None else failure.violation,
         "promise": None if failure is None else failure.kind,
         "faults": [] if failure is None else [repr(fault) for fault in failure.schedule.plan],
+        "operations": [] if failure is None else [str(step) for step in failure.schedule.steps],
         "clients": None if failure is None else failure.schedule.clients,
         "replay": again,
         "answered": answered,
@@ -253,6 +255,8 @@ def _as_text(body: dict[str, Any], judgement: Judgement) -> str:
     if body["violation"]:
         lines += ["", f"Faults, with {body['clients']} clients:"]
         lines += [f"  {fault}" for fault in body["faults"]] or ["  none"]
+        if body["operations"]:
+            lines += ["Operations:", *(f"  {step}" for step in body["operations"])]
         lines += ["", f"Again: {body['replay']}"] if body["replay"] else []
     requests = f"{body['answered']:,} answered, {body['unknown']:,} with an unknown outcome"
     lines += ["", f"Schedules: {body['schedules']}. Requests: {requests}."]

@@ -19,25 +19,30 @@ class EtcdClient:
     serializable = False
 
     def __init__(self, member: str) -> None:
-        self._url = f"http://{member}:2379/v3/kv"
+        self._url = f"http://{member}:2379/v3"
 
     def read(self, key: str) -> str | None:
         """Return the value of a key."""
-        body = self._post_json("range", key=_base64_text(key), serializable=self.serializable)
+        body = self._post_json("kv/range", key=_base64_text(key), serializable=self.serializable)
         kvs = body.get("kvs")
         return b64decode(kvs[0]["value"]).decode() if kvs else None
 
     def write(self, key: str, value: str) -> None:
         """Set a key."""
-        self._post_json("put", key=_base64_text(key), value=_base64_text(value))
+        self._post_json("kv/put", key=_base64_text(key), value=_base64_text(value))
 
     def cas(self, key: str, expected: str, new: str) -> bool:
         """Set a key if it has the expected value."""
         compare = {"key": _base64_text(key), "target": "VALUE", "value": _base64_text(expected)}
         put = {"request_put": {"key": _base64_text(key), "value": _base64_text(new)}}
         return bool(
-            self._post_json("txn", compare=[compare], success=[put]).get("succeeded", False)
+            self._post_json("kv/txn", compare=[compare], success=[put]).get("succeeded", False)
         )
+
+    def is_leader(self) -> bool:
+        """Return whether this member leads."""
+        status = self._post_json("maintenance/status")
+        return bool(status.get("leader") == status["header"]["member_id"])
 
     def _post_json(self, path: str, **body: Any) -> dict[str, Any]:
         data = json.dumps(body).encode()

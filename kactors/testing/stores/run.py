@@ -1,101 +1,40 @@
 """Runs a store under faults, as a subject of the engine."""
 
 import io
-import json
-import time  # noqa: TID251 - clients are programs, which get virtual time
-from collections.abc import Callable, Hashable, Iterator, Mapping
+import re
+from collections.abc import Hashable, Iterator, Mapping
 from contextlib import redirect_stderr
-from functools import partial
 from typing import Any, Final
 
 import attrs
 
 from kactors.actors import World
-from kactors.checking import Cas, Get, Operation, Put, Verdict, check
+from kactors.checking import Get, Operation, Put, Verdict, check
 from kactors.checking.linearizability import UNDECIDED
 from kactors.errors import KactorsError
-from kactors.faults import (
-    At,
-    Bounce,
-    ClockDrift,
-    ClockJump,
-    Constant,
-    Delay,
-    FaultPlan,
-    For,
-    Isolate,
-    Partition,
-    Pause,
-    Reboot,
-    StalledDisk,
-    from_json,
-    to_json,
-)
-from kactors.faults.fault import Fault
+from kactors.evidence.verdict import Coverage
+from kactors.faults import FaultPlan
 from kactors.faults.injector import Counts
-from kactors.runtime import Random, stream
+from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.testing.engine import Subject, items_of, milder
-from kactors.testing.stores.store import BrokenPromise, Refused, Store, StoreError
-from kactors.testing.user_code import located
+from kactors.testing.stores.clients import PAUSE_S, Clients
+from kactors.testing.stores.schedule import CLIENTS, STORM_S, Schedule, draw_schedule
+from kactors.testing.stores.store import Store, StoreError
 
-_KEYS: Final = ("x", "y")
-#: Seconds in which faults begin.
-_STORM: Final = 15.0
-_CLIENTS: Final = 4
-_MOST_CLIENTS: Final = 100
-_LONGEST: Final = 3600.0
-#: Bounds of the pause between two requests of a client, in seconds.
-_PAUSE: Final = (0.02, 0.4)
+__all__ = ["ANSWERS_MIN", "Schedule", "StoreOutcome", "StoreSubject", "check_store"]
+
 #: Fewer answers for each schedule prove nothing: a seventh of what clients could get.
-ANSWERS_MIN: Final = round(_CLIENTS * _STORM / (sum(_PAUSE) / 2) / 7)
-#: Mistakes in a client, which no fault causes.
-_MISTAKES: Final = (TypeError, NameError, AttributeError, ImportError)
-
-
-@attrs.frozen
-class Schedule:
-    """The seed, settings and faults that determine a run of a store.
-
-    Attributes:
-        seed: the seed of all random choices.
-        plan: the faults; times count from the start of the clients.
-        clients: the number of clients.
-        seconds: the duration of the phase with faults.
-    """
-
-    seed: int
-    plan: FaultPlan
-    clients: int = _CLIENTS
-    seconds: float = _STORM
-
-    def to_json(self) -> str:
-        """Return the schedule as the contents of a replay file."""
-        body = {
-            "seed": self.seed, "clients": self.clients, "seconds": self.seconds,
-            "faults": json.loads(to_json(self.plan)),
-        }  # fmt: skip
-        return json.dumps(body, indent=2) + "\n"
-
-    @classmethod
-    def from_json(cls, text: str) -> "Schedule":
-        """Return the schedule from a replay file.
-
-        Raises:
-            StoreError: the text is not a schedule.
-        """
-        try:
-            body = json.loads(text)
-            seed, clients = body["seed"], body["clients"]
-            plan = from_json(json.dumps(body["faults"]))
-            seconds = float(body["seconds"])
-        except (ValueError, KeyError, TypeError, KactorsError) as problem:
-            raise StoreError(f"this is no replay file of a store: {problem!r}") from problem
-        numbers = type(seed) is int and type(clients) is int
-        if not numbers or not 0 < clients <= _MOST_CLIENTS or not 0 < seconds <= _LONGEST:
-            raise StoreError(
-                "the replay file needs a whole number as seed, 1 to 100 clients, and seconds"
-            )
-        return cls(seed, plan, clients, seconds)
+ANSWERS_MIN: Final = round(CLIENTS * STORM_S / (sum(PAUSE_S) / 2) / 7)
+_LOG_LINES: Final = 500
+#: The line with which Go, Rust, Java or Python say why a program ends.
+_LAST_WORDS: Final = re.compile(
+    r"^(?:panic: |fatal error: |thread .* panicked at .*\n|Exception in |\w+Error: ).*",
+    re.MULTILINE,
+)
+_MEMBER_ENDED: Final = (
+    "A member ended by itself with an error, and was started again. See its output with --logs; "
+    "Store(may_exit=False) makes that a failure."
+)
 
 
 @attrs.frozen
@@ -111,6 +50,7 @@ class StoreOutcome:
         logs: the last lines that each member has written.
         faults: the numbers of planned, started and effective faults by kind.
         limits: the limits of the simulation and of the checker that the run has met.
+        untested: the store's operations that have not succeeded in this run.
     """
 
     schedule: Schedule
@@ -122,123 +62,22 @@ class StoreOutcome:
     logs: Mapping[str, str] = attrs.field(repr=False, eq=False)
     faults: dict[str, Counts] = attrs.field(factory=dict, repr=False, eq=False)
     limits: tuple[str, ...] = ()
-
-
-class _Clients:
-    """The clients of a store, each on its own host, with their common history."""
-
-    def __init__(self, world: World, store: Store, seed: int) -> None:
-        self.history: list[Operation] = []
-        self.mistake: str = ""
-        self.broken = ""
-        self.last_error = ""
-        self.stopping = False
-        self.finished = 0
-        self._world = world
-        self._store = store
-        self._seed = seed
+    untested: tuple[str, ...] = ()
 
     @property
-    def ended(self) -> bool:
-        """True if the run is decided before its end."""
-        return bool(self.mistake or self.broken)
-
-    def start(self, count: int, *, final: bool = False) -> None:
-        """Start clients; the final ones read each key until they get an answer."""
-        for number in range(count):
-            name = f"reader-{number}" if final else f"client-{number}"
-            main = self._read_all_keys if final else self._run_client
-            self._world.add_host(name).run_program(partial(main, name), name="client")
-
-    def _run_client(self, name: str) -> None:
-        chance = stream(self._seed, "store", name)
-        clients: dict[str, Any] = {}
-        seen: dict[str, str | None] = dict.fromkeys(_KEYS)
-        members = tuple(self._store.members)
-        for number in range(1_000_000):
-            time.sleep(chance.uniform(*_PAUSE))
-            if self.stopping or self.ended:
-                return
-            key, member = chance.choice(_KEYS), chance.choice(members)
-            kind, value = chance.below(5), f"{name}.{number}"
-            action: Get | Put | Cas = Get(key) if kind < 2 else Put(key, value)
-            if kind == 4 and seen[key] is not None:
-                action = Cas(key, seen[key], value)
-            first = members.index(member)
-            for index in range(len(members)):  # those that only follow may refuse
-                done = self._execute_action(
-                    name, clients, members[(first + index) % len(members)], action
-                )
-                if done.error is None:
-                    break
-            if done.return_ns is not None and isinstance(action, Get):
-                seen[key] = done.result  # type: ignore[assignment]  # it was checked
-
-    def _read_all_keys(self, name: str) -> None:
-        members = tuple(self._store.members)
-        for key in _KEYS:
-            turn = 0
-            while not self.ended:
-                if (
-                    self._execute_action(name, {}, members[turn % len(members)], Get(key)).return_ns
-                    is not None
-                ):
-                    break
-                turn += 1
-                time.sleep(0.5)
-        self.finished += 1
-
-    def _execute_action(
-        self, name: str, clients: dict[str, Any], member: str, action: Get | Put | Cas
-    ) -> Operation:
-        """Execute an action; return it for the history."""
-        operation = Operation(client=name, action=action, call_ns=self._now_ns(), return_ns=None)
-        index = len(self.history)
-        self.history.append(operation)
-        try:
-            if member not in clients:
-                clients[member] = self._store.client(member)
-            client = clients[member]
-            if isinstance(action, Cas) and not hasattr(client, "cas"):
-                action = Put(action.key, action.new)
-                operation = self.history[index] = attrs.evolve(operation, action=action)
-            result = _perform(client, action)
-        except Refused as problem:
-            operation = attrs.evolve(operation, error=str(problem) or "refused")
-        except BrokenPromise as problem:
-            self.broken = self.broken or f"{name}: {problem}"
-        except _MISTAKES as problem:
-            self.mistake = f"client: {type(problem).__name__}: {located(problem)}"
-        except Exception as problem:  # noqa: BLE001 - a client may raise what it likes
-            self.last_error = f"{type(problem).__name__}: {located(problem)}"
-            clients.pop(member, None)
-        else:
-            operation = attrs.evolve(operation, result=result, return_ns=self._now_ns())
-        self.history[index] = operation
-        return operation
-
-    def _now_ns(self) -> int:
-        return self._world.simulation.kernel.now_ns
-
-
-def _perform(client: Any, action: Get | Put | Cas) -> str | bool | None:
-    """Call the client's method for an action; return the result.
-
-    Raises:
-        TypeError: the answer has the wrong type.
-    """
-    if isinstance(action, Put):
-        client.write(action.key, action.value)
-        return None
-    if isinstance(action, Cas):
-        done = client.cas(action.key, action.expected, action.new)
-        if not isinstance(done, bool):
-            raise TypeError(f"cas has returned {done!r}: return True or False")
-        return done
-    value = client.read(action.key)
-    if not isinstance(value, str | None):
-        raise TypeError(f"read has returned {value!r}: return a string, or None for no value")
-    return value
+    def coverage(self) -> Coverage:
+        """What the run has tested."""
+        return Coverage(
+            faults_listed=sum(counts.armed for counts in self.faults.values()),
+            faults_started=sum(counts.fired for counts in self.faults.values()),
+            random_faults=True,
+            untested={
+                name: f"the operation {name} never succeeded, so it was not tested"
+                for name in self.untested
+            },
+            limits=self.limits,
+            ended_early=self.violation is not None,
+        )
 
 
 class StoreSubject(Subject[Schedule, StoreOutcome]):
@@ -246,7 +85,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
 
     sums = ("answered", "unknown")
     together = 5
-    parts = (items_of("plan"),)
+    parts = (items_of("plan"), items_of("steps"))
     simpler = (
         milder("plan"),
         lambda schedule: (
@@ -264,49 +103,70 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         self.name = name
 
     def draw(self, seed: int, number: int) -> Schedule:
-        """Return a schedule with a few random faults."""
-        chance = stream(seed, "store", number)
-        members = tuple(self.store.members)
-        kinds = [kind for kind in self.store.faults if kind != "cut"]
-        if "cut" in self.store.faults and len(members) > 1:
-            kinds += ["cut"] * max(1, len(kinds) // 2)  # what finds most
-        faults = [
-            _draw_fault(chance, chance.choice(kinds), members)
-            for _ in range(2 + chance.below(6) if kinds else 0)
-        ]
-        return Schedule(chance.below(1 << 32), FaultPlan(faults))
+        """Return a schedule with a few random faults and operations."""
+        return draw_schedule(self.store, seed, number)
 
     def run(self, schedule: Schedule) -> StoreOutcome:
         """Run the store and its clients.
 
         Raises:
-            StoreError: the client has a mistake, or a program cannot be run.
+            StoreError: the client has a mistake, a program cannot be run, or the schedule names a
+                member or an operation that the store lacks.
         """
+        store = self.store
+        for step in schedule.steps:
+            if step.operation not in store.operations or {step.member, step.ask} - {*store.members}:
+                raise StoreError(f"the store lacks the operation or a member of the step {step}")
         with redirect_stderr(io.StringIO()), World(seed=schedule.seed) as world:
-            programs = list(self._start_members(world))
-            world.run_for(self.store.start)
-            clients = _Clients(world, self.store, schedule.seed)
-            clients.start(schedule.clients)
+            programs = dict(self._start_members(world, schedule.processors))
+            world.run_for(store.start)
+            # Programs may end at first, for instance while the others are not there yet.
+            early_exits = {name: len(program.exits) for name, program in programs.items()}
+            clients = Clients(world, store, schedule)
+            add_roles(
+                world.roles, tuple(store.members),
+                leader=clients.leader, last_acknowledger=clients.last_acknowledger,
+            )  # fmt: skip
             injector = world.inject(schedule.plan)
+            clients.start(injector)
             world.run_until(lambda: clients.ended, timeout=schedule.seconds)
             injector.heal()
-            clients.stopping = True
-            # Stale reads are allowed until the members had time to agree.
-            pause = self.store.recovery / 2 if self.store.promise == "durable" else 0.0
-            world.run_until(lambda: clients.ended, timeout=pause)
-            clients.start(1, final=True)
-            world.run_until(
-                lambda: bool(clients.finished or clients.ended),
-                timeout=self.store.recovery - pause,
-            )
+            damaged = damaged_hosts(span.fault for span in injector.spans())
+            self._recover(world, clients, damaged)
             if clients.mistake:
                 raise StoreError(clients.mistake)
-            logs = {name: _last_lines(program.output) for name, program in programs}
-            faults, limits = injector.counts(), world.simulation.limits_met
-        outcome = self._build_outcome(schedule, clients, logs)
-        return attrs.evolve(outcome, faults=faults, limits=(*limits, *outcome.limits))
+            exits = [
+                _describe_exit(name, program, ending)
+                for name, program in programs.items()
+                for ending in program.exits[early_exits[name] :]
+                if ending.status and program.host.name not in damaged
+            ]
+            logs = {name: _last_lines(_output(program)) for name, program in programs.items()}
+            faults, limits = injector.counts(), tuple(world.simulation.limits_met)
+        history = tuple(clients.history)
+        kind, violation, own_limits = self._judge(clients, exits)
+        return StoreOutcome(
+            schedule, violation, kind,
+            answered=sum(operation.return_ns is not None for operation in history),
+            unknown=sum(operation.unknown for operation in history),
+            history=history, logs=logs, faults=faults, limits=(*limits, *own_limits),
+            untested=tuple(name for name in store.operations if not clients.succeeded[name]),
+        )  # fmt: skip
 
-    def _start_members(self, world: World) -> Iterator[tuple[str, Any]]:
+    def _recover(self, world: World, clients: Clients, damaged: tuple[str, ...]) -> None:
+        """Run until the final client is satisfied, or the time for the recovery is over."""
+        clients.stopping = True
+        # Stale reads are allowed until the members had time to agree.
+        pause = self.store.recovery / 2 if self.store.promise == "durable" else 0.0
+        world.run_until(lambda: clients.ended, timeout=pause)
+        clients.start_final_client(damaged)
+        world.run_until(
+            lambda: clients.awaited is None or clients.ended, timeout=self.store.recovery - pause
+        )
+
+    def _start_members(self, world: World, processors: int) -> Iterator[tuple[str, Any]]:
+        environment = {"GOMAXPROCS": str(processors)} if processors > 1 else {}
+        environment.update(self.store.environment)
         for member in self.store.members:
             world.add_host(member)
         for member, commands in self.store.members.items():
@@ -314,90 +174,60 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
                 name = f"program-{number}"
                 try:
                     program = world.hosts[member].run_program(
-                        command, name=name, restart_after=1.0, environment=self.store.environment
+                        command, name=name, restart_after=1.0, environment=environment
                     )
                 except KactorsError as problem:
                     raise StoreError(f"{member}: {problem}") from problem
                 yield (f"{member} {number + 1}" if number else member), program
 
-    def _build_outcome(
-        self, schedule: Schedule, clients: _Clients, logs: Mapping[str, str]
-    ) -> StoreOutcome:
-        history = tuple(clients.history)
-        violation, kind = None, ""
+    def _judge(self, clients: Clients, exits: list[str]) -> tuple[str, str | None, tuple[str, ...]]:
+        """Return the kind and the text of the gravest violation, and the limits that were met."""
         if clients.broken:
-            return StoreOutcome(
-                schedule,
-                clients.broken,
-                "client",
-                *_count_answered_and_unknown(history),
-                history,
-                logs,
-            )
-        if not clients.finished:
-            seconds = self.store.recovery
-            kind = "recovery"
-            violation = f"no member has answered reads {seconds:g} s after the last fault"
-            if clients.last_error:
-                violation += f"; the last error was {clients.last_error}"
-        judged = [
-            operation
-            for operation in history
-            if not isinstance(operation.action, Get)
-            or self.store.promise == "linearizable"
-            or operation.client.startswith("reader")
-        ]
-        result = check(judged)
+            return "client", clients.broken, ()
+        promise = self.store.promise
+        result = check(
+            [
+                operation
+                for operation in clients.history
+                if not isinstance(operation.action, Get)
+                or promise == "linearizable"
+                or operation.client.startswith("reader")
+            ]
+        )
+        limits: tuple[str, ...] = (UNDECIDED,) if result.verdict is Verdict.UNKNOWN else ()
+        if exits and self.store.may_exit:
+            limits += (_MEMBER_ENDED,)
         if result.verdict is Verdict.NOT_LINEARIZABLE:
-            kind, violation = self.store.promise, f"not {self.store.promise}: {result.failure}"
-        limits = (UNDECIDED,) if result.verdict is Verdict.UNKNOWN else ()
-        counts = _count_answered_and_unknown(history)
-        return StoreOutcome(schedule, violation, kind, *counts, history, logs, limits=limits)
+            return promise, f"not {promise}: {result.failure}", limits
+        if exits and not self.store.may_exit:
+            return "exit", exits[0], limits
+        if clients.awaited is not None:
+            kind, awaited = clients.awaited
+            violation = f"{awaited} {self.store.recovery:g} s after the last fault"
+            if clients.last_errors:
+                violation += f": {clients.last_errors}"
+            return kind, violation, limits
+        return "", None, limits
 
     def signature(self, outcome: StoreOutcome) -> Hashable:
         """Return the violated property, without values and times."""
         return outcome.kind or None
 
 
-def _count_answered_and_unknown(history: tuple[Operation, ...]) -> tuple[int, int]:
-    """Return the numbers of answered operations, and of those with an unknown outcome."""
-    answered = sum(operation.return_ns is not None for operation in history)
-    return answered, sum(operation.unknown for operation in history)
+def _output(program: Any) -> str:
+    """Return what an executable has written; that of a Python program is not kept."""
+    return str(getattr(program, "output", ""))
 
 
-def _last_lines(text: str) -> str:
-    return "\n".join(text.splitlines()[-10:])
+def _describe_exit(name: str, program: Any, ending: Any) -> str:
+    last_words = _LAST_WORDS.search(_output(program))
+    cause = last_words[0] if last_words else _last_lines(ending.output, 1) or ending.error or ""
+    text = f"{name} has ended by itself with status {ending.status}"
+    return f"{text}: {' '.join(str(cause).split())}" if cause else text
 
 
-def _draw_fault(chance: Random, kind: str, members: tuple[str, ...]) -> Fault:
-    """Return a random fault of a kind, lasting a few seconds."""
-    member = chance.choice(members)
-    period: dict[str, Any] = {
-        "start": At(round(chance.uniform(0.0, 0.7 * _STORM), 1)),
-        "end": For(round(chance.uniform(0.5, 8.0), 1)),
-    }
-    others = tuple(name for name in members if name != member)
-    cuts: tuple[Callable[[], Fault], ...] = (
-        lambda: Partition(((member,), others), **period),
-        lambda: Partition(((member,), others), one_way=True, **period),
-        lambda: Isolate(member, **period),
-    )
-    match kind:
-        case "power":
-            return Bounce(member, **period)
-        case "kill":
-            return Reboot(member, **period)
-        case "pause":
-            return Pause(member, **period)
-        case "cut":
-            return chance.choice(cuts)()
-        case "disk":
-            return StalledDisk(member, **period)
-        case "slow":
-            return Delay(member, "*", Constant(round(chance.uniform(0.01, 0.8), 2)), **period)
-    if chance.chance(0.5):
-        return ClockJump(member, round(chance.uniform(-60.0, 60.0), 1), start=period["start"])
-    return ClockDrift(member, chance.choice((-100_000, -1000, 1000, 100_000)), **period)
+def _last_lines(text: str, count: int = _LOG_LINES) -> str:
+    return "\n".join(text.splitlines()[-count:])
 
 
 def check_store(store: Store) -> None:
@@ -406,9 +236,11 @@ def check_store(store: Store) -> None:
     Raises:
         StoreError: the store does not work; the message contains the output of its members.
     """
-    outcome = StoreSubject(store).run(Schedule(0, FaultPlan(), 2))
+    outcome = StoreSubject(store).run(Schedule(0, FaultPlan(), 2, open_loop=True))
     writes = [operation for operation in outcome.history if isinstance(operation.action, Put)]
-    if outcome.kind == "recovery" or all(write.return_ns is None for write in writes):
+    if outcome.kind in {"recovery", "writes"} or all(write.return_ns is None for write in writes):
         why = outcome.violation or "no write was acknowledged"
-        logs = "".join(f"\n--- {name}\n{text}" for name, text in outcome.logs.items() if text)
+        logs = "".join(
+            f"\n--- {name}\n{_last_lines(text, 10)}" for name, text in outcome.logs.items() if text
+        )
         raise StoreError(f"the store does not work without faults: {why}{logs}")

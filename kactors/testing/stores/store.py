@@ -2,23 +2,47 @@
 
 import inspect
 import runpy
-from collections.abc import Callable, Mapping
+import sys
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
 import attrs
 
 from kactors.errors import KactorsError
+from kactors.faults.vocabulary import VOCABULARY
 from kactors.testing.user_code import located
 
 #: The properties that a store can promise.
 PROMISES: Final = ("linearizable", "durable")
 #: The kinds of faults that a run can have, unless a store names its own.
-FAULTS: Final = ("power", "kill", "pause", "cut", "slow", "clock")
+FAULTS: Final = ("power", "kill", "pause", "stop", "cut", "slow", "clock")
+#: Names that stand for faults of the vocabulary; one that is listed twice is drawn twice as often.
+FAMILIES: Final[Mapping[str, tuple[str, ...]]] = {
+    "power": ("power-loss", "bounce-majority", "bounce-all"),
+    "kill": ("crash",),
+    "cut": ("partition", "partition", "isolate", "mute", "deaf", "bridge", "ring", "cut-link"),
+    "slow": ("slow-link",),
+    "clock": ("rush", "clock-back", "drift"),
+    "disk": ("stall-disk",),
+}
 #: All kinds that a store can name.
-_KINDS: Final = (*FAULTS, "disk")
+_KINDS: Final = (*FAMILIES, *VOCABULARY)
+#: The operations that change the members.
+MEMBERSHIP: Final = ("add_voter", "add_learner", "remove")
+#: The operations of an administrator that a store can have; each is a method of its client.
+OPERATIONS: Final = ("snapshot", "transfer", *MEMBERSHIP)
 
-_METHODS: Final = {"read": 1, "write": 2, "cas": 3}
+#: The methods of a client, with their parameters.
+_METHODS: Final[Mapping[str, tuple[str, ...]]] = {
+    "read": ("key",),
+    "write": ("key", "value"),
+    "cas": ("key", "expected", "new"),
+    "is_leader": (),
+    "read_local": ("key",),
+    "snapshot": (),
+    **dict.fromkeys(("transfer", *MEMBERSHIP), ("member",)),
+}
 
 
 class StoreError(KactorsError):
@@ -44,9 +68,9 @@ def _commands_as_tuples(members: Any) -> Any:
     }  # fmt: skip
 
 
-def _kinds_as_tuple(faults: Any) -> Any:
-    """Convert one kind of fault, or several, to a tuple."""
-    return (faults,) if isinstance(faults, str) else tuple(faults)
+def _names_as_tuple(names: Any) -> Any:
+    """Convert one name, or several, to a tuple."""
+    return (names,) if isinstance(names, str) else tuple(names)
 
 
 @attrs.frozen(kw_only=True)
@@ -59,23 +83,31 @@ class Store:
             which returns a string or None, ``write(key, value)`` and, if the store has it,
             ``cas(key, expected, new)``, which returns whether it has set the key. They may block.
             An exception means that it is unknown whether a write has happened, unless it is
-            `Refused`, or `BrokenPromise`, which ends the run.
+            `Refused`, or `BrokenPromise`, which ends the run. If the class has ``is_leader()``,
+            faults are aimed by it; if it has ``read_local(key)``, every member has to catch up.
         promise: ``linearizable``; or ``durable``, if reads may be stale while there are faults,
             and acknowledged writes must not get lost.
-        faults: the kinds of faults that it has to survive: `FAULTS`, or some of them and
-            ``disk``, a disk that hangs.
+        faults: the kinds of faults that it has to survive: `FAULTS` unless given; any of
+            `FAMILIES` and of `kactors.faults.vocabulary.VOCABULARY`.
         start: seconds until clients begin.
         recovery: seconds after the last fault in which it has to answer again.
         environment: further variables of its programs.
+        operations: those of `OPERATIONS` that the store has. The client needs a method for each:
+            ``snapshot()``, and the others with the name of a member.
+        spares: members that run from the start, but belong to the group only once they are added.
+        may_exit: False if a member that ends by itself with an error is a failure.
     """
 
     members: Mapping[str, tuple[str, ...]] = attrs.field(converter=_commands_as_tuples)
     client: Callable[[str], Any]
     promise: str = "linearizable"
-    faults: tuple[str, ...] = attrs.field(default=FAULTS, converter=_kinds_as_tuple)
+    faults: tuple[str, ...] = attrs.field(default=FAULTS, converter=_names_as_tuple)
     start: float = 5.0
     recovery: float = 30.0
     environment: Mapping[str, str] = attrs.field(factory=dict)
+    operations: tuple[str, ...] = attrs.field(default=(), converter=_names_as_tuple)
+    spares: tuple[str, ...] = attrs.field(default=(), converter=_names_as_tuple)
+    may_exit: bool = True
 
     def __attrs_post_init__(self) -> None:
         for problem in self._problems():
@@ -93,11 +125,19 @@ class Store:
             texts = isinstance(commands, tuple) and all(isinstance(c, str) for c in commands)
             if not texts or not commands or not all(command.strip() for command in commands):
                 yield f"members: {name} needs a command, or a list of commands, as text"
+        yield from self._problems_of_settings()
+
+    def _problems_of_settings(self) -> Iterator[str]:
+        members = self.members
         if self.promise not in PROMISES:
             yield f"promise: {self.promise!r} is not one of {', '.join(PROMISES)}"
-        for kind in self.faults:
-            if kind not in _KINDS:
-                yield f"faults: {kind!r} is not one of {', '.join(_KINDS)}"
+        choices = {"faults": _KINDS, "operations": OPERATIONS, "spares": tuple(members)}
+        for field, known in choices.items():
+            for name in getattr(self, field):
+                if name not in known:
+                    yield f"{field}: {name!r} is not one of {', '.join(known)}"
+        if set(members) <= set(self.spares):
+            yield "spares: at least one member has to belong to the group from the start"
         for field in ("start", "recovery"):
             value: Any = getattr(self, field)
             if not isinstance(value, int | float) or not 0 < value < 1e6:
@@ -106,26 +146,26 @@ class Store:
         if not callable(client):
             yield "client: give a class with the methods read, write and, if there is one, cas"
         elif inspect.isclass(client):
-            yield from _problems_of_methods(client)
+            yield from _problems_of_methods(client, self.operations)
 
 
-def _problems_of_methods(client: Any) -> Any:
+def _problems_of_methods(client: type, operations: tuple[str, ...]) -> Iterator[str]:
     """Yield the errors in the methods of a client class."""
-    name = client.__name__ if inspect.isclass(client) else type(client).__name__
-    for method, count in _METHODS.items():
+    name = client.__name__
+    for method, parameters in _METHODS.items():
         function = getattr(client, method, None)
+        if method in OPERATIONS and method not in operations:
+            continue
         if function is None:
-            if method != "cas":
+            if method in {"read", "write", *operations}:
                 yield f"client: {name} has no method {method!r}"
         elif inspect.iscoroutinefunction(function):
             yield f"client: {name}.{method} is a coroutine: write a method that blocks"
         else:
-            arguments = (None,) * (count + inspect.isclass(client))
             try:
-                inspect.signature(function).bind(*arguments)
+                inspect.signature(function).bind("self", *parameters)
             except TypeError:
-                wanted = ("key", "key, value", "key, expected, new")[count - 1]
-                yield f"client: {name}.{method} has to take ({wanted})"
+                yield f"client: {name}.{method} has to take ({', '.join(parameters)})"
 
 
 def load_store(path: Path) -> Store:
@@ -134,6 +174,8 @@ def load_store(path: Path) -> Store:
     Raises:
         StoreError: the file cannot be run, or has no store, or several.
     """
+    if (folder := str(path.resolve().parent)) not in sys.path:
+        sys.path.append(folder)  # for modules beside the file, such as a shared client
     try:
         namespace = runpy.run_path(str(path), run_name=path.stem)
     except StoreError as problem:

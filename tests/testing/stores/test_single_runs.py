@@ -7,9 +7,10 @@ from click.testing import CliRunner
 
 from kactors.cli.main import main
 
+#: A store in memory, which refuses requests for some of every seven seconds.
 STORE = """
 import time
-from kactors.testing.stores import Store
+from kactors.testing.stores import Refused, Store
 
 values = {{}}
 
@@ -18,11 +19,15 @@ class Client:
         if time.time() < values.get("last client", 0):  # a new run has begun
             values.clear()
         values["last client"] = time.time()
+    def answer(self):
+        time.sleep(0.001)
+        if time.time() % 7 < {seconds}:
+            raise Refused
     def read(self, key):
-        time.sleep({seconds})
+        self.answer()
         return values.get(key)
     def write(self, key, value):
-        time.sleep({seconds})
+        self.answer()
         values[key] = value
 
 STORE = Store(members={{"m1": "sleep 1000"}}, client=Client, faults=("cut",))
@@ -33,7 +38,7 @@ STORE = Store(members={{"m1": "sleep 1000"}}, client=Client, faults=("cut",))
 def store(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
-    def run(*options, seconds=0.001):
+    def run(*options, seconds=0):
         (tmp_path / "store.py").write_text(STORE.format(seconds=seconds))
         return CliRunner().invoke(main, ["store", "store.py", *options])
 
@@ -50,7 +55,7 @@ def test_the_history_of_a_run_without_faults_can_be_checked(store, tmp_path):
 
 
 @pytest.mark.usefixtures("jobs_here")
-@pytest.mark.parametrize(("seconds", "status"), [(0.001, 0), (1.9, 3)])
+@pytest.mark.parametrize(("seconds", "status"), [(0, 0), (6.4, 3)])
 def test_a_hunt_with_hardly_an_answer_is_no_success(store, seconds, status):
     result = store("--schedules", "2", seconds=seconds)
 
