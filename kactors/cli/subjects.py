@@ -149,13 +149,13 @@ def hunt_subject(
 
 
 def untested_faults(campaign: Campaign, kinds: Sequence[str] | None = None) -> list[str]:
-    """Return a warning about the kinds of faults that had no effect, unless a failure was found.
+    """Return a warning about the kinds of faults that had no effect, unless the hunt ended early.
 
     Args:
         kinds: these kinds; by default those that were planned in some schedule.
     """
     kinds = campaign.faults_without_effect if kinds is None else kinds
-    if campaign.failures or not campaign.runs or not kinds:
+    if campaign.failures or not campaign.runs or not campaign.complete or not kinds:
         return []
     return [f"these faults never had an effect, so they were not tested: {', '.join(kinds)}"]
 

@@ -37,6 +37,22 @@ def run(*arguments: str) -> Result:
     return result
 
 
+def test_a_hunt_lists_the_states_that_it_never_reached(tmp_path: Path) -> None:
+    """They are information, so no warning names them."""
+    file = tmp_path / "hunt.json"
+
+    result = run("hunt", "--schedules", "2", "--members", "1", "--jobs", "1", "--json", str(file))
+
+    body = json.loads(file.read_text())
+    never = body["states_never_reached"]
+    assert body["states"]["leader, voter, in the latest term"] == 2
+    assert never == [name for name, count in body["states"].items() if not count]
+    assert "candidate, incoming voter, several terms behind" in never
+    assert f"States reached: {72 - len(never)} of 72. Never reached:" in result.stdout
+    assert "\n  candidate, incoming voter: in the latest term, one term behind" in result.stdout
+    assert not any("state" in warning for warning in body["warnings"])
+
+
 @pytest.mark.slow
 def test_a_hunt_in_processes_is_the_hunt(tmp_path: Path) -> None:
     """Two workers do what one loop does: the sums and the faults are equal."""

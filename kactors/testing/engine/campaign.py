@@ -1,5 +1,6 @@
 """The combined results of many runs of any subject: failures by signature, faults, probes, sums."""
 
+import os
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from shlex import quote
@@ -75,11 +76,16 @@ def run_schedules(
     """
     subject = make(*arguments)
     for number in numbers:
-        began_s, cpu_s = perf_counter(), process_time()
+        began_s, cpu_s = perf_counter(), _cpu_s()
         with endless_loops_end(subject.limit_s):
             run = run_of(subject, number, subject.run(subject.draw(seed, number)))
-        sums = {**run.sums, "cpu_s": process_time() - cpu_s}
+        sums = {**run.sums, "cpu_s": _cpu_s() - cpu_s}
         yield attrs.evolve(run, wall_s=perf_counter() - began_s, sums=sums)
+
+
+def _cpu_s() -> float:
+    """Return the CPU time of this process, and of the programs that it has run and waited for."""
+    return process_time() + sum(os.times()[2:4])
 
 
 def run_of(subject: Subject[Any, Any], number: int, outcome: Any) -> Run:

@@ -5,6 +5,7 @@ adapter is probably wrong. Each script consists of a cluster, a few steps, and o
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Final
 
 import attrs
@@ -226,6 +227,9 @@ def _run_script(
     except Broken as broken:
         if unsaved := _error_if_nothing_is_saved(world):
             return unsaved
+        # The rules of declared traits find real bugs even without faults, and a hunt shows them.
+        if world.rulebook.traits:
+            return None
         # Crashes reveal bugs of protocols, too: a hunt explains those better.
         is_finding = steps in _WITH_CRASHES and not broken.violation.invariant.startswith(STOPPED)
         return None if is_finding else str(broken)
@@ -244,8 +248,9 @@ def _error_if_nothing_is_saved(world: World) -> str:
 def _digest(implementation: Implementation) -> tuple[int, int]:
     """Return a fingerprint of a run without faults."""
     world = World(implementation, Knobs(members=3, load_ms=0), seed=1)
-    world.begin()
-    _Script(world).write()
+    with suppress(Broken):  # left to the hunt
+        world.begin()
+        _Script(world).write()
     return world.network.fingerprint, world.steps
 
 

@@ -447,9 +447,11 @@ class Process:
                 raise TornWrite
             storage.write(record)
             self._written = index + 1
+            if index < last and self.rules is not None:
+                self.rules.disk.wrote_part()
         self.world.observer.wrote(self.member, storage)
         if self.rules is not None:
-            self.rules.wrote()
+            self.rules.disk.wrote()
 
     def _send_message(self, to: int, message: Any) -> None:
         world = self.world

@@ -65,6 +65,24 @@ class Adder(Subject[Schedule, Outcome]):
         return Outcome(schedule, total, {kind: 1}, Broken("below 10") if total >= 10 else None)
 
 
+def test_shrinking_ends_when_it_stops_gaining() -> None:
+    """Each smaller seed fails, too, but makes the schedule no easier to read."""
+
+    class Tireless(Adder):
+        simpler = (lambda schedule: [attrs.evolve(schedule, seed=max(0, schedule.seed - 1))],)
+
+    class Impatient(Tireless):
+        patience = 20
+
+    tireless, impatient = Tireless(), Impatient()
+    failure = Adder().run(Schedule((1, 2, 10), seed=500))
+
+    assert shrink(tireless, failure)[0] == Schedule((10,))
+    assert shrink(impatient, failure)[0].numbers == (10,)
+    assert impatient.runs < 30
+    assert tireless.runs > 500
+
+
 def test_a_hunt_ends_with_the_first_failure_and_sums_up_all_runs() -> None:
     result = explore(Adder(), 7, range(100), Sums())
 

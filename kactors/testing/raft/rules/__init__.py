@@ -8,7 +8,7 @@ A rule counts the member's own ticks and the messages that it has received, so n
 network or of a clock can excuse it. It applies only if the implementation declares its `Trait`.
 
 `rulebook` lists the rules. `member` gets the events of one member, and passes them on to
-`elections` and, while the member leads, to `leadership`, `replication`, `reads` and
+`elections`, `disk` and, while the member leads, to `leadership`, `replication`, `reads` and
 `farewell`.
 """
 

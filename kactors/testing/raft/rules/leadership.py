@@ -307,7 +307,7 @@ class LeaderRules:
         ticks, interval = self._ticks, self._book.knobs.heartbeat_ticks
         is_anyone_silent = False
         for member, peer in self.peers.items():
-            if ticks - peer.sent_at > interval:
+            if ticks - peer.sent_at >= interval:
                 text = f"sent nothing to member {member} for {ticks - peer.sent_at} ticks"
                 self._report(Rule.HEARTBEATS, f"{text}; heartbeats are due every {interval}")
             if ticks - peer.seen_at > 2 * self._timeout:

@@ -1,4 +1,4 @@
-"""The events of one member as the rules see them, with the rules of a follower and of its disk."""
+"""The events of one member as the rules see them, with the rules of a follower."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -8,6 +8,7 @@ from kactors.testing.raft import meanings
 from kactors.testing.raft.configurations import describe_members, members_of
 from kactors.testing.raft.meanings import Meaning
 from kactors.testing.raft.protocol import Change, Output, Storage
+from kactors.testing.raft.rules.disk import DiskRules
 from kactors.testing.raft.rules.elections import ElectionRules
 from kactors.testing.raft.rules.farewell import Farewell
 from kactors.testing.raft.rules.leadership import LeaderRules
@@ -29,7 +30,7 @@ class MemberRules:
         on_snapshot: called when the member sends or receives a part of a snapshot.
 
     Attributes:
-        elections: the rules of its elections.
+        elections, disk: the rules of its elections and of its disk.
         leadership: the rules of its leadership; None unless it leads.
     """
 
@@ -51,6 +52,7 @@ class MemberRules:
         self._view = view
         self._on_snapshot = on_snapshot
         self.elections = ElectionRules(book, member, self._is_installing)
+        self.disk = DiskRules(book, member, storage)
         self.leadership: LeaderRules | None = None
         #: The leaders that wait for any answer, for a rejection, or for an acknowledgement.
         self._unanswered: dict[int, Meaning] = {}
@@ -59,7 +61,6 @@ class MemberRules:
         #: The highest index and heartbeat round that the member has confirmed in its term.
         self._acknowledged = self._round = 0
         self._has_written = True
-        self._snapshot_index = 0
         #: The reads of its clients that wait, and those that the next output has to give back.
         self._reads: set[Any] = set()
         self._orphans: set[Any] = set()
@@ -345,7 +346,7 @@ class MemberRules:
             return
         if self._has_written:
             self._has_written = False
-            self._check_disk()
+            self.disk.compare(self._view)
         if applied_index is not None and applied_index < self._view.commit_index:
             text = f"did not hand out entry {applied_index + 1}, which is committed and on its disk"
             self._report(Rule.APPLIES, text)
@@ -376,36 +377,3 @@ class MemberRules:
         self._to_reject.clear()
         self._to_acknowledge.clear()
         self._unanswered.clear()
-
-    def wrote(self) -> None:
-        """Check the metadata of a new snapshot on the member's disk."""
-        metadata = getattr(self._storage, "snapshot_metadata", None)
-        snapshot, history = self._storage.snapshot, self._book.history
-        if metadata is None or snapshot is None or snapshot[0] == self._snapshot_index:
-            return
-        index = self._snapshot_index = snapshot[0]
-        term, members = metadata()
-        committed = self._book.committed(index)
-        if committed is not None and term != committed[0]:
-            text = f"stored a snapshot of entry {index} with term {term}, not {committed[0]}"
-            self._report(Rule.SNAPSHOT_METADATA, text)
-        elif history is not None and members != history.at(index):
-            self._report(
-                Rule.SNAPSHOT_METADATA,
-                f"stored a snapshot of entry {index} with {describe_members(members)}, but the log "
-                f"up to there gives {describe_members(history.at(index))}",
-            )
-
-    def _check_disk(self) -> None:
-        view, disk = self._view, self._storage
-        entry = disk.entry(view.last_index)
-        last_term = view.last_term if entry is None else entry[0]
-        stored = (disk.term, disk.vote, disk.last_index, last_term)
-        in_memory = (view.term, view.vote, view.last_index, view.last_term)
-        if stored != in_memory:
-            text = "term {}, vote {} and a log that ends at entry {} of term {}"
-            self._report(
-                Rule.DISK_IS_MEMORY,
-                f"has {text.format(*in_memory)}, but with all outputs written its disk has "
-                f"{text.format(*stored)}",
-            )

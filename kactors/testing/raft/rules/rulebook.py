@@ -57,6 +57,7 @@ class Rule(Enum):
     PROMOTES = Trait.LEARNERS_FIRST, "only a learner that has caught up becomes a voter"
     SNAPSHOT_METADATA = Trait.DURABLE, "a snapshot has the term and configuration of its index"
     DISK_IS_MEMORY = Trait.DURABLE, "a member's disk has its term, vote and log"
+    WRITES_IN_ORDER = Trait.DURABLE, "a disk is consistent after each record of a write"
     APPLIES_DURABLE = Trait.DURABLE, "a member applies only entries that are on its disk"
     AT_MOST_ONCE = Trait.AT_MOST_ONCE, "a command is committed at most as often as it was accepted"
 

@@ -1,0 +1,212 @@
+"""Each rule of single steps objects to a mistake, and only if its trait is declared."""
+
+import attrs
+import pytest
+
+from kactors.testing.mutants import Edit, edited
+from kactors.testing.raft import OURS, Calm, HarnessError, Schedule, Trait, nth_schedule, run
+from kactors.testing.raft.adapter_check import check_adapter, elects_alone
+from kactors.testing.raft.ours import Ours
+from kactors.testing.raft.rules import Rule
+
+#: For each rule: the module, the function, its text and the wrong text.
+MISTAKES = {
+    Rule.TERMS: ("election", "admit_newer_term", "and not message.transfer", ""),
+    Rule.VOTES_FOR_CURRENT_LOG: ("log", "RaftLog.is_current", "return (", "return True or ("),
+    Rule.ELECTED_BY_QUORUM: (
+        "election",
+        "on_request_vote_reply",
+        "granted=message.granted",
+        "granted=True",
+    ),
+    Rule.COMMITS_BY_QUORUM: ("replication", "is_committable", "== raft.term", "is not None"),
+    Rule.KEEPS_ACKNOWLEDGED: (
+        "replication",
+        "on_append_entries",
+        "log.after_match(message.entries)",
+        "message.entries",
+    ),
+    Rule.REJECTS_GAPS: (
+        "replication",
+        "on_append_entries",
+        "refuse(raft, sender, message)",
+        "acknowledge(raft, sender, log.commit_index)",
+    ),
+    Rule.ACKNOWLEDGES_MATCH: (
+        "replication",
+        "refuse",
+        "prev_index = message.prev_log_index",
+        "prev_index = message.prev_log_index\n    acknowledge(raft, leader, raft.log.last_index)",
+    ),
+    Rule.ANSWERS: ("election", "admit_older_term", "case Heartbeat():", "case None:"),
+    Rule.GRANTS_VOTES: ("election", "vote_is_free", "raft.vote == candidate or ", ""),
+    Rule.COUNTS_VOTES: (
+        "quorum",
+        "majority_verdict",
+        "granted >= needed",
+        "granted == len(voters)",
+    ),
+    Rule.FOLLOWS: ("replication", "on_append_entries", "commit_to(raft, commit_index)", "pass"),
+    Rule.COMMITS: ("replication", "note_durable", "advance_commit(raft)", "pass"),
+    Rule.STAYS: ("check_quorum", "check_quorum", "election_ticks <=", "election_ticks // 2 <="),
+    Rule.RETRIES: ("replication", "on_heartbeat_reply", "progress.paused = False", "pass"),
+    Rule.CAMPAIGNS: ("election", "draw_timeout", "return ticks +", "return 2 * ticks +"),
+    Rule.WAITS: ("election", "follow", "raft.elapsed = 0", "pass"),
+    Rule.RANDOM_TIMEOUTS: ("election", "draw_timeout", "raft.term, raft.attempt", "0, 0"),
+    Rule.HEARTBEATS: ("replication", "tick", ">= raft.config.heart", "> raft.config.heart"),
+    Rule.ASKS_FIRST: ("election", "campaign", "raft.config.pre_vote and", "False and"),
+    Rule.PRE_VOTE_IS_FREE: (
+        "election",
+        "admit_newer_term",
+        "isinstance(message, PreVote)",
+        "False",
+    ),
+    Rule.PROTECTS: (
+        "check_quorum",
+        "protects",
+        "raft.leader not in",
+        "False and raft.leader not in",
+    ),
+    Rule.STEPS_DOWN: ("replication", "tick", "check_quorum.check_quorum(raft)", "pass"),
+    Rule.SENDS: ("progress", "Inflights.free_to", "<= index", "< index"),
+    Rule.APPLIES: (
+        "log",
+        "RaftLog.take_committed",
+        "applying_index >= high",
+        "applying_index + 1 >= high",
+    ),
+    Rule.ACCEPTS: ("core", "Uncommitted.fits", " or not self.bytes", ""),
+    Rule.LIMITS: (
+        "progress",
+        "Inflights.add",
+        "self._window.append((last_index, size_bytes))",
+        "return",
+    ),
+    Rule.NO_WASTE: ("progress", "Progress.back_off", "min(rejected, hint + 1)", "rejected"),
+    Rule.CONFIRMS_READS: ("read_index", "flush", "is_alone(raft) or", "True or"),
+    Rule.SERVES_READS: ("read_index", "confirm", "reads.rounds[0][0] <=", "reads.rounds[0][0] <"),
+    Rule.DROPS_READS: ("read_index", "drop_all", "dropped.extend(reads.asked.values())", ""),
+    Rule.TRANSFERS: ("transfer", "begin", "proceed(raft, to)", "pass"),
+    Rule.CONFIGURATION: ("configuration", "leave_joint", ", *configuration.learners_next", ","),
+    Rule.ONE_CHANGE: ("membership", "propose", "check_not_pending(raft)", "pass"),
+    Rule.VOTERS_LEAD: ("core", "Raft.campaign", " and election.promotable(self)", ""),
+    Rule.LEAVES_JOINT: ("replication", "commit_to", "membership.leave_joint_if_due(raft)", "pass"),
+    Rule.TELLS_REMOVED: ("membership", "track", "say_goodbye(raft, member)", "pass"),
+    Rule.PROMOTES: ("membership", "propose", "check_caught_up(raft, change, target)", "pass"),
+    Rule.SNAPSHOT_METADATA: (
+        "core",
+        "Raft.snapshot_metadata",
+        "self.membership.at(index)",
+        "self.membership.active",
+    ),
+    Rule.DISK_IS_MEMORY: (
+        "ready_builder",
+        "must_sync",
+        "hard[:4] != saved[:4]",
+        "hard[1:4] != saved[1:4]",
+    ),
+    Rule.WRITES_IN_ORDER: (
+        "ready_builder",
+        "ReadyBuilder.take",
+        "if commit >= log.offset:",
+        "if False:",
+    ),
+    Rule.APPLIES_DURABLE: (
+        "log",
+        "RaftLog.take_committed",
+        "self.durable_commit_index",
+        "self.commit_index",
+    ),
+    Rule.AT_MOST_ONCE: (
+        "core",
+        "Raft.propose",
+        "self.propose_many((data,))",
+        "self.propose_many((data, data))",
+    ),
+}
+#: The number of a schedule of seed 0 that shows each mistake, where schedule 1 does not.
+NUMBERS = {
+    Rule.TERMS: 5,
+    Rule.ELECTED_BY_QUORUM: 45,
+    Rule.COMMITS_BY_QUORUM: 3,
+    Rule.ACKNOWLEDGES_MATCH: 95,
+    Rule.ANSWERS: 5,
+    Rule.GRANTS_VOTES: 5,
+    Rule.COMMITS: 3,
+    Rule.STAYS: 3,
+    Rule.RANDOM_TIMEOUTS: 23,
+    Rule.PROTECTS: 39,
+    Rule.STEPS_DOWN: 3,
+    Rule.ACCEPTS: 3,
+    Rule.DROPS_READS: 5,
+    Rule.TRANSFERS: 3,
+    Rule.VOTERS_LEAD: 21,
+    Rule.LEAVES_JOINT: 9,
+    Rule.TELLS_REMOVED: 3,
+    Rule.PROMOTES: 5,
+    Rule.SNAPSHOT_METADATA: 7,
+    Rule.DISK_IS_MEMORY: 165,
+    Rule.WRITES_IN_ORDER: 11,
+}
+
+
+def planted(rule):
+    module, *rest = MISTAKES[rule]
+    return edited(Edit(f"kactors.raft.{module}", *rest))()
+
+
+def broken_rule(schedule, implementation=OURS):
+    violation = run(schedule, implementation).violation
+    return violation and violation.invariant
+
+
+@pytest.mark.parametrize("rule", list(Rule), ids=lambda rule: rule.name.lower())
+def test_every_rule_objects_to_its_mistake(rule):
+    schedule = nth_schedule(0, NUMBERS.get(rule, 1))
+    assert broken_rule(schedule) is None
+
+    with planted(rule):
+        violation = run(schedule).violation
+
+    assert violation.invariant == rule.text
+    assert violation.text.startswith(f"Member {violation.member}")
+
+
+def test_a_rule_applies_only_if_its_trait_is_declared():
+    class WithoutPreVote(Ours):
+        traits = OURS.traits - {Trait.PRE_VOTE}
+
+    with planted(Rule.ASKS_FIRST):
+        assert broken_rule(Schedule()) == Rule.ASKS_FIRST.text
+        assert broken_rule(Schedule(), WithoutPreVote()) is None
+
+
+def test_a_rule_that_is_broken_without_faults_is_left_to_the_hunt():
+    """It is a finding, and no reason to call the adapter wrong or to skip clusters of one."""
+    with planted(Rule.CAMPAIGNS):
+        assert check_adapter(OURS) is None
+        assert elects_alone(OURS)
+        assert broken_rule(Schedule()) == Rule.CAMPAIGNS.text
+
+
+def test_rules_of_progress_do_not_apply_if_only_safety_is_checked():
+    with planted(Rule.HEARTBEATS):
+        assert broken_rule(Schedule()) == Rule.HEARTBEATS.text
+        assert broken_rule(attrs.evolve(Schedule(), calm=Calm.NONE)) is None
+
+
+@pytest.mark.parametrize(
+    ("traits", "problem"),
+    [
+        ({Trait.TIMERS}, r"declares TIMERS, and so needs a method meaning\(message\)"),
+        ({"fast"}, "its traits have 'fast'"),
+    ],
+)
+def test_a_trait_that_cannot_be_checked_is_an_error(traits, problem):
+    class Declaring:
+        name = "the Raft"
+
+    Declaring.traits = traits
+
+    with pytest.raises(HarnessError, match=problem):
+        run(Schedule(), Declaring())
