@@ -251,7 +251,8 @@ def _blind_autoscalers(environment: RunEnvironment) -> Iterator[str]:
     """Yield a warning for each autoscaler that scales real containers by their use of CPU."""
     real = environment.real_images
     # A live cluster has real processors, and its truth has no autoscalers.
-    if not real or not environment.world.network.tcp:
+    tcp: object = environment.world.network.tcp
+    if not real or tcp is None:
         return
     truth = environment.truth
     for (namespace, name), autoscaler in truth.objects("horizontalpodautoscalers").items():
