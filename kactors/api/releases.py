@@ -6,7 +6,7 @@ the oldest release there.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping
 from copy import copy
 from functools import cache
 from typing import Final
@@ -15,6 +15,7 @@ import attrs
 
 from kactors.api.features import MINOR, PATCHES, enabled
 from kactors.api.kinds import ALL
+from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY, Registry
 from kactors.api.resource import Resource
 
@@ -53,6 +54,46 @@ _STABLE_SINCE: Final = {
     "storage.k8s.io/v1 csistoragecapacities": 24,
     "storage.k8s.io/v1 volumeattributesclasses": 34,
     "storagemigration.k8s.io/v1": 37,
+}
+
+#: Fields of workloads, with the first release that keeps them by default. Paths begin in ``spec``
+#: and lead through lists. Fields that our API server sets by default are left out.
+FIELDS_SINCE: Final[Mapping[str, Mapping[str, int]]] = {
+    "pods": {
+        "containers.lifecycle.preStop.sleep": 30,
+        "containers.livenessProbe.grpc": 24,
+        "containers.readinessProbe.grpc": 24,
+        "containers.resizePolicy": 33,
+        "containers.securityContext.appArmorProfile": 30,
+        "containers.securityContext.seccompProfile": 19,
+        "containers.startupProbe": 18,
+        "hostUsers": 33,
+        "initContainers.restartPolicy": 29,
+        "resourceClaims": 34,
+        "resources": 34,
+        "schedulingGates": 27,
+        "securityContext.appArmorProfile": 30,
+        "securityContext.fsGroupChangePolicy": 20,
+        "securityContext.seccompProfile": 19,
+        "topologySpreadConstraints": 18,
+        "topologySpreadConstraints.matchLabelKeys": 27,
+        "topologySpreadConstraints.minDomains": 27,
+        "topologySpreadConstraints.nodeAffinityPolicy": 26,
+        "topologySpreadConstraints.nodeTaintsPolicy": 26,
+        "volumes.ephemeral": 21,
+        "volumes.image": 35,
+    },
+    "statefulsets": {"minReadySeconds": 23, "ordinals": 27},
+    "daemonsets": {"updateStrategy.rollingUpdate.maxSurge": 22},
+    "jobs": {
+        "backoffLimitPerIndex": 29,
+        "podFailurePolicy": 26,
+        "successPolicy": 31,
+        "ttlSecondsAfterFinished": 21,
+    },
+    "cronjobs": {"timeZone": 25},
+    "poddisruptionbudgets": {"unhealthyPodEvictionPolicy": 27},
+    "services": {"trafficDistribution": 31},
 }
 
 
@@ -125,6 +166,26 @@ def public_registry(minor: int) -> Registry:
 def _stable_since(resource: Resource) -> int:
     version = resource.api_version
     return _STABLE_SINCE.get(f"{version} {resource.plural}") or _STABLE_SINCE.get(version, 0)
+
+
+def later_fields(resource: str, obj: Object, minor: int) -> Iterator[tuple[str, int]]:
+    """Yield the fields of an object that a release would drop, each with its first release.
+
+    Example:
+        >>> list(later_fields("cronjobs", {"spec": {"timeZone": "UTC"}}, 24))
+        [('spec.timeZone', 25)]
+    """
+    for path, since in FIELDS_SINCE[resource].items():
+        if minor < since and _is_set(obj.get("spec"), path.split(".")):
+            yield f"spec.{path}", since
+
+
+def _is_set(value: object, keys: list[str]) -> bool:
+    if isinstance(value, list) and keys:
+        return any(_is_set(item, keys) for item in value)
+    if not keys:
+        return bool(value)
+    return isinstance(value, dict) and _is_set(value.get(keys[0]), keys[1:])
 
 
 def warnings_in(minor: int, warnings: Iterable[str]) -> tuple[str, ...]:

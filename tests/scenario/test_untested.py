@@ -210,3 +210,16 @@ def test_a_seed_of_a_storm_that_draws_no_fault_holds():
     outcome = attrs.evolve(drawn, faults=FaultPlan(), topology=tiny().topology).run()
 
     assert (outcome.verdict, outcome.warnings) == ("held", ("the storm started no fault",))
+
+
+@pytest.mark.parametrize(("release", "warnings"), [("1.16", 1), ("1.28", 1), ("1.29", 0)])
+def test_a_field_that_the_release_did_not_have_is_a_warning(release, warnings):
+    sidecar = {"name": "proxy", "image": "proxy", "restartPolicy": "Always"}
+    web = deployment("web", 1)
+    web["spec"]["template"]["spec"]["initContainers"] = [sidecar]
+    topology = Topology.of(1, 1, dns_replicas=0, kubernetes=release)
+
+    outcome = tiny(topology=topology, workload=(web, vocabulary.job("once", completions=1))).run()
+
+    assert len(outcome.warnings) == warnings
+    assert all("spec.initContainers.restartPolicy of pods" in text for text in outcome.warnings)

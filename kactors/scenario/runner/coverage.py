@@ -8,6 +8,7 @@ from typing import Final
 import attrs
 
 from kactors.api.objects import field
+from kactors.api.releases import FIELDS_SINCE, later_fields
 from kactors.cluster.pod_query import PodQuery
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
@@ -78,7 +79,7 @@ def coverage_of(
         goals_judged=sum(goal.judged for goal in outcomes),
         idle=idle,
         untested=untested | unused,
-        limits=(*environment.limits_met, *_blind_autoscalers(environment)),
+        limits=(*environment.limits_met, *_limits_of_objects(environment)),
         ended_early=early,
     )
 
@@ -247,12 +248,38 @@ def _unused_images(environment: RunEnvironment) -> Untested:
         yield f"image {name}", text
 
 
+def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
+    """Yield warnings about objects that the simulation treats more kindly than a real cluster."""
+    # A live cluster has real processors, and only some resources of it are observed.
+    tcp: object = environment.world.network.tcp
+    if tcp is not None:
+        yield from _blind_autoscalers(environment)
+        yield from _fields_of_later_releases(environment)
+
+
+def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[str]:
+    """Yield a warning for each field that works here, although the chosen release lacks it."""
+    minor = environment.scenario.topology.minor
+    for resource, fields in FIELDS_SINCE.items():
+        if minor >= max(fields.values()):
+            continue
+        later = {
+            use
+            for (namespace, _), obj in environment.truth.objects(resource).items()
+            if namespace != "kube-system"
+            for use in later_fields(resource, obj, minor)
+        }
+        for path, since in sorted(later):
+            yield (
+                f"{path} of {resource} works here, but Kubernetes has it only from 1.{since} on, "
+                f"so what 1.{minor} does without it was not tested"
+            )
+
+
 def _blind_autoscalers(environment: RunEnvironment) -> Iterator[str]:
     """Yield a warning for each autoscaler that scales real containers by their use of CPU."""
     real = environment.real_images
-    # A live cluster has real processors, and its truth has no autoscalers.
-    tcp: object = environment.world.network.tcp
-    if not real or tcp is None:
+    if not real:
         return
     truth = environment.truth
     for (namespace, name), autoscaler in truth.objects("horizontalpodautoscalers").items():
