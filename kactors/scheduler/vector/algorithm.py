@@ -12,6 +12,7 @@ from kactors.scheduler.algorithm import FitError, Ranking, ScalarAlgorithm, Sugg
 from kactors.scheduler.cache import Cache
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
+from kactors.scheduler.framework.plugin import FilterPlugin
 from kactors.scheduler.node_info import ClusterSnapshot
 from kactors.scheduler.plugins.node_affinity import pinned_nodes
 from kactors.scheduler.pod_info import PodInfo
@@ -22,6 +23,7 @@ from kactors.scheduler.vector.profile import VectorProfile
 from kactors.scheduler.vector.refusals import find_refusals
 from kactors.scheduler.vector.shortcut import RowShortcut
 from kactors.scheduler.vector.signature import Signature
+from kactors.scheduler.vector.user_plugins import passing_rows
 
 Mask = NDArray[np.bool_]
 Ints = NDArray[np.int64]
@@ -66,7 +68,9 @@ class VectorAlgorithm:
             first, count = rows.start, rows.stop - rows.start
         else:
             first, count = 0, len(rows)
-        index = self._best(self._totals(pod, profile, signature, rows)) if count > 1 else 0
+        index = 0
+        if count > 1:
+            index = self._best(self._totals(state, pod, snapshot, profile, signature, rows))
         row = first + index if isinstance(rows, slice) else int(rows[index])
         return Suggestion(snapshot.nodes[row].name, evaluated, count)
 
@@ -88,7 +92,7 @@ class VectorAlgorithm:
         totals = [0]
         if scored:
             same = 100 * profile.taint_score if signature.taints is None else 0
-            totals = (self._totals(pod, profile, signature, rows) + same).tolist()
+            totals = (self._totals(state, pod, snapshot, profile, signature, rows) + same).tolist()
         return Ranking(
             {node.name: total for node, total in zip(nodes, totals, strict=True)}, evaluated
         )
@@ -103,10 +107,12 @@ class VectorAlgorithm:
         """
         profile = self._profiles.get(framework.name) or self._profile_of(framework)
         demands: Sequence[Demand] | None = None
+        filters: Sequence[FilterPlugin] | None = None
         if profile is not None and snapshot.nodes and not pod.node_name:
             self.engine.refresh(snapshot)
             demands = self._demands(profile, framework, state, pod, snapshot)
-        if profile is None or demands is None:
+            filters = profile.users.prepare(state, pod, snapshot.nodes) if profile.users else ()
+        if profile is None or demands is None or filters is None:
             self.counted["scalar"] += 1
             return None
         shortcut, refused = None, -1
@@ -124,6 +130,13 @@ class VectorAlgorithm:
         if shortcut is not None:
             feasible, unsure = shortcut.beside_nominated(state, pod, feasible)
             demands = [*demands, *unsure]
+        if filters:
+            shortcut = shortcut or RowShortcut(self.engine, framework, profile, snapshot, demands)
+            passing = self._passing(filters, shortcut, state, pod, feasible, demands)
+            if passing is None:
+                self.counted["scalar"] += 1
+                return None
+            feasible = passing
         if demands:
             rows, evaluated = self._meeting(
                 demands, framework, state, pod, snapshot, signature, feasible
@@ -172,6 +185,34 @@ class VectorAlgorithm:
             feasible = hard.feasible(pod, feasible)
         around = self.engine.affinity(pod, profile) if profile.pods_filter else None
         return feasible if around is None else around.feasible(feasible)
+
+    def _passing(
+        self,
+        filters: Sequence[FilterPlugin],
+        shortcut: RowShortcut,
+        state: CycleState,
+        pod: PodInfo,
+        feasible: Mask,
+        demands: Sequence[Demand],
+    ) -> Mask | None:
+        """Return enough of the feasible rows that also pass users' filters; see `passing_rows`."""
+        framework, nodes = shortcut.framework, shortcut.snapshot.nodes
+        if framework.handle.nominator.highest:
+            beside = self.engine.pods.beside(framework.handle.nominator, pod, shortcut.snapshot)
+            state.shortcut, feasible = shortcut, feasible.copy()
+            framework.run_pre_filter(state, pod, nodes)
+            for row in np.unique(beside[0]).tolist():
+                if feasible[row]:
+                    status = framework.run_filters_with_nominated_pods(state, pod, nodes[row])
+                    feasible[row] = status is None
+        rows = np.flatnonzero(feasible)
+        first = np.searchsorted(rows, self.scalar.next_start % len(nodes))
+        # Volumes and devices are checked afterwards, and may reject any number of the rows.
+        more = any(answers.open for _, answers in demands)
+        wanted = len(nodes) if more else self.scalar.wanted(framework, len(nodes))
+        rows = np.concatenate((rows[first:], rows[:first]))
+        columns = self.engine.columns
+        return passing_rows(filters, state, pod, nodes, columns, rows=rows, wanted=wanted)
 
     def _profile_of(self, framework: Framework) -> VectorProfile | None:
         if framework.name not in self._profiles:
@@ -228,7 +269,13 @@ class VectorAlgorithm:
             feasible[chosen[~good]] = False
 
     def _totals(
-        self, pod: PodInfo, profile: VectorProfile, signature: Signature, rows: Rows | slice
+        self,
+        state: CycleState,
+        pod: PodInfo,
+        snapshot: ClusterSnapshot,
+        profile: VectorProfile,
+        signature: Signature,
+        rows: Rows | slice,
     ) -> Ints:
         """Return the weighted sums of all scores, as `Framework.run_scores` does.
 
@@ -251,6 +298,10 @@ class VectorAlgorithm:
             around = self.engine.affinity(pod, profile)
             if around is not None:
                 totals = totals + profile.pods_score[1] * around.scores(rows)
+        if profile.users is not None:
+            chosen = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
+            columns = self.engine.columns
+            totals = totals + profile.users.totals(state, pod, snapshot.nodes, columns, chosen)
         return totals
 
     def _best(self, totals: Ints) -> int:

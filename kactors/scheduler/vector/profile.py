@@ -19,6 +19,7 @@ from kactors.scheduler.plugins.node_unschedulable import NodeUnschedulable
 from kactors.scheduler.plugins.pod_topology_spread import PodTopologySpread
 from kactors.scheduler.plugins.taint_toleration import TaintToleration
 from kactors.scheduler.vector.demands import DEMANDING
+from kactors.scheduler.vector.user_plugins import UserPlugins
 
 P = TypeVar("P", bound=Plugin)
 
@@ -52,6 +53,8 @@ class VectorProfile:
         alone: filters that look at the pod and the node alone, in their order.
         late: filters that look at more, in their order.
         ordered: whether all of the former come first; the first objection is then found in parts.
+            Users' filters must be the last for that.
+        users: the plugins that are not built in; None without any.
     """
 
     cordon_filter: NodeUnschedulable | None
@@ -75,6 +78,7 @@ class VectorProfile:
     alone: tuple[FilterPlugin, ...] = ()
     late: tuple[FilterPlugin, ...] = ()
     ordered: bool = True
+    users: UserPlugins | None = None
 
     @property
     def pods_plugin(self) -> InterPodAffinity | None:
@@ -83,7 +87,7 @@ class VectorProfile:
 
     @classmethod
     def of(cls, framework: Framework) -> "VectorProfile | None":
-        """Return the vector form of a profile; None if an enabled plugin has none."""
+        """Return the vector form of a profile; None if a plugin is derived from a built-in one."""
         table = framework.plugins
         involved: list[Plugin] = [
             *table.filter,
@@ -91,8 +95,9 @@ class VectorProfile:
             *table.pre_score,
             *(plugin for plugin, _ in table.score),
         ]
-        if any(type(plugin) not in _KNOWN for plugin in involved):
+        if any(_is_users(plugin) and isinstance(plugin, _KNOWN) for plugin in involved):
             return None
+        built_in = [plugin for plugin in table.filter if not _is_users(plugin)]
 
         def find_filter(kind: type[P]) -> P | None:
             return next((plugin for plugin in table.filter if isinstance(plugin, kind)), None)
@@ -125,14 +130,19 @@ class VectorProfile:
             any_score=bool(table.score),
             demanding=tuple(plugin for plugin in table.pre_filter if isinstance(plugin, DEMANDING)),
             scored=frozenset(resource.name for resource in resources),
-            alone=tuple(plugin for plugin in table.filter if not isinstance(plugin, _LATE)),
+            alone=tuple(plugin for plugin in built_in if not isinstance(plugin, _LATE)),
             late=tuple(
                 plugin
                 for plugin in table.filter
                 if isinstance(plugin, (*_LATE, NodeDeclaredFeatures))
             ),
-            ordered=_is_ordered(table.filter),
+            ordered=_is_ordered(built_in) and list(table.filter[: len(built_in)]) == built_in,
+            users=UserPlugins.of(table, _is_users) if any(map(_is_users, involved)) else None,
         )
+
+
+def _is_users(plugin: Plugin) -> bool:
+    return type(plugin) not in _KNOWN
 
 
 def _is_ordered(filters: Sequence[FilterPlugin]) -> bool:

@@ -17,6 +17,7 @@ from kactors.scheduler.vector import affinity, spread
 from kactors.scheduler.vector.columns import Numbers, RowStatuses, StatusTable, kinds_of
 from kactors.scheduler.vector.demands import passes
 from kactors.scheduler.vector.occupants import more_beside
+from kactors.scheduler.vector.plugin import NodeArrays, VectorFilterPlugin
 from kactors.scheduler.vector.resource_columns import shortages
 from kactors.scheduler.vector.shortcut import RowShortcut
 from kactors.scheduler.vector.signature import Signature
@@ -47,6 +48,10 @@ def find_refusals(
             numbers = _objections(plugin, remaining, shortcut, state, pod, table)
             rows[remaining] = numbers
             remaining = remaining[numbers < 0]
+    for plugin in shortcut.user_filters:
+        if plugin.name not in state.skip_filter:
+            rows[remaining] = _of_user(plugin, remaining, shortcut, state, pod, table)
+            remaining = remaining[rows[remaining] < 0]
     _see_nominated(rows, table, shortcut, state, pod)
     assert (rows >= 0).all(), f"the plain form would put {pod.key} on a node"
     return RowStatuses(shortcut.snapshot, rows, table)
@@ -112,6 +117,26 @@ def _of_demand(
     return numbers
 
 
+def _of_user(
+    plugin: FilterPlugin,
+    rows: Rows,
+    shortcut: RowShortcut,
+    state: CycleState,
+    pod: PodInfo,
+    table: StatusTable,
+) -> list[int]:
+    """Return the rejections of a user's filter."""
+    nodes = shortcut.snapshot.nodes
+    if isinstance(plugin, VectorFilterPlugin):
+        passed = plugin.filter_nodes(state, pod, NodeArrays(nodes, shortcut.engine.columns, rows))
+        number = table.number(plugin.rejection)
+        return [-1 if good else number for good in np.broadcast_to(passed, len(rows)).tolist()]
+    statuses = (plugin.filter(state, pod, nodes[row]) for row in rows.tolist())
+    return [
+        -1 if status is None else table.number(status.named(plugin.name)) for status in statuses
+    ]
+
+
 def _see_nominated(
     rows: Numbers, table: StatusTable, shortcut: RowShortcut, state: CycleState, pod: PodInfo
 ) -> None:
@@ -121,7 +146,7 @@ def _see_nominated(
         return
     beside = shortcut.engine.pods.beside(framework.handle.nominator, pod, shortcut.snapshot)
     wanted = np.unique(beside[0])
-    late = [plugin.name for plugin in shortcut.profile.late]
+    late = [plugin.name for plugin in (*shortcut.profile.late, *shortcut.user_filters)]
     about = np.array(
         [refusal.plugin in _ABOUT_PODS or refusal.plugin in late for refusal in table.known]
     )

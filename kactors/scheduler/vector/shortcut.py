@@ -51,6 +51,11 @@ class RowShortcut:
     snapshot: ClusterSnapshot
     demands: Sequence[Demand] = ()
 
+    @property
+    def user_filters(self) -> Sequence[FilterPlugin]:
+        """The filters of the profile that are not built in."""
+        return () if self.profile.users is None else self.profile.users.filters
+
     def spread(self, pod: PodInfo) -> SpreadCounts | None:
         """Return the hard topology spread constraints."""
         return self.engine.spread(pod, self.profile.spread_filter, hard=True)
@@ -135,6 +140,8 @@ class RowShortcut:
         if all(priority >= pod.priority for priority in handle.cache.priorities):
             failures[NO_VICTIMS.message] = count  # There are no victims anywhere.
             return failures
+        if any(user.name not in state.skip_filter for user in self.user_filters):
+            return None  # Only the plugin can tell which pods are in its way.
         wanted, start = plugin.wanted(count), plugin.start(count)
         rows = np.roll(rows, -start)
         pods = self.engine.pods

@@ -7,11 +7,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kactors.scheduler.config import DEFAULT_PLUGINS, PluginChoice, PointChoice, Profile
-from kactors.scheduler.framework.cycle_state import CycleState
-from kactors.scheduler.framework.plugin import ScorePlugin
-from kactors.scheduler.node_info import NodeFacts, NodeInfo
-from kactors.scheduler.plugins.registry import default_registry
+from kactors.scheduler.config import PointChoice, Profile
+from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.vector.signature import Signature
 from tests.scheduler import making
@@ -99,30 +96,6 @@ def test_storms_under_other_profiles(seed: int, name: str) -> None:
 
     assert twins.placed
     assert twins.vector.counted["vector"]
-
-
-class Alphabetical(ScorePlugin):
-    """Prefers nodes by a letter of their name: a plugin that only users have."""
-
-    name = "Alphabetical"
-
-    def score(self, _state: CycleState, _pod: PodInfo, node: NodeInfo, /) -> int:
-        """Return more for later letters."""
-        return ord(node.name[-1]) % 100
-
-
-def test_plugins_without_a_vector_form() -> None:
-    """A profile with a score that has none is scheduled in the plain form."""
-    profile = Profile(multi_point=(*DEFAULT_PLUGINS, PluginChoice("Alphabetical")))
-    registry = default_registry() | {"Alphabetical": lambda _args, _handle: Alphabetical()}
-    twins = Twins(1, nodes=10, profile=profile, registry=registry)
-
-    for _ in range(10):
-        twins.step("schedule")
-
-    assert twins.placed
-    assert twins.vector.counted["scalar"] >= 20
-    assert not twins.vector.counted["vector"]
 
 
 def test_amounts_that_are_too_large() -> None:
