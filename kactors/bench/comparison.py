@@ -11,7 +11,8 @@ from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Sequence
 from math import comb
-from typing import Final
+from statistics import fmean
+from typing import Any, Final
 
 import attrs
 
@@ -48,10 +49,59 @@ class RateComparison:
         change = f"{abs(self.ratio - 1):.1%} {'faster' if self.ratio >= 1 else 'slower'}"
         if self.differs:
             return change
-        count = len(self.before) + len(self.now)
-        if 2 / comb(count, len(self.now)) > _BELIEVED:
+        if not can_differ(len(self.before), len(self.now)):
             return f"{change}, or noise: compare {ROUNDS_ENOUGH} rounds with {ROUNDS_ENOUGH}"
         return "no difference beyond noise"
+
+
+@attrs.frozen
+class Change:
+    """The values of one figure in earlier and in new runs; neither is empty."""
+
+    figure: str
+    before: tuple[float, ...]
+    now: tuple[float, ...]
+    more_is_better: bool = True
+
+    @property
+    def differs(self) -> bool:
+        """Whether the difference is statistically significant."""
+        return chance_of(self.before, self.now) <= _BELIEVED
+
+    def regressed(self, tolerance: float = 0.0) -> bool:
+        """Return whether the figure is significantly worse, by more than a share of its mean."""
+        before, now = fmean(self.before), fmean(self.now)
+        loss = before - now if self.more_is_better else now - before
+        return loss > tolerance * before and self.differs
+
+    def __str__(self) -> str:
+        """Return both means, and what to make of their difference."""
+        before, now = fmean(self.before), fmean(self.now)
+        if self.differs:
+            verdict = "worse" if self.regressed() else "better"
+            verdict = f"{abs(now / before - 1):.1%} {verdict}" if before else verdict
+        elif before == now:
+            verdict = "the same"
+        elif can_differ(len(self.before), len(self.now)):
+            verdict = "no difference beyond noise"
+        else:
+            verdict = f"may be noise: compare {ROUNDS_ENOUGH} rounds with {ROUNDS_ENOUGH}"
+        return f"{self.figure}: {before:,.1f} before, {now:,.1f} now ({verdict})"
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the comparison as plain data."""
+        return {
+            "figure": self.figure,
+            "before": fmean(self.before),
+            "now": fmean(self.now),
+            "significant": self.differs,
+            "worse": self.regressed(),
+        }
+
+
+def can_differ(before: int, now: int) -> bool:
+    """Return whether any difference between these numbers of rounds can be significant."""
+    return 2 / comb(before + now, now) <= _BELIEVED
 
 
 def chance_of(before: Sequence[float], now: Sequence[float]) -> float:

@@ -1,47 +1,25 @@
-"""``kactors bench scheduler``: pods scheduled per second, as upstream's scheduler_perf measures."""
+"""``kactors bench scheduler``: the scheduler's speed, and its decisions on traces."""
 
-from __future__ import annotations
-
-from collections.abc import Callable, Sequence
-from functools import partial
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Final
+from typing import Any, Final
 
-import attrs
 import click
 
+from kactors.cli.bench_options import TOLERANCE, BenchOptions
+from kactors.cli.bench_traces import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, compare_on_trace
+from kactors.cli.bench_workloads import NODES, PODS, UPSTREAM_FILTER, measure_workloads
 from kactors.cli.options import import_from_here, json_file_option, report_option, seed_option
-from kactors.cli.output import is_stdout, write_json, write_text
-from kactors.cli.progress import Progress, progress, say_interrupted
-
-if TYPE_CHECKING:
-    from rich.table import Table
-
-    from kactors.bench.config import Workload, WorkloadEntry
-    from kactors.bench.rounds import Earlier, Rounds
-    from kactors.bench.settings import Settings
+from kactors.cli.output import OutputPath
+from kactors.evidence.output_file import printable
 
 #: The names of `kactors.bench.cases.CASES` and `kactors.bench.run.METERS`, which load slowly.
 CASES: Final = ("basic", "node-affinity", "spread", "preemption")
 METERS: Final = ("algorithm", "end-to-end")
-NODES: Final = 500
-PODS: Final = 1000
-_UPSTREAM_FILTER: Final = "performance"
-
-
-@attrs.define
-class _BenchResults:
-    """The results so far.
-
-    Attributes:
-        results: the results of each started workload.
-        problems: descriptions of invalid results.
-        complete: whether all workloads were completed.
-    """
-
-    results: list[Rounds] = attrs.field(factory=list)
-    problems: list[str] = attrs.field(factory=list)
-    complete: bool = True
+#: The parameters that only traces have, and those that they do not have.
+_OF_TRACES: Final = ("policies", "node_size", "speedup", "priorities", "csv_file")
+_OF_WORKLOADS: Final = (
+    "case", "config", "workload", "label_filter", "listed", "meter", "masters", "profile",
+)  # fmt: skip
 
 
 @click.group()
@@ -50,9 +28,17 @@ def bench() -> None:
 
 
 @bench.command()
-@click.option("--nodes", type=click.IntRange(min=1), help=f"Number of nodes.  [default: {NODES}]")
 @click.option(
-    "--pods", type=click.IntRange(min=1), help=f"Number of measured pods.  [default: {PODS}]"
+    "--nodes",
+    type=click.IntRange(min=1),
+    help=f"Number of nodes.  [default: {NODES}; {GENERATED_NODES} with --generate; none but the "
+    "trace's with --trace]",
+)
+@click.option(
+    "--pods",
+    type=click.IntRange(min=1),
+    help=f"Number of measured pods.  [default: {PODS}; {GENERATED_PODS} with --generate; all with "
+    "--trace]",
 )
 @click.option("--case", type=click.Choice(CASES), help="Kind of pods.  [default: basic]")
 @click.option(
@@ -69,10 +55,49 @@ def bench() -> None:
     "--label-filter",
     metavar="LABEL,-LABEL,...",
     help="Run the workloads of the --config file that have these labels, and not those after a "
-    f"minus sign.  [default: {_UPSTREAM_FILTER}, or all with --workload]",
+    f"minus sign.  [default: {UPSTREAM_FILTER}, or all with --workload]",
 )
 @click.option(
     "--list", "listed", is_flag=True, help="List the workloads of the --config file and exit."
+)
+@click.option(
+    "--trace",
+    "traces",
+    multiple=True,
+    type=click.Path(exists=True, dir_okay=False, allow_dash=True, path_type=Path),
+    help="Replay the pods and nodes in this file in virtual time: CSV, an Alibaba GPU trace, a "
+    "SimKube trace, or the output of `kubectl get pods --watch -o json`. Repeatable.",
+)
+@click.option(
+    "--generate",
+    metavar="KEY=VALUE,...",
+    help="Replay a random workload, as in 'rate=2/s,duration=exponential(10m),gpu=choice(0,1,8)'.",
+)
+@click.option(
+    "--policy",
+    "policies",
+    multiple=True,
+    metavar="[NAME=]POLICY",
+    help="Replay the trace with this policy: default, bin-packing, a KubeSchedulerConfiguration "
+    "file, a plugin as MODULE:CLASS, or several of these joined by '+'. Repeatable.",
+)
+@click.option(
+    "--node-size",
+    metavar="RESOURCE=AMOUNT,...",
+    help=f"Capacity of each of the --nodes of a trace.  [default: {NODE_SIZE}]",
+)
+@click.option(
+    "--speedup",
+    type=click.FloatRange(min=0.001),
+    metavar="FACTOR",
+    help="Let the pods of the trace arrive this many times as fast; they run as long as before.",
+)
+@click.option(
+    "--priority",
+    "priorities",
+    multiple=True,
+    metavar="NAME=NUMBER",
+    help="Priority of the pods with this name in the trace's priority or qos column. Repeatable.",
 )
 @click.option(
     "--cluster",
@@ -119,37 +144,36 @@ def bench() -> None:
     help="Compare with this file, which an earlier call has written with --json.",
 )
 @click.option(
+    "--fail-on-regression",
+    is_flag=True,
+    help="Exit with 1 if a result is significantly worse than in the --baseline.",
+)
+@click.option(
+    "--tolerance",
+    type=click.IntRange(min=0),
+    metavar="PERCENT",
+    help=f"How much worse a result may be with --fail-on-regression.  [default: {TOLERANCE}]",
+)
+@click.option(
     "--profile",
     is_flag=True,
     help="Measure the time spent in each plugin, which slows down the run.",
 )
 @report_option
 @json_file_option(
-    "Write the result as perfdash DataItems (JSON) to FILE; '-' prints it instead of the text."
+    "Write the result as JSON to FILE, as perfdash DataItems unless it is that of a trace; '-' "
+    "prints it instead of the text."
+)
+@click.option(
+    "--csv",
+    "csv_file",
+    type=OutputPath(),
+    metavar="FILE",
+    help="Write the figures of a trace as CSV to FILE; '-' prints them instead of the text.",
 )
 @click.pass_context
-def scheduler(
-    context: click.Context,
-    nodes: int | None,
-    pods: int | None,
-    case: str | None,
-    config: Path | None,
-    workload: str | None,
-    label_filter: str | None,
-    listed: bool,
-    cluster: Path | None,
-    scheduler_config: Path | None,
-    plugins: tuple[str, ...],
-    meter: str,
-    masters: int,
-    seed: int,
-    rounds: int,
-    baseline: Path | None,
-    profile: bool,
-    report: IO[str] | None,
-    json_file: IO[str] | None,
-) -> None:
-    """Measure how many pods per second the scheduler places.
+def scheduler(context: click.Context, /, **values: Any) -> None:
+    """Measure how fast the scheduler places pods, or compare its policies on a trace.
 
     The results of each workload are checked, such as the placement of the pods, and written to the
     files of --json and --report. Ctrl-C ends the measurement with the results until then.
@@ -157,265 +181,37 @@ def scheduler(
     Examples:
       kactors bench scheduler --nodes 5000 --pods 10000
       kactors bench scheduler --config performance-config.yaml --workload SchedulingBasic
+      kactors bench scheduler --trace jobs.csv --nodes 20 --policy default --policy bin-packing
       kactors bench scheduler --rounds 4 --json before.json
-      kactors bench scheduler --rounds 4 --baseline before.json
+      kactors bench scheduler --rounds 4 --baseline before.json --fail-on-regression
 
     Exit status:
       0  all workloads were measured, and their results are valid
       1  a check of the results failed, or the measurement was interrupted
       2  usage error, or a broken file
     """
-    from kactors.bench.config import read_scheduler_config
-    from kactors.bench.data_items import as_data_items
-    from kactors.bench.errors import BenchError
-    from kactors.bench.rounds import read_earlier
-    from kactors.bench.settings import Settings, load_plugin
-    from kactors.cli.bench_report import draw_report
-
-    import_from_here()  # plugins
-    try:
-        if config is None:
-            if workload is not None or label_filter is not None or listed:
-                raise click.UsageError("--workload, --label-filter and --list need --config FILE")
-            chosen = [_workload(cluster, case or "basic", nodes, pods or PODS)]
-        elif (nodes, pods, case, cluster) != (None, None, None, None):
-            raise click.UsageError(
-                "--config cannot be combined with --nodes, --pods, --case or --cluster"
-            )
-        else:
-            entries = _choose(config, workload, label_filter, every=listed)
-            if listed:
-                _list(entries)
-                return
-            chosen = [listing.read() for listing in entries]
-        settings = Settings(
-            config=None if scheduler_config is None else read_scheduler_config(scheduler_config),
-            plugins=tuple(map(load_plugin, plugins)),
-            profile=profile,
-        )
-        earlier = {} if baseline is None else read_earlier(baseline)
-    except BenchError as problem:
-        raise click.UsageError(str(problem), context) from None
-    _name_gates(chosen)
-
-    def keep(session: _BenchResults) -> None:
-        """Write the results so far, replacing earlier files."""
-        if report is not None:
-            write_text(draw_report(session.results, earlier, session.problems), report)
-        if json_file is not None:
-            items = [item for result in session.results for item in result.items()]
-            write_json(as_data_items(items), json_file)
-
-    session = _run(
-        chosen,
-        meter,
-        masters,
-        seed,
-        rounds,
-        settings,
-        keep=None if is_stdout(json_file) or is_stdout(report) else keep,
-    )
-    keep(session)
-    if not is_stdout(json_file) and not is_stdout(report):
-        _show(session, earlier)
-    for violation in session.problems:
-        click.echo(violation, err=True)
-    context.exit(0 if session.complete and not session.problems else 1)
-
-
-def _show(session: _BenchResults, earlier: Earlier) -> None:
-    """Print the tables."""
-    from rich.console import Console
-
-    Console().print(_table(session.results, earlier))
-    if any(result.typical.profile is not None for result in session.results):
-        Console().print(_plugin_table(session.results))
-
-
-def _workload(dump: Path | None, case: str, nodes: int | None, pods: int) -> Workload:
-    """Return a workload with these numbers of nodes and pods, or one for a dumped cluster.
-
-    Raises:
-        BenchError: the file is not a dump, or the cluster has no free capacity.
-        UsageError: both the dump and the number of nodes are given.
-    """
-    from kactors.api.objects import field
-    from kactors.bench.cases import workload_of, workload_on
     from kactors.bench.errors import BenchError
 
-    if dump is None:
-        return workload_of(case, nodes or NODES, pods)
-    if nodes is not None:
-        raise click.UsageError("--cluster cannot be combined with --nodes")
-    from kactors.whatif.dump import read_dump
-    from kactors.whatif.errors import BadDump
-
-    try:
-        by_kind = read_dump(dump).objects
-    except BadDump as problem:
-        raise BenchError(str(problem)) from problem
-    objects = [
-        obj
-        for kind in sorted(by_kind, key=lambda kind: kind == "Pod")
-        for obj in by_kind[kind]
-        if field(obj, "status", "phase") not in {"Succeeded", "Failed"}
-    ]
-    return workload_on(case, objects, pods, dump_name=dump.stem)
-
-
-def _choose(
-    config: Path, name: str | None, labels: str | None, *, every: bool
-) -> list[WorkloadEntry]:
-    """Return the selected workloads of a file.
-
-    Raises:
-        BenchError: the file is invalid, or does not exist.
-    """
-    from kactors.bench.config import LabelFilter, read_entries
-    from kactors.bench.errors import NoWorkload
-
-    known = read_entries(config)
-    default = "" if name is not None or every else _UPSTREAM_FILTER
-    matches = LabelFilter.parse(default if labels is None else labels)
-    chosen = [
-        workload
-        for workload in known
-        if matches(workload.labels) and name in {None, workload.case, workload.title}
-    ]
-    if not chosen:
-        titles = ", ".join(workload.title for workload in known)
-        raise NoWorkload(
-            f"{config}: no workload matches: choose one of these with --workload or "
-            f"--label-filter: {titles}"
-        )
-    return chosen
-
-
-def _list(entries: Sequence[WorkloadEntry]) -> None:
-    """Print the workloads of a file."""
-    from rich.console import Console
-    from rich.table import Table
-
-    table = Table()
-    for name in ("WORKLOAD", "LABELS"):
-        table.add_column(name, overflow="fold")
-    table.add_column("CI THRESHOLD", justify="right")
-    for workload in entries:
-        threshold = "" if workload.threshold is None else f"{workload.threshold:,.0f}"
-        table.add_row(workload.title, ", ".join(workload.labels), threshold)
-    Console().print(table)
-
-
-def _name_gates(chosen: Sequence[Workload]) -> None:
-    """Warn of feature gates in the workloads that have no effect."""
-    from kactors.bench.gates import without_effect
-
-    gates = dict.fromkeys(gate for workload in chosen for gate in without_effect(workload.gates))
-    if gates:
-        click.echo(f"warning: these feature gates have no effect: {', '.join(gates)}", err=True)
-
-
-def _run(
-    chosen: Sequence[Workload],
-    meter: str,
-    masters: int,
-    seed: int,
-    rounds: int,
-    settings: Settings,
-    *,
-    keep: Callable[[_BenchResults], None] | None,
-) -> _BenchResults:
-    """Run all workloads until an interrupt; ``keep`` is called after each."""
-    from kactors.bench.record import Record
-    from kactors.bench.rounds import Rounds
-    from kactors.bench.run import run_workload
-
-    session = _BenchResults()
-    try:
-        for workload in chosen:
-            result = Rounds(workload)
-            session.results.append(result)
-            with progress(f"scheduling pods of {workload.title}", workload.pods * rounds) as shown:
-                for number in range(rounds):
-                    record = Record(workload, meter)
-                    if number:
-                        record.baseline = result.records[0].baseline
-                    result.records.append(record)
-                    tell = partial(_update_progress, shown, number * workload.pods)
-                    problems = run_workload(
-                        record, tell, seed=seed, masters=masters, settings=settings
-                    )
-                    session.problems += [f"{workload.title}: {problem}" for problem in problems]
-            if keep is not None:
-                keep(session)
-    except KeyboardInterrupt:
-        session.complete = False
-        say_interrupted()
-    return session
-
-
-def _update_progress(shown: Progress, before: int, count: int) -> None:
-    """Update the progress with the scheduled pods of this round."""
-    shown.advance(before + count - shown.done)
-
-
-def _table(results: Sequence[Rounds], earlier: Earlier) -> Table:
-    """Return a table with one row for each workload; ratios use CPU time, which is more stable."""
-    from rich.box import SIMPLE_HEAD
-    from rich.table import Table
-
-    # A row fits into 80 columns, which is what pipes and logs have.
-    meters = ", ".join(dict.fromkeys(result.typical.meter for result in results))
-    names = [result.typical.baseline.name for result in results if result.typical.baseline]
-    known = any(result.workload.threshold is not None for result in results)
-    table = Table(
-        title=f"pods scheduled per second ({meters})", box=SIMPLE_HEAD, padding=(0, 1, 0, 0)
-    )
-    table.add_column("workload", overflow="fold")
-    baseline_name = next(iter(names), "baseline")
-    for name in ("pods", "wall", "CPU", baseline_name, "ratio", *["CI threshold"] * known):
-        table.add_column(name, justify="right")
-    for result in results:
-        record = result.typical
-        throughput, baseline = record.throughput, record.baseline
-        if throughput is None or not throughput.count:
+    options = BenchOptions(**values)
+    replays = bool(options.traces) or options.generate is not None
+    for parameter in context.command.params:
+        source = context.get_parameter_source(parameter.name or "")
+        if source is not click.core.ParameterSource.COMMANDLINE:
             continue
-        threshold = record.workload.threshold
-        table.add_row(
-            record.workload.title,
-            f"{throughput.count:,}",
-            f"{throughput.buckets()['Average']:,.0f}",
-            f"{record.pods_per_cpu_second:,.0f}",
-            "" if baseline is None else f"{baseline.rate:,.0f}",
-            "" if baseline is None else f"{record.pods_per_cpu_second / baseline.rate:,.2f}",
-            *(["" if threshold is None else f"{threshold:,.0f}"] if known else ()),
-        )
-    if earlier:
-        table.caption_justify = "left"
-        table.caption = "\n".join(
-            f"{result.workload.title}, compared with earlier: "
-            f"{_comparison_verdict(result, earlier)}"
-            for result in results
-        )
-    return table
-
-
-def _comparison_verdict(result: Rounds, earlier: Earlier) -> str:
-    comparison = result.compared(earlier)
-    return "not measured then" if comparison is None else comparison.verdict
-
-
-def _plugin_table(results: Sequence[Rounds]) -> Table:
-    """Return a table of the time spent in each plugin, the slowest first."""
-    from rich.table import Table
-
-    table = Table(title="time in plugins")
-    for name in ("workload", "at", "plugin"):
-        table.add_column(name, overflow="fold")
-    for name in ("calls", "seconds"):
-        table.add_column(name, justify="right")
-    for result in results:
-        times = result.typical.profile
-        for point, plugin, calls, seconds in () if times is None else times.rows():
-            table.add_row(result.workload.title, point, plugin, f"{calls:,}", f"{seconds:,.3f}")
-    return table
+        if replays and parameter.name in _OF_WORKLOADS:
+            raise click.UsageError(
+                f"{parameter.opts[0]} cannot be combined with --trace or --generate"
+            )
+        if not replays and parameter.name in _OF_TRACES:
+            raise click.UsageError(f"{parameter.opts[0]} needs --trace or --generate")
+    if options.fail_on_regression and options.baseline is None:
+        raise click.UsageError("--fail-on-regression needs --baseline FILE")
+    if options.tolerance is not None and not options.fail_on_regression:
+        raise click.UsageError("--tolerance needs --fail-on-regression")
+    import_from_here()  # plugins
+    if not replays:
+        context.exit(0 if measure_workloads(options) else 1)
+    try:
+        context.exit(0 if compare_on_trace(options) else 1)
+    except BenchError as problem:
+        raise click.UsageError(printable(str(problem)), context) from None

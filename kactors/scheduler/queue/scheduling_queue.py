@@ -112,6 +112,10 @@ class SchedulingQueue:
         )
         return None if queued is None else queued.pod
 
+    def unschedulable(self, uid: str) -> QueuedPod | None:
+        """Return the entry of a pod that waits for an event; None if it is elsewhere."""
+        return self._waiting.get(uid)
+
     def delete(self, uid: str) -> None:
         """Remove a pod that was deleted or has a node; no error if it is unknown."""
         if self._nominator.highest:

@@ -1,0 +1,47 @@
+"""The fragmentation of resources: how much of what is free is of no use to the workload's pods.
+
+Source: Weng et al., "Beware of Fragmentation: Scheduling GPU-Sharing Workloads with Fragmentation
+Gradient Descent", USENIX ATC 2023, which defines this measure for GPUs.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
+
+import numpy as np
+
+#: The number of pod sizes that stand for the workload, for each resource: the most frequent ones.
+SIZES_MAX: Final = 64
+
+
+def fragmentation(
+    free: Sequence[Sequence[int]], sizes: Counter[tuple[int, ...]], resources: int
+) -> list[float]:
+    """Return for each resource the share of its free amount on nodes where a pod does not fit.
+
+    The share is the mean over the pods that request the resource. A pod does not fit if the node
+    lacks any resource, so free GPUs on a node without free CPU count as fragmented.
+
+    Args:
+        free: the free amounts of each node.
+        sizes: the number of pods by their requests, in the same order of resources.
+        resources: the number of resources.
+
+    Example:
+        >>> fragmentation([[1], [3]], Counter({(2,): 1}), 1)
+        [0.25]
+    """
+    room = np.array(free, np.float64).reshape(-1, resources).clip(min=0).T.copy()
+    by_frequency = sizes.most_common()
+    unusable: dict[tuple[int, ...], list[float]] = {}
+    shares = []
+    for column, total in enumerate(room.sum(axis=1).tolist()):
+        typical = [(size, count) for size, count in by_frequency if size[column]][:SIZES_MAX]
+        for size, _ in typical:
+            if size not in unusable:
+                too_small = (room < np.array(size, np.float64)[:, None]).any(axis=0)
+                unusable[size] = (room * too_small).sum(axis=1).tolist()
+        pods = sum(count for _, count in typical)
+        wasted = sum(unusable[size][column] * count for size, count in typical)
+        shares.append(wasted / pods / total if pods and total else 0.0)
+    return shares

@@ -1,0 +1,176 @@
+"""Keeps pods that lack room out of the scheduler's queue until a node may have room for them.
+
+Kubernetes tries every such pod again whenever any pod ends, so a replay of a full cluster would
+take time in proportion to the ends times the waiting pods. Nearly all of these attempts fail. The
+backlog leaves out those that must fail, and returns the other pods in the order of the queue.
+"""
+
+from collections.abc import Hashable, Sequence
+from typing import Any, Final
+
+import attrs
+from sortedcontainers import SortedDict
+
+from kactors.scheduler.core import SchedulerCore
+from kactors.scheduler.framework.framework import Framework
+from kactors.scheduler.node_info import NodeInfo
+from kactors.scheduler.pod_groups import group_of
+from kactors.scheduler.pod_info import PodInfo
+from kactors.scheduler.queue.nominator import QueuedPod
+
+#: Filters that give another answer for a node only after it has changed or lost a pod.
+_LOCAL_FILTERS: Final = frozenset(
+    {"NodeAffinity", "NodePorts", "NodeResourcesFit", "NodeUnschedulable", "TaintToleration"}
+)
+_KNOWN_POST_FILTERS: Final = frozenset({"DefaultPreemption", "DynamicResources"})
+
+#: The place of a pod in the queue: the key of the QueueSort plugin, and the UID.
+_Place = tuple[tuple[Any, ...], str]
+#: The amounts that a node has left: CPU, memory, pods, and the others by name.
+_Room = tuple[int, int, int, dict[str, int]]
+
+
+@attrs.define(eq=False)
+class _Line:
+    """Waiting pods for which the filters give the same answers.
+
+    Attributes:
+        example: one of the pods.
+        entries: in the order of the queue, the pods that return together, with the time of their
+            arrival: a single pod, or the waiting members of a gang.
+        first: the first key of `entries`.
+    """
+
+    key: Hashable
+    example: PodInfo
+    first: _Place
+    entries: "SortedDict[_Place, tuple[Sequence[PodInfo], int]]" = attrs.field(factory=SortedDict)
+
+
+class Backlog:
+    """The pods that were taken out of a scheduler's queue."""
+
+    def __init__(self, core: SchedulerCore) -> None:
+        self._core = core
+        self._usable = all(
+            _is_predictable(framework, profile.plugin_args.get("NodeResourcesFit") or {})
+            for framework, profile in zip(
+                core.frameworks.values(), core.config.profiles, strict=True
+            )
+        )
+        self._sort = next(iter(core.frameworks.values())).plugins.queue_sort[0]
+        self._lines: dict[Hashable, _Line] = {}
+        self._places: dict[str, tuple[_Line, _Place]] = {}
+        self._freed: dict[str, None] = {}
+        self._hopeful: dict[Hashable, _Line] = {}
+        self._stale = False
+
+    def hold(self, queued: Sequence[QueuedPod], arrived_ns: int) -> None:
+        """Take a pod, or a gang's pods, out of the queue if only more room on a node can help."""
+        pods = sorted((entry.pod for entry in queued), key=lambda pod: pod.uid)
+        gangs = self._core.frameworks[pods[0].needs.scheduler_name].gangs
+        key = _line_key(pods, 0 if gangs is None else gangs.minimum(pods[0]))
+        reasons = frozenset[str]().union(*(entry.rejected_by for entry in queued))
+        if not self._usable or key is None or not reasons - {"GangScheduling"} <= _LOCAL_FILTERS:
+            return
+        first = QueuedPod(pods[0], added_ns=arrived_ns, timestamp_ns=arrived_ns)
+        place = (self._sort.sort_key(first), pods[0].uid)
+        line = self._lines.get(key) or self._lines.setdefault(key, _Line(key, pods[0], place))
+        line.entries[place] = (pods, arrived_ns)
+        line.first = min(line.first, place)
+        self._hopeful.pop(key, None)
+        for pod in pods:
+            self._core.queue.delete(pod.uid)
+            self._places[pod.uid] = (line, place)
+
+    def give_back(self, uid: str) -> None:
+        """Return a pod to the queue, with the rest of its gang; no error if it is not here."""
+        if uid in self._places:
+            self._release(*self._places[uid])
+
+    def freed(self, node: str) -> None:
+        """Record that a node is new, has changed, or has lost a pod or a nomination."""
+        if self._lines:
+            self._freed[node] = None
+            self._stale = True
+
+    def release_next(self) -> str:
+        """Return the first pod that may fit now to the queue; return its UID, or an empty text."""
+        if self._stale:
+            self._hopeful, self._stale = dict(self._lines), False
+        if self._hopeful:
+            snapshot = self._core.cache.snapshot()
+            nodes = [node for name in self._freed if (node := snapshot.get(name)) is not None]
+            rooms: dict[int | None, list[_Room]] = {}
+            for key, line in list(self._hopeful.items()):
+                pod = line.example
+                priority = None if group_of(pod) else pod.priority  # gangs do not preempt
+                if priority not in rooms:
+                    rooms[priority] = [_room(node, priority) for node in nodes]
+                if not _fits_any(pod, rooms[priority]):
+                    del self._hopeful[key]
+        if not self._hopeful:
+            self._freed = {}
+            return ""
+        line = min(self._hopeful.values(), key=lambda line: line.first)
+        uid = line.first[1]
+        self._release(line, line.first)
+        return uid
+
+    def _release(self, line: _Line, place: _Place) -> None:
+        pods, arrived_ns = line.entries.pop(place)
+        if line.entries:
+            line.first = line.entries.peekitem(0)[0]
+        else:
+            del self._lines[line.key]
+            self._hopeful.pop(line.key, None)
+        for pod in pods:
+            del self._places[pod.uid]
+            self._core.queue.add(pod, arrived_ns)
+
+
+def _is_predictable(framework: Framework, fit_args: dict[str, Any]) -> bool:
+    """Return whether a pod needs room for all its requests, and only lower priorities make way."""
+    plugins = framework.plugins
+    return (
+        any(plugin.name == "NodeResourcesFit" for plugin in plugins.filter)
+        and not (fit_args.get("ignoredResources") or fit_args.get("ignoredResourceGroups"))
+        and all(plugin.name in _KNOWN_POST_FILTERS for plugin in plugins.post_filter)
+    )
+
+
+def _line_key(pods: Sequence[PodInfo], minimum: int) -> Hashable | None:
+    """Return what pods have in common that fail together; None if other nodes matter to them."""
+    pod = pods[0]
+    needs = pod.needs
+    if needs.has_affinity or needs.spread or any(other.needs is not needs for other in pods):
+        return None
+    return needs, tuple(pod.labels.items()), len(pods), minimum
+
+
+def _room(node: NodeInfo, priority: int | None) -> _Room:
+    """Return what a node would have left without the pods below a priority."""
+    there = node.known.allocatable
+    cpu, memory = there.cpu_milli - node.cpu_milli, there.memory_bytes - node.memory_bytes
+    slots = there.pods - len(node.pods)
+    others = {name: amount - node.scalars.get(name, 0) for name, amount in there.scalars.items()}
+    for pod in () if priority is None else node.pods.values():
+        if pod.needs.priority < (priority or 0):
+            requests = pod.needs.requests
+            cpu, memory, slots = cpu + requests.cpu_milli, memory + requests.memory_bytes, slots + 1
+            for name, amount in requests.scalars.items():
+                others[name] = others.get(name, 0) + amount
+    return max(cpu, 0), max(memory, 0), slots, others
+
+
+def _fits_any(pod: PodInfo, rooms: Sequence[_Room]) -> bool:
+    requests = pod.needs.requests
+    for cpu, memory, slots, others in rooms:
+        if (
+            requests.cpu_milli <= cpu
+            and requests.memory_bytes <= memory
+            and slots > 0
+            and all(amount <= others.get(name, 0) for name, amount in requests.scalars.items())
+        ):
+            return True
+    return False

@@ -1,0 +1,185 @@
+"""Parses the values in traces and options. Each function raises `ValueError` with a remedy."""
+
+import re
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from functools import lru_cache
+from math import ceil
+from typing import Final
+
+from kactors.bench.traces.events import GPU, SECOND
+
+KIB: Final = 2**10
+MIB: Final = 2**20
+GIB: Final = 2**30
+#: Larger times and amounts are mistakes, and would not fit into 64 bits.
+_LARGEST: Final = 2**62
+
+_NUMBER: Final = r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d{1,3})?"
+_PLAIN: Final = re.compile(_NUMBER, re.ASCII)
+_WITH_UNIT: Final = re.compile(rf"({_NUMBER})\s*([A-Za-zµ]*)\s*", re.ASCII)
+_GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:([ '\u2019,_])\d{3})(?:\1\d{3})*(?:\.\d+)?")
+_GROUPED_BY_POINTS: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:(?:[. ]\d{3})+,\d+|(?:\.\d{3}){2,})")
+_AMBIGUOUS: Final = re.compile(r"[+-]?[1-9]\d{0,2}[,.]\d{3}")
+_CLOCK: Final = re.compile(r"(?:(\d+)(?:-| days?,? ))?(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)")
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+TIME_UNITS: Final = {
+    "ns": 1,
+    **dict.fromkeys(("us", "µs"), 1000),
+    "ms": 1_000_000,
+    **dict.fromkeys(("s", "sec", "secs", "second", "seconds"), SECOND),
+    **dict.fromkeys(("m", "min", "mins", "minute", "minutes"), 60 * SECOND),
+    **dict.fromkeys(("h", "hr", "hour", "hours"), 3600 * SECOND),
+    **dict.fromkeys(("d", "day", "days"), 86400 * SECOND),
+}
+BYTE_UNITS: Final = {
+    "b": 1,
+    "bytes": 1,
+    **{
+        prefix + suffix: base**power
+        for power, prefix in enumerate("kmgtp", 1)
+        for suffix, base in (("", 1000), ("b", 1000), ("i", KIB), ("ib", KIB))
+    },
+}
+
+
+def plain_number(text: str, *, decimal_comma: bool) -> str:
+    """Return a number as a spreadsheet formats it in plain form; other texts stay as they are.
+
+    Args:
+        decimal_comma: whether the file may come from a place where 0,5 is a half.
+
+    Example:
+        >>> [plain_number(text, decimal_comma=True) for text in ("0,5", "1.234,5", "1 200")]
+        ['0.5', '1234.5', '1200']
+    """
+    if decimal_comma and _AMBIGUOUS.fullmatch(text):
+        raise ValueError(
+            f"{text!r} may have decimals or thousands: write it without a separator of thousands, "
+            "or with a fourth decimal"
+        )
+    if grouped := _GROUPED.fullmatch(text):
+        return text.replace(grouped[1], "")
+    if _GROUPED_BY_POINTS.fullmatch(text):
+        return text.replace(".", "").replace(" ", "").replace(",", ".")
+    return text.replace(",", ".") if text.count(",") == 1 else text
+
+
+def number(text: str) -> Decimal:
+    """Return a number without a unit."""
+    if not _PLAIN.fullmatch(text):
+        raise ValueError(f"{text!r} is not a number")
+    return Decimal(text)
+
+
+def integer(text: str, lowest: int, highest: int) -> int:
+    """Return a whole number within limits; it may be written as ``2.0``."""
+    value = number(text)
+    if value != value.to_integral_value() or not lowest <= value <= highest:
+        raise ValueError(f"{text!r} is not a whole number from {lowest:,} to {highest:,}")
+    return int(value)
+
+
+def _bounded(value: Decimal, text: str) -> Decimal:
+    if value < 0:
+        raise ValueError(f"{text!r} is negative")
+    if value >= _LARGEST:
+        raise ValueError(f"{text!r} is too large: check its unit")
+    return value
+
+
+def duration(text: str, unit_ns: int = SECOND) -> int:
+    """Return the nanoseconds of a number of units, of ``1h30m``, or of ``01:30:00``."""
+    if _PLAIN.fullmatch(text):
+        return round(_bounded(Decimal(text) * unit_ns, text))
+    if clock := _CLOCK.fullmatch(text):
+        days, hours, minutes, seconds = (Decimal(part or 0) for part in clock.groups())
+        return round(_bounded((((days * 24 + hours) * 60 + minutes) * 60 + seconds) * SECOND, text))
+    total, position = Decimal(0), 0
+    while (part := _WITH_UNIT.match(text, position)) and part[2].lower() in TIME_UNITS:
+        total += _bounded(Decimal(part[1]), text) * TIME_UNITS[part[2].lower()]
+        position = part.end()
+    if not position or position < len(text):
+        raise ValueError(f"{text!r} is not a duration: write seconds, 1h30m or 01:30:00")
+    return round(_bounded(total, text))
+
+
+def is_date(text: str) -> bool:
+    """Return whether a time is a date that begins with its year."""
+    return text[4:5] in {"-", "/", "."} and text[7:8] == text[4] and text[:4].isdigit()
+
+
+def moment(text: str, unit_ns: int = SECOND) -> int:
+    """Return the nanoseconds of a time: a date in ISO 8601, UTC by default, or a `duration`."""
+    try:
+        if not is_date(text):
+            return duration(text, unit_ns)
+        date = datetime.fromisoformat(f"{text[:4]}-{text[5:7]}-{text[8:]}".removesuffix(" UTC"))
+    except ValueError:
+        if _PLAIN.fullmatch(text):
+            raise
+        raise ValueError(
+            f"{text!r} is not a time: write seconds, 1h30m, 01:30:00 or 2026-01-31T12:00:00Z"
+        ) from None
+    since = date.replace(tzinfo=date.tzinfo or UTC) - _EPOCH
+    if not 0 <= since.days < 50_000:
+        raise ValueError(f"{text!r} is not between the years 1970 and 2100")
+    return since // timedelta(microseconds=1) * 1000
+
+
+def is_in_bytes(resource: str) -> bool:
+    """Return whether a resource is measured in bytes."""
+    return resource in {"memory", "ephemeral-storage"} or resource.startswith("hugepages-")
+
+
+def resource_name(text: str) -> str | None:
+    """Return the Kubernetes name of a resource; None if the text is none."""
+    if text == "gpu":
+        return GPU
+    known = text in {"cpu", "pods"} or is_in_bytes(text)
+    return text if known or re.fullmatch(r"[\w-]+(\.[\w-]+)+/[\w.-]+", text, re.ASCII) else None
+
+
+@lru_cache(maxsize=4096)
+def amount(text: str, resource: str, unit: Decimal | int | None = None) -> Decimal:
+    """Return the exact amount of a resource: millicores, bytes or pieces.
+
+    Args:
+        unit: what a number without a unit stands for; by default cores, bytes or pieces.
+    """
+    whole = 1000 if resource == "cpu" else 1
+    parts = _WITH_UNIT.fullmatch(text)
+    suffix = parts[2] if parts else "?"
+    if not suffix:
+        factor = whole if unit is None else unit
+    elif suffix == "m":
+        factor = Decimal(whole) / 1000
+    elif resource != "cpu" and suffix.lower() in BYTE_UNITS:
+        factor = BYTE_UNITS[suffix.lower()]
+    else:
+        example = "512Mi or 4Gi" if is_in_bytes(resource) else "2 or 500m"
+        raise ValueError(f"{text!r} is not an amount of {resource}: write it as {example}")
+    assert parts is not None, "a text without a number has no known suffix"
+    value = _bounded(Decimal(parts[1]) * factor, text)
+    if is_in_bytes(resource) and suffix in {"", "m"} and unit is None and 0 < value < MIB:
+        raise ValueError(
+            f"{text!r} would be {value:f} bytes: add a unit, as in {parts[1]}Mi or {parts[1]}Gi"
+        )
+    return value
+
+
+def whole_amount(text: str, resource: str) -> int:
+    """Return an `amount`, rounded up."""
+    return ceil(amount(text, resource))
+
+
+@lru_cache(maxsize=4096)
+def pairs(text: str) -> dict[str, str]:
+    """Return the pairs of ``a=1,b=2``; semicolons and spaces separate them, too."""
+    result = {}
+    for part in filter(None, re.split(r"[,;\s]+", re.sub(r"\s*=\s*", "=", text))):
+        key, equals, value = part.partition("=")
+        if not (key and equals):
+            raise ValueError(f"{part!r} is not of the form key=value")
+        result[key] = value
+    return result

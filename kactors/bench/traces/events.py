@@ -1,0 +1,172 @@
+"""The events of a trace, whatever its format. Times are in nanoseconds."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+import attrs
+
+from kactors.api.objects import Object
+from kactors.bench.errors import BenchError
+
+GPU: Final = "nvidia.com/gpu"
+#: The label of a node's GPU model, as NVIDIA's GPU feature discovery sets it.
+GPU_MODEL: Final = "nvidia.com/gpu.product"
+SECOND: Final = 1_000_000_000
+#: The time of nodes that exist before the first pod arrives.
+START: Final = -(2**62)
+#: The `gang_size` of a pod whose gang consists of all pods of the trace that name it.
+WHOLE_GANG: Final = -1
+
+#: Amounts by resource: millicores of CPU, bytes of memory, and pieces of everything else.
+Amounts = tuple[tuple[str, int], ...]
+
+
+class TraceError(BenchError):
+    """A trace cannot be read or replayed."""
+
+
+class PodArrival(NamedTuple):
+    """A pod is created.
+
+    Attributes:
+        pod: the object, without a node. Parts of it are shared, so it must not be changed.
+        duration_ns: how long the pod runs once it has a node; None if it does not end by itself.
+        lifetime_ns: the time after its arrival at which it is deleted, whether it runs or not.
+        gang_size: the number of pods of its ``spec.schedulingGroup`` that must start together.
+    """
+
+    at_ns: int
+    pod: Object
+    duration_ns: int | None = None
+    lifetime_ns: int | None = None
+    gang_size: int = 0
+
+
+class NodeChange(NamedTuple):
+    """A node is added or changed.
+
+    Attributes:
+        action: ``put``, ``remove``, ``cordon`` or ``uncordon``.
+        node: the object, for ``put``.
+    """
+
+    at_ns: int
+    name: str
+    action: str
+    node: Object | None = None
+
+
+Event = PodArrival | NodeChange
+
+
+@attrs.frozen(kw_only=True)
+class Trace:
+    """A workload that can be replayed any number of times.
+
+    Attributes:
+        events: returns the events in the order of their times, from 0 on.
+        pods, nodes: the number of pods, and of nodes that are added.
+        span_ns: the time of the last event; an estimate for a generated trace.
+        resources: the resources to measure.
+        has_gangs: whether any pod belongs to a gang.
+        notes: what was ignored or assumed, one sentence each.
+    """
+
+    title: str
+    events: Callable[[], Iterator[Event]]
+    pods: int
+    nodes: int
+    span_ns: int
+    resources: tuple[str, ...]
+    has_gangs: bool = False
+    notes: tuple[str, ...] = ()
+
+
+class Notes:
+    """What a reader has ignored or assumed in one file, with the first line of each kind."""
+
+    def __init__(self, file: str) -> None:
+        self._file = file
+        self._counts: dict[str, list[int]] = {}
+
+    def add(self, text: str, line: int = 0) -> None:
+        """Count a case; ``line`` is 0 if the file has no lines, or if it concerns all of them."""
+        self._counts.setdefault(text, [0, line])[0] += 1
+
+    def __iter__(self) -> Iterator[str]:
+        """Yield one sentence for each kind."""
+        for text, (count, line) in self._counts.items():
+            places = [f"{count:,} times"] if count > 1 else []
+            places += [f"{'first in ' * (count > 1)}line {line}"] if line else []
+            yield f"{self._file}: {text}" + (f" ({', '.join(places)})" if places else "")
+
+
+def _quantities(amounts: Amounts) -> dict[str, str]:
+    return {name: f"{amount}m" if name == "cpu" else str(amount) for name, amount in amounts}
+
+
+@lru_cache(maxsize=4096)
+def pod_spec(
+    requests: Amounts, priority: int = 0, selector: tuple[tuple[str, tuple[str, ...]], ...] = ()
+) -> Object:
+    """Return the spec of a pod with one container.
+
+    Args:
+        selector: labels that its node must have, each with the values that are allowed.
+    """
+    quantities = _quantities(tuple(pair for pair in requests if pair[1]))
+    # The API server requires that extended resources have limits.
+    limits = {name: quantity for name, quantity in quantities.items() if "/" in name}
+    container = {
+        "name": "main",
+        "image": "trace",
+        "resources": {"requests": quantities, "limits": limits},
+    }
+    spec: Object = {"containers": [container], "priority": priority}
+    if selector:
+        terms = [{"key": key, "operator": "In", "values": [*values]} for key, values in selector]
+        required = {"nodeSelectorTerms": [{"matchExpressions": terms}]}
+        spec["affinity"] = {
+            "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}
+        }
+    return spec
+
+
+def make_pod(
+    name: str,
+    spec: Object,
+    *,
+    namespace: str = "default",
+    labels: Mapping[str, str] | None = None,
+    gang: str = "",
+) -> Object:
+    """Return a pod object."""
+    metadata: Object = {"name": name, "namespace": namespace}
+    if labels:
+        metadata["labels"] = labels
+    if gang:
+        spec = {**spec, "schedulingGroup": {"podGroupName": gang}}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+
+
+def gang_of(pod: Object) -> tuple[str, str]:
+    """Return the namespace and the name of the gang of a pod that has one."""
+    return pod["metadata"]["namespace"], pod["spec"]["schedulingGroup"]["podGroupName"]
+
+
+def make_node(name: str, capacity: Amounts, labels: Mapping[str, str] | None = None) -> Object:
+    """Return a node object; it takes 110 pods unless ``capacity`` says otherwise."""
+    quantities = {"pods": "110", **_quantities(capacity)}
+    return {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, **(labels or {})}},
+        "spec": {},
+        "status": {"capacity": quantities, "allocatable": quantities},
+    }
+
+
+def initial_nodes(nodes: Sequence[Object]) -> list[NodeChange]:
+    """Return the events for nodes that exist from the start."""
+    return [NodeChange(START, node["metadata"]["name"], "put", node) for node in nodes]

@@ -1,0 +1,233 @@
+"""Collects the results of one replay, whichever scheduler places the pods."""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any, Final
+
+import attrs
+
+from kactors.bench.clock import cpu_ns
+from kactors.bench.fragmentation import fragmentation
+from kactors.bench.traces.events import SECOND, Trace
+from kactors.bench.traces.summaries import Curves, Sketch
+from kactors.scheduler.resources import Resources
+
+#: The amounts of the trace's resources, in their order.
+Size = tuple[int, ...]
+
+#: The fates of a pod: it ran to its end or was deleted while it ran; it was deleted while it
+#: waited; it still runs at the end; it still waits at the end.
+FATES: Final = ("finished", "withdrawn", "running", "pending")
+_COUNTS: Final = ("pending", "running", "nodes_used")
+_PENDING, _RUNNING, _NODES_USED = range(len(_COUNTS))
+_SIZES_MAX: Final = 2048
+_PROBLEMS_MAX: Final = 10
+
+
+@attrs.define
+class _Priority:
+    """The results of the pods with one priority."""
+
+    waits: Sketch = attrs.field(factory=Sketch)
+    never_scheduled: int = 0
+    preemptions: int = 0
+
+
+@attrs.define
+class _Node:
+    capacity: Size
+    free: list[int]
+    pods: int = 0
+
+
+class Meter:
+    """The results of a replay so far.
+
+    A `Player` reports pods and nodes. The code that runs the scheduler sets the attributes, as far
+    as it can measure them.
+
+    Attributes:
+        attempts: the CPU time of each scheduling attempt, in seconds.
+        cpu_seconds: the CPU time of the replay, without `overhead_ns`.
+        memory_bytes: the largest size of the scheduler's data; None if it is unknown.
+        overhead_ns: the CPU time spent on expensive measurements.
+        complete: whether the replay has reached the end of the trace.
+        problems: descriptions of invalid results.
+        notes: warnings about this replay.
+    """
+
+    def __init__(self, trace: Trace) -> None:
+        self.attempts = Sketch()
+        self.cpu_seconds = 0.0
+        self.memory_bytes: int | None = None
+        self.overhead_ns = 0
+        self.complete = False
+        self.problems: list[str] = []
+        self.notes: list[str] = []
+        self.arrived = 0
+        self._resources = trace.resources
+        self._bindings = self._displaced = self._now_ns = self._last_end_ns = 0
+        self._fates = dict.fromkeys(FATES, 0)
+        self._waits = Sketch()
+        self._priorities: dict[int, _Priority] = {}
+        self._nodes: dict[str, _Node] = {}
+        self._sizes: Counter[Size] = Counter()
+        # The counts, then the requested amount of each resource, then its capacity.
+        self._levels = [0] * (len(_COUNTS) + 2 * len(trace.resources))
+        self._curves = Curves(trace.span_ns, self._levels, self._fragmentation)
+
+    def size_of(self, amounts: Resources) -> Size:
+        """Return the amounts of the resources that are measured."""
+        return tuple(map(amounts.get, self._resources))
+
+    def advance(self, now_ns: int) -> None:
+        """Let virtual time pass; all other calls happen at the latest time.
+
+        The curves follow only when something changes, so they end with the last change.
+        """
+        self._now_ns = now_ns
+
+    def problem(self, text: str) -> None:
+        """Record an invalid result; only the first few are kept."""
+        if len(self.problems) < _PROBLEMS_MAX:
+            self.problems.append(f"at {self._now_ns / SECOND:,.0f} s: {text}")
+
+    def node_changed(self, name: str, capacity: Size | None) -> None:
+        """Record a new or changed node, or the removal of an empty one."""
+        self._curves.advance(self._now_ns)
+        nothing = (0,) * len(self._resources)
+        node = self._nodes.setdefault(name, _Node(nothing, [*nothing]))
+        for column, (old, new) in enumerate(zip(node.capacity, capacity or nothing, strict=True)):
+            node.free[column] += new - old
+            self._levels[len(_COUNTS) + len(nothing) + column] += new - old
+        if capacity is None:
+            del self._nodes[name]
+        else:
+            node.capacity = capacity
+
+    def pod_arrived(self, size: Size) -> None:
+        """Record a new pod."""
+        self._curves.advance(self._now_ns)
+        self.arrived += 1
+        self._levels[_PENDING] += 1
+        self._sizes[size] += 1
+        if len(self._sizes) > _SIZES_MAX:
+            self._sizes = Counter(dict(self._sizes.most_common(_SIZES_MAX // 2)))
+
+    def pod_started(self, name: str, size: Size, node_name: str) -> None:
+        """Record that a pod got a node, and check that it has room there."""
+        self._bindings += 1
+        node = self._move(size, node_name, 1)
+        if min(node.free) < 0:
+            for resource, amount, free in zip(self._resources, size, node.free, strict=True):
+                if amount and free < 0:
+                    self.problem(f"pod {name} was bound to {node_name}, which lacks {resource}")
+
+    def pod_stopped(self, size: Size, node_name: str) -> None:
+        """Record that a pod has left its node; it counts as pending until `pod_left`."""
+        self._move(size, node_name, -1)
+
+    def pod_evicted(self, priority: int, *, preempted: bool) -> None:
+        """Record that a pod was preempted, or that its node was removed."""
+        if preempted:
+            self._of_priority(priority).preemptions += 1
+        else:
+            self._displaced += 1
+
+    def pod_left(self, fate: str, priority: int, waited_ns: int | None) -> None:
+        """Record the fate of a pod, with its whole waiting time; None if it never had a node."""
+        self._fates[fate] += 1
+        if fate in FATES[:2]:  # the others are reported after the end, and stay in the curves
+            self._curves.advance(self._now_ns)
+            self._levels[_PENDING] -= 1
+        if fate == "finished":
+            self._last_end_ns = self._now_ns
+        of_priority = self._of_priority(priority)
+        if waited_ns is None:
+            of_priority.never_scheduled += 1
+        else:
+            self._waits.add(waited_ns / SECOND)
+            of_priority.waits.add(waited_ns / SECOND)
+
+    def _of_priority(self, priority: int) -> _Priority:
+        return self._priorities.get(priority) or self._priorities.setdefault(priority, _Priority())
+
+    def _move(self, size: Size, node_name: str, sign: int) -> _Node:
+        self._curves.advance(self._now_ns)
+        node, levels = self._nodes[node_name], self._levels
+        levels[_PENDING] -= sign
+        levels[_RUNNING] += sign
+        levels[_NODES_USED] += bool(node.pods + sign) - bool(node.pods)
+        node.pods += sign
+        for column, amount in enumerate(size):
+            node.free[column] -= sign * amount
+            levels[len(_COUNTS) + column] += sign * amount
+        return node
+
+    def _fragmentation(self) -> list[float]:
+        began_ns = cpu_ns()
+        free = [node.free for node in self._nodes.values()]
+        shares = fragmentation(free, self._sizes, len(self._resources))
+        self.overhead_ns += cpu_ns() - began_ns
+        return shares
+
+    def result(self) -> dict[str, Any]:
+        """Return all results as plain data; docs/guides/scheduler_traces.md describes them."""
+        intervals = self._curves.intervals()
+        ends = [end_ns / SECOND for end_ns, _ in intervals]
+        columns = [list(column) for column in zip(*(means for _, means in intervals), strict=True)]
+        count = len(self._resources)
+        used, capacity, shares = (
+            dict(zip(self._resources, columns[start : start + count], strict=True))
+            for start in range(len(_COUNTS), len(columns), count)
+        )
+        makespan_s = self._last_end_ns / SECOND
+        priorities = sorted(self._priorities.items(), reverse=True)
+        return {
+            "complete": self.complete,
+            "problems": self.problems,
+            "notes": self.notes,
+            "pods": {"arrived": self.arrived, **self._fates},
+            "never_scheduled": sum(group.never_scheduled for _, group in priorities),
+            "preemptions": sum(group.preemptions for _, group in priorities),
+            "displaced": self._displaced,
+            "makespan_s": makespan_s,
+            "finished_per_hour": _ratio(3600 * self._fates["finished"], makespan_s),
+            "waiting_s": self._waits.summary(),
+            "priorities": [
+                {
+                    "priority": priority,
+                    "waiting_s": group.waits.summary(),
+                    "never_scheduled": group.never_scheduled,
+                    "preemptions": group.preemptions,
+                }
+                for priority, group in priorities
+            ],
+            "nodes_used": _mean(ends, columns[_NODES_USED]),
+            "utilization": {
+                name: _ratio(_mean(ends, used[name]), _mean(ends, capacity[name])) for name in used
+            },
+            "fragmentation": {name: _mean(ends, shares[name]) for name in shares},
+            "cpu_seconds": self.cpu_seconds,
+            "pods_per_cpu_second": _ratio(self._bindings, self.cpu_seconds),
+            "attempt_s": self.attempts.summary(),
+            "memory_bytes": self.memory_bytes,
+            "series": {
+                "end_s": ends,
+                **dict(zip(_COUNTS, columns, strict=False)),
+                "utilization": {name: [*map(_ratio, used[name], capacity[name])] for name in used},
+                "fragmentation": shares,
+            },
+        }
+
+
+def _ratio(part: float, whole: float) -> float:
+    return part / whole if whole else 0.0
+
+
+def _mean(ends: Sequence[float], values: Sequence[float]) -> float:
+    """Return the mean over time of the values of intervals with these ends."""
+    if not ends[-1]:
+        return values[-1]
+    spans = zip([0.0, *ends], ends, values, strict=False)
+    return sum((end - start) * value for start, end, value in spans) / ends[-1]

@@ -1,0 +1,97 @@
+"""The options of ``kactors bench scheduler``, which its workloads and its traces share."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import IO, TYPE_CHECKING, Final
+
+import attrs
+import click
+
+from kactors.cli.output import is_stdout
+
+if TYPE_CHECKING:
+    from kactors.bench.settings import Settings
+
+#: The percentage by which a result may be worse than the baseline. Between two calls a machine's
+#: speed can drift by a few percent in all rounds alike, which no statistical test can tell.
+TOLERANCE: Final = 10
+
+
+@attrs.frozen(kw_only=True)
+class BenchOptions:
+    """The values of the options; the help of the command describes them."""
+
+    nodes: int | None
+    pods: int | None
+    case: str | None
+    config: Path | None
+    workload: str | None
+    label_filter: str | None
+    listed: bool
+    traces: tuple[Path, ...]
+    generate: str | None
+    policies: tuple[str, ...]
+    node_size: str | None
+    speedup: float | None
+    priorities: tuple[str, ...]
+    cluster: Path | None
+    scheduler_config: Path | None
+    plugins: tuple[str, ...]
+    meter: str
+    masters: int
+    seed: int
+    rounds: int
+    baseline: Path | None
+    fail_on_regression: bool
+    tolerance: int | None
+    profile: bool
+    report: IO[str] | None
+    json_file: IO[str] | None
+    csv_file: IO[str] | None
+
+    @property
+    def takes_stdout(self) -> bool:
+        """Whether one of the files is standard output, which then must contain nothing else."""
+        return any(map(is_stdout, (self.report, self.json_file, self.csv_file)))
+
+    @property
+    def tolerated_share(self) -> float:
+        """The share by which a result may be worse than the baseline."""
+        return (TOLERANCE if self.tolerance is None else self.tolerance) / 100
+
+    def settings(self) -> Settings:
+        """Return the scheduler's configuration and plugins.
+
+        Raises:
+            BenchError: the configuration is invalid, or a plugin cannot be imported.
+        """
+        from kactors.bench.config import read_scheduler_config
+        from kactors.bench.settings import Settings, load_plugin
+
+        file = self.scheduler_config
+        return Settings(
+            config=None if file is None else read_scheduler_config(file),
+            plugins=tuple(map(load_plugin, self.plugins)),
+            profile=self.profile,
+        )
+
+    def require_rounds(self, name: str, before: int) -> None:
+        """Refuse a check for regressions that could never fail.
+
+        Args:
+            name: the workload or the policy.
+            before: the number of its rounds in the baseline.
+
+        Raises:
+            UsageError: the baseline lacks it, or there are too few rounds.
+        """
+        from kactors.bench.comparison import ROUNDS_ENOUGH, can_differ
+
+        if self.fail_on_regression and not before:
+            raise click.UsageError(f"the baseline has no results for {name}: record it again")
+        if self.fail_on_regression and not can_differ(before, self.rounds):
+            raise click.UsageError(
+                f"--fail-on-regression cannot tell a regression of {name} from noise with {before} "
+                f"earlier and {self.rounds} new rounds: use --rounds {ROUNDS_ENOUGH} for both"
+            )

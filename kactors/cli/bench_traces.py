@@ -1,0 +1,177 @@
+"""``kactors bench scheduler --trace`` and ``--generate``: policies compared on a workload."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from math import isfinite
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import attrs
+import click
+
+from kactors.cli.bench_options import BenchOptions
+from kactors.cli.output import echo, write_json, write_text
+from kactors.cli.progress import progress, say_interrupted
+
+if TYPE_CHECKING:
+    from kactors.api.objects import Object
+    from kactors.bench.traces.comparing import Comparison
+    from kactors.bench.traces.events import Trace
+
+NODE_SIZE: Final = "cpu=64,memory=256Gi,gpu=8"
+GENERATED_NODES: Final = 100
+GENERATED_PODS: Final = 10_000
+
+
+def compare_on_trace(options: BenchOptions) -> bool:
+    """Replay a trace with each policy, and show the results; return whether all is well.
+
+    Raises:
+        BenchError: the trace, a policy or the baseline is invalid.
+    """
+    from kactors.bench.traces.comparing import Comparison, earlier_rounds, read_baseline
+    from kactors.bench.traces.policies import read_policies
+    from kactors.cli.bench_trace_figures import as_text
+
+    policies = read_policies(options.policies, options.settings())
+    baseline, rounds = options.baseline, options.rounds
+    with _open_trace(options) as trace:
+        earlier = {} if baseline is None else read_baseline(baseline, trace)
+        for policy in policies:
+            policy.scheduler(trace)  # a mistake in the last one should not wait for the others
+            options.require_rounds(policy.name, len(earlier_rounds(earlier, policy.name)))
+        for note in trace.notes:
+            echo(f"warning: {note}", err=True)
+        comparison = Comparison(trace, options.seed, earlier)
+        try:
+            with progress("replaying pods", trace.pods * len(policies) * rounds) as shown:
+                comparison.run(
+                    policies,
+                    rounds,
+                    lambda name, pods: shown.advance(pods - shown.done, name.replace("[", "(")),
+                    lambda: None if options.takes_stdout else _write_files(comparison, options),
+                )
+        except KeyboardInterrupt:
+            say_interrupted()
+    _write_files(comparison, options)
+    if not options.takes_stdout:
+        echo(as_text(comparison))
+    failures = list(comparison.problems())
+    if options.fail_on_regression:
+        failures += [
+            f"regression: {outcome.name}: {change}"
+            for outcome in comparison.outcomes
+            for change in outcome.changes(earlier)
+            if change.regressed(options.tolerated_share)
+        ]
+    for line in (*(f"warning: {warning}" for warning in comparison.warnings()), *failures):
+        echo(line, err=True)
+    return comparison.complete and not failures
+
+
+def _write_files(comparison: Comparison, options: BenchOptions) -> None:
+    """Write the results so far, replacing earlier ones."""
+    from kactors.cli.bench_trace_figures import as_csv
+    from kactors.cli.bench_trace_report import draw_trace_report
+
+    if options.report is not None:
+        write_text(draw_trace_report(comparison), options.report)
+    if options.json_file is not None:
+        write_json(comparison.as_json(), options.json_file)
+    if options.csv_file is not None:
+        write_text(as_csv(comparison), options.csv_file)
+
+
+@contextmanager
+def _open_trace(options: BenchOptions) -> Iterator[Trace]:
+    from kactors.bench.traces.loading import load_trace
+
+    if options.generate is not None:
+        yield _generated_trace(options, options.generate)
+        return
+    if not isfinite(options.speedup or 1.0):
+        raise click.UsageError("--speedup must be a finite number")
+    with ExitStack() as stack:
+        with progress("reading pods") as shown:
+            trace = stack.enter_context(
+                load_trace(
+                    options.traces,
+                    nodes=_nodes(options, options.nodes),
+                    priorities=_priorities(options.priorities),
+                    pods=options.pods,
+                    speedup=options.speedup or 1.0,
+                    progress=lambda pods: shown.advance(pods - shown.done),
+                )
+            )
+        yield trace
+
+
+def _generated_trace(options: BenchOptions, description: str) -> Trace:
+    """Return a generated workload, on the nodes of the files and options."""
+    from kactors.bench.traces.events import NodeChange, Notes, initial_nodes
+    from kactors.bench.traces.generator import generate
+    from kactors.bench.traces.loading import read_events
+
+    if options.speedup is not None or options.priorities:
+        raise click.UsageError("--speedup and --priority are for files: set rate= and priority=")
+    default = None if options.traces or options.cluster else GENERATED_NODES
+    changes = initial_nodes(_nodes(options, options.nodes or default))
+    texts: list[str] = []
+    for file in options.traces:
+        notes = Notes(str(file))
+        for event in read_events(file, notes, {}):
+            if not isinstance(event, NodeChange):
+                raise click.UsageError(
+                    f"{file} has pods: with --generate, --trace gives only nodes"
+                )
+            changes.append(event)
+        texts += notes
+    changes.sort(key=lambda change: change.at_ns)
+    trace = generate(description, options.pods or GENERATED_PODS, changes, options.seed)
+    return attrs.evolve(trace, notes=(*texts, *trace.notes))
+
+
+def _nodes(options: BenchOptions, count: int | None) -> list[Object]:
+    """Return the nodes of --cluster, and those of --nodes."""
+    from kactors.bench.traces import cells
+    from kactors.bench.traces.events import make_node
+
+    if count is None and options.node_size is not None:
+        raise click.UsageError("--node-size needs --nodes")
+    capacity = []
+    try:
+        for key, text in cells.pairs(options.node_size or NODE_SIZE).items():
+            name = cells.resource_name(key)
+            if name is None:
+                raise click.UsageError(f"--node-size: {key!r} is no resource: write {NODE_SIZE}")
+            capacity.append((name, cells.whole_amount(text, name)))
+    except ValueError as problem:
+        raise click.UsageError(f"--node-size: {problem}") from None
+    nodes = [make_node(f"node-{number}", tuple(capacity)) for number in range(count or 0)]
+    return nodes if options.cluster is None else [*_dumped_nodes(options.cluster), *nodes]
+
+
+def _dumped_nodes(file: Path) -> list[Object]:
+    from kactors.bench.traces.objects import replayed_node
+    from kactors.whatif.dump import read_dump
+    from kactors.whatif.errors import BadDump
+
+    try:
+        dump = read_dump(file)
+    except BadDump as problem:
+        raise click.UsageError(str(problem)) from None
+    if dump.of("Pod"):
+        echo(f"warning: {file}: only the nodes are used; the replay starts without pods", err=True)
+    return [replayed_node(node) for node in dump.nodes]
+
+
+def _priorities(texts: tuple[str, ...]) -> Mapping[str, int]:
+    from kactors.bench.traces import cells
+
+    try:
+        named = cells.pairs(",".join(texts))
+        return {name: cells.integer(text, -(2**31), 2**31 - 1) for name, text in named.items()}
+    except ValueError as problem:
+        raise click.UsageError(f"--priority: {problem}") from None

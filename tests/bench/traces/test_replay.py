@@ -1,0 +1,290 @@
+"""Replays of traces whose results can be worked out by hand, and properties of all replays."""
+
+import math
+from collections import Counter
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from kactors.bench.fragmentation import fragmentation
+from kactors.bench.settings import Settings
+from kactors.bench.traces.events import SECOND, PodArrival, TraceError, initial_nodes, make_node
+from kactors.bench.traces.generator import generate
+from kactors.bench.traces.meter import Meter
+from kactors.bench.traces.player import Player
+from kactors.bench.traces.policies import Policy
+from kactors.bench.traces.replay import Replay, _deep_size
+from kactors.bench.traces.summaries import Curves, Sketch
+from kactors.scheduler.cache import Cache
+from kactors.scheduler.framework.plugin import (
+    Code,
+    FilterPlugin,
+    PermitPlugin,
+    QueueSortPlugin,
+    ScorePlugin,
+    Status,
+    Wait,
+)
+from tests.bench.traces.helpers import GIB, NODE, facts, replayed
+
+NODES = [
+    make_node(f"n{number}", (("cpu", 8000), ("memory", 64 * GIB), ("nvidia.com/gpu", 4)))
+    for number in range(4)
+]
+
+
+def test_a_pod_waits_until_another_has_ended(tmp_path):
+    result = replayed(tmp_path, "arrival,duration,cpu,gpu\n0,100,3,1\n40,100,2,2\n")
+
+    assert (result["makespan_s"], result["finished_per_hour"]) == (200, 36)
+    assert (result["waiting_s"]["mean"], result["waiting_s"]["max"]) == (30, 60)
+    assert result["utilization"] == pytest.approx(
+        {"cpu": 5 / 8, "memory": 0, "nvidia.com/gpu": 3 / 4}
+    )
+    assert result["pods"] == {
+        "arrived": 2,
+        "finished": 2,
+        "withdrawn": 0,
+        "running": 0,
+        "pending": 0,
+    }
+
+
+def test_a_victim_of_preemption_waits_and_begins_again(tmp_path):
+    result = replayed(tmp_path, "arrival,duration,cpu,priority\n0,100,4,0\n30,20,4,5\n")
+
+    high, low = result["priorities"]
+    assert (high["priority"], high["waiting_s"]["max"], high["preemptions"]) == (5, 0, 0)
+    assert (low["priority"], low["waiting_s"]["max"], low["preemptions"]) == (0, 20, 1)
+    assert result["makespan_s"] == 150
+
+
+def test_a_gang_starts_when_all_its_pods_have_arrived_and_fit(tmp_path):
+    result = replayed(tmp_path, "arrival,duration,cpu,gang\n0,50,2,\n10,10,2,g\n20,10,2,g\n")
+
+    assert result["waiting_s"]["mean"] == pytest.approx((0 + 40 + 30) / 3)
+    assert result["makespan_s"] == 60
+
+
+def test_an_evicted_pod_does_not_wait_for_members_of_its_gang_that_have_finished(tmp_path):
+    trace = "arrival,duration,cpu,gang,priority\n0,5,2,g,0\n0,50,2,g,0\n10,10,4,,9\n"
+
+    assert replayed(tmp_path, trace)["makespan_s"] == 70
+
+
+def test_nodes_are_added_cordoned_and_removed(tmp_path):
+    trace = """
+        arrival,event,name,cpu,duration
+        0,add-node,a,1,
+        0,pod,p,1,100
+        10,add-node,b,1,
+        10,cordon,b,,
+        20,remove-node,a,,
+        50,uncordon,b,,
+    """
+
+    result = replayed(tmp_path, trace, nodes=())
+
+    assert (result["displaced"], result["waiting_s"]["max"], result["makespan_s"]) == (1, 30, 150)
+
+
+def test_a_change_of_an_unknown_node_is_an_error(tmp_path):
+    with pytest.raises(TraceError, match="remove the node x, which does not exist"):
+        replayed(tmp_path, "arrival,event,name\n0,pod,p\n5,remove-node,x\n")
+
+
+def test_pods_that_never_fit_are_counted_and_explained(tmp_path):
+    result = replayed(
+        tmp_path, "name,arrival,duration,end,cpu\nbig,0,1,,9\ngone,0,,5,9\nok,1,99d,,1\n"
+    )
+
+    assert result["never_scheduled"] == 2
+    assert (result["pods"]["pending"], result["pods"]["withdrawn"]) == (1, 1)
+    assert "the first is big: 0/1 nodes are available: 1 Insufficient cpu" in result["notes"][0]
+    assert result["attempt_s"]["count"] < 10
+
+
+def test_bin_packing_keeps_room_for_a_large_pod(tmp_path):
+    trace = "arrival,duration,cpu,gpu,replicas\n0,100,1,1,4\n1,10,1,4,1\n"
+
+    spread = replayed(tmp_path, trace, nodes=NODES)
+    packed = replayed(tmp_path, trace, nodes=NODES, policy=Policy("packing", packs=True))
+
+    assert (spread["waiting_s"]["max"], packed["waiting_s"]["max"]) == (99, 0)
+    assert spread["fragmentation"]["nvidia.com/gpu"] > packed["fragmentation"]["nvidia.com/gpu"]
+
+
+def with_plugin(plugin):
+    return Policy(plugin.name, Settings(plugins=[plugin]))
+
+
+def test_a_plugin_can_sort_the_queue(tmp_path):
+    class Newest(QueueSortPlugin):
+        name = "Newest"
+
+        def sort_key(self, queued, /):
+            return (-queued.added_ns,)
+
+    trace = "arrival,duration,cpu\n0,100,4\n10,50,4\n20,5,4\n"
+
+    assert replayed(tmp_path, trace)["waiting_s"]["max"] == 130
+    assert replayed(tmp_path, trace, policy=with_plugin(Newest))["waiting_s"]["max"] == 95
+
+
+def test_a_pod_that_a_plugin_rejects_without_events_is_tried_again(tmp_path):
+    class Alone(FilterPlugin):
+        name = "Alone"
+
+        def filter(self, _state, _pod, node, /):
+            return Status(Code.UNSCHEDULABLE, ("taken",)) if node.pods else None
+
+    result = replayed(tmp_path, "arrival,duration\n0,10\n0,10\n", policy=with_plugin(Alone))
+
+    assert result["pods"]["finished"] == 2
+
+
+def test_a_replay_ends_although_a_plugin_never_permits_a_pod(tmp_path):
+    class Never(PermitPlugin):
+        name = "Never"
+
+        def permit(self, _state, _pod, _node, /):
+            return Wait(SECOND)
+
+    result = replayed(tmp_path, "arrival,cpu,replicas\n0,3,3\n", policy=with_plugin(Never))
+
+    assert (result["complete"], result["never_scheduled"]) == (True, 3)
+
+
+def test_an_error_of_a_plugin_is_a_problem(tmp_path):
+    class Wild(ScorePlugin):
+        name = "Wild"
+
+        def score(self, _state, _pod, _node, /):
+            return 1000
+
+    result = replayed(tmp_path, "arrival,cpu\n0,1\n", nodes=NODES, policy=with_plugin(Wild))
+
+    assert "allowed are 0 to 100" in result["problems"][0]
+
+
+def test_the_meter_objects_to_a_scheduler_that_overfills_a_node():
+    class Pods(list):
+        put = list.append
+
+    trace = generate("cpu=3,rate=1000/s", 3, initial_nodes([NODE]))
+    meter, objects = Meter(trace), Pods()
+    player = Player(trace, objects, meter)
+    player.advance(SECOND)
+
+    for pod, node in zip(objects[1:], ("n", "n", "ghost"), strict=True):
+        player.bound(pod["metadata"]["uid"], node)
+
+    assert meter.problems == [
+        "at 1 s: pod pod-1 was bound to n, which lacks cpu",
+        "at 1 s: pod pod-2 was bound to ghost, which does not exist",
+    ]
+
+
+class ByArrival(QueueSortPlugin):
+    """The order of the backlog. The queue's own is by the last attempt, which timers change."""
+
+    name = "ByArrival"
+
+    def sort_key(self, queued, /):
+        return (-queued.pod.priority, queued.pod.uid)
+
+
+def decisions(trace, *, backlog):
+    core = with_plugin(ByArrival).scheduler(trace)
+    core.queue._backoff.backs_off = lambda _queued, _now_ns: False
+    replay = Replay(trace, core, backlog=backlog)
+    replay.run()
+    result = replay.meter.result()
+    return {key: result[key] for key in ("pods", "priorities", "makespan_s", "utilization")}, result
+
+
+@pytest.mark.parametrize(
+    "more", ["", "priority=choice(0,5)", "gang=choice(1,3),priority=choice(0,5)"]
+)
+@pytest.mark.parametrize("seed", range(3))
+def test_the_backlog_saves_attempts_and_changes_no_result(more, seed):
+    settings = f"rate=1/m,duration=exponential(30m),cpu=choice(1,3),gpu=choice(0,1,4),{more}"
+    trace = generate(settings, 60, initial_nodes(NODES[:1]), seed)
+
+    (held, fast), (queued, slow) = decisions(trace, backlog=True), decisions(trace, backlog=False)
+
+    assert held == queued
+    assert held["pods"]["finished"] > 10
+    assert fast["attempt_s"]["count"] < slow["attempt_s"]["count"] / 2
+
+
+def test_memory_follows_the_pods_that_are_alive(monkeypatch):
+    monkeypatch.setattr(Cache, "CHANGES_MAX", 20)
+    sizes = []
+    for pods in (500, 2500):
+        trace = generate("duration=exponential(10s),gang=choice(1,2)", pods, initial_nodes(NODES))
+        replay = Policy("default").replay(trace)
+        replay.run()
+        sizes.append(_deep_size(replay))
+
+    assert sizes[1] < 1.2 * sizes[0]
+
+
+def test_generated_workloads_follow_their_settings_and_their_seed():
+    settings = "rate=30/m,duration=lognormal(1m,1),cpu=uniform(1,3),gpu=choice(0:3,8:1)"
+
+    def pods(seed):
+        events = generate(settings, 2000, initial_nodes(NODES), seed).events()
+        return [facts(event) for event in events if isinstance(event, PodArrival)]
+
+    _, arrivals, durations, _, cpus, _, gpus = zip(*pods(1), strict=True)
+
+    assert arrivals[-1] == pytest.approx(4000, rel=0.1)
+    assert sorted(durations)[1000] == pytest.approx(60, rel=0.1)
+    assert (min(cpus), max(cpus)) == (1, 3)
+    assert gpus.count(8) == pytest.approx(500, rel=0.15)
+    assert pods(1) == pods(1) != pods(2)
+
+
+@pytest.mark.parametrize(
+    "setting", ["rate=0", "rate=1/week", "cpu=normal(1)", "size=1", "gpu=choice(1:-1)", "memory=4"]
+)
+def test_a_bad_setting_is_named(setting):
+    with pytest.raises(TraceError, match=setting.partition("=")[0]):
+        generate(setting, 1, initial_nodes(NODES))
+
+
+@settings(max_examples=50, deadline=None)
+@given(st.lists(st.just(0.0) | st.floats(1e-9, 1e9), min_size=1), st.integers(1, 100))
+def test_percentiles_are_within_a_percent(values, percent):
+    sketch = Sketch()
+    for value in values:
+        sketch.add(value)
+
+    exact = sorted(values)[math.ceil(len(values) * percent / 100) - 1]
+    assert sketch.percentile(percent) == pytest.approx(exact, rel=0.01, abs=0)
+
+
+@settings(max_examples=30, deadline=None)
+@given(st.lists(st.tuples(st.integers(1, 10**12), st.integers(0, 99)), min_size=1, max_size=9))
+def test_curves_keep_their_area_in_few_intervals(steps):
+    levels, now_ns = [0], 0
+    curves = Curves(0, levels, lambda: [0.0])
+    for length_ns, levels[0] in steps:
+        now_ns += length_ns
+        curves.advance(now_ns)
+
+    intervals = curves.intervals()
+    starts = [0, *(end for end, _ in intervals)]
+    area = sum(
+        (end - start) * means[0] for start, (end, means) in zip(starts, intervals, strict=False)
+    )
+    assert area == pytest.approx(sum(length * level for length, level in steps))
+    assert len(intervals) <= Curves.INTERVALS_MAX
+
+
+def test_free_gpus_on_a_node_without_cpu_are_fragmented():
+    free = [[0, 3], [4, 1]]
+
+    assert fragmentation(free, Counter({(1, 1): 1, (1, 0): 3}), 2) == [0, 0.75]

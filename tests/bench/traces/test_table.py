@@ -1,0 +1,202 @@
+"""Traces in CSV: the plain layout as people save it, and Alibaba's layouts."""
+
+import bz2
+import contextlib
+import gzip
+import io
+import lzma
+import tarfile
+import zipfile
+
+import pytest
+import zstandard
+
+from kactors.bench.traces.events import TraceError
+from kactors.bench.traces.spool import Spool
+from kactors.runtime.random import stream
+from tests.bench.traces.helpers import read, replayed
+
+PLAIN = "name,arrival,duration,cpu,memory,gpu\na,10,90,0.5,1Gi,\nb,70,3600,2,512Mi,1\n"
+PODS = [("a", 0, 90, None, 0.5, 1, 0), ("b", 60, 3600, None, 2, 0.5, 1)]
+
+
+def zipped(data):
+    packed = io.BytesIO()
+    with zipfile.ZipFile(packed, "w") as archive:
+        archive.writestr("trace.csv", data)
+    return packed.getvalue()
+
+
+def tarred(data):
+    packed, member = io.BytesIO(), tarfile.TarInfo("trace.csv")
+    member.size = len(data)
+    with tarfile.open(fileobj=packed, mode="w:gz") as archive:
+        archive.addfile(member, io.BytesIO(data))
+    return packed.getvalue()
+
+
+@pytest.mark.parametrize(
+    "pack", [gzip.compress, bz2.compress, lzma.compress, zstandard.compress, zipped, tarred]
+)
+def test_compressed_files_are_read(tmp_path, pack):
+    assert read(tmp_path, pack(PLAIN.encode())) == (PODS, "")
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        PLAIN.replace("\n", "\r\n").encode("utf-8-sig"),
+        PLAIN.replace("\n", "\r").encode(),
+        PLAIN.replace(",", "\t").encode("utf-16"),
+        "sep=;\n" + PLAIN.replace(",", ";").replace("0.5", "0,5"),
+        PLAIN.replace(",", " | "),
+        PLAIN.replace("\na,", "\n\n,,,,,\n" + PLAIN.partition("\n")[0] + "\na,"),
+        (
+            'GPUs,Memory (MiB),cpu_milli,Run Time,Name,Submit Time\n1,512,"2,000",1h,b,1m10s\n'
+            "NaN,1024,500,00:01:30,a,10\n"
+        ),
+        (
+            "name,arrival,end_time,cpu,memory,gpu\n"
+            "a,2026-01-01 00:00:00,2026-01-01T00:01:30Z,500m,1 GiB,0\n"
+            "b,2026-01-01T01:01:00+01:00,2026/01/01 01:01:00,2.0,0.5Gi,1.0\n"
+        ),
+    ],
+)
+def test_other_spellings_mean_the_same(tmp_path, content):
+    assert read(tmp_path, content) == (PODS, "")
+
+
+def test_what_is_ignored_is_reported(tmp_path):
+    content = "My jobs\n" + PLAIN.replace("gpu\n", "gpu,owner\n") + "# the end\n"
+
+    pods, notes = read(tmp_path, content)
+
+    assert pods == PODS
+    assert "above the header was ignored (line 1)" in notes
+    assert "these columns are ignored: owner" in notes
+    assert (
+        "shorter than the header; its last cells count as empty (2 times, first in line 3)" in notes
+    )
+    assert "a comment was ignored (line 5)" in notes
+
+
+@pytest.mark.parametrize(
+    ("row", "message"),
+    [
+        ("c,soon,1,1,1Gi,0", "column arrival: 'soon' is not a time"),
+        ("c,01/02/2026,1,1,1Gi,0", "is not a time"),
+        ("c,2026-01-02,1,1,1Gi,0", "all times as dates, or none"),
+        ("c,,1,1,1Gi,0", "column arrival is empty"),
+        ("c,1,-1,1,1Gi,0", "column duration: '-1' is negative"),
+        ("c,1,1e30,1,1Gi,0", "too large"),
+        ("c,1,1,two,1Gi,0", "column cpu: 'two' is not an amount"),
+        ("c,1,1,1,4,0", "would be 4 bytes: add a unit"),
+        ("c,1,1,0,5,1Gi,0", "7 cells, but the header has 6"),
+        ('c,1,"1,1,1Gi,0\nd,1,1,1,1Gi,0', "quotation mark is not closed"),
+    ],
+)
+def test_a_bad_row_is_an_error_with_its_line(tmp_path, row, message):
+    with pytest.raises(TraceError, match=f"trace:4: .*{message}"):
+        read(tmp_path, f"{PLAIN}{row}\n")
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        ("", "is empty"),
+        ("1,2,3\n", "no known trace"),
+        ("arrival,cpu\n", "there are no pods"),
+        ("arrival,cpu,cpus\n1,1,1\n", "mean the same"),
+        ("arrival;cpu\n1;1.500\n", "decimals or thousands"),
+        ("arrival,priority\n1,high\n", "--priority high=NUMBER"),
+        ("arrival,event\n1,explode\n", "'explode' is unknown"),
+        ("apiVersion: v1\n", "this is YAML"),
+        (gzip.compress(PLAIN.encode())[:-9], "damaged or cut off"),
+    ],
+)
+def test_a_bad_file_is_an_error(tmp_path, content, message):
+    with pytest.raises(TraceError, match=message):
+        read(tmp_path, content)
+
+
+def test_damaged_files_give_a_trace_or_an_error(tmp_path):
+    random = stream(0, "fuzz")
+    for _ in range(300):
+        data = bytearray(PLAIN.encode())
+        for _ in range(3):
+            data[random.below(len(data))] = random.choice(b',;"\n-.e09:# \x00\xff')
+        with contextlib.suppress(TraceError):
+            assert replayed(tmp_path, bytes(data))["complete"]
+
+
+def test_rows_are_sorted_across_runs_and_keep_their_order_at_equal_times(tmp_path, monkeypatch):
+    monkeypatch.setattr(Spool, "RUN_EVENTS", 7)
+    rows = [(f"p{number}", number * 7 % 10) for number in range(50)]
+
+    pods, _ = read(tmp_path, "name,arrival\n" + "".join(f"{name},{at}\n" for name, at in rows))
+
+    assert [pod[:2] for pod in pods] == sorted(rows, key=lambda row: row[1])
+
+
+def test_a_trace_can_be_cut_and_sped_up(tmp_path):
+    pods, _ = read(tmp_path, PLAIN + "c,100,1,1,1Gi,0\n", pods=2, speedup=4)
+
+    assert [pod[:3] for pod in pods] == [("a", 0, 90), ("b", 15, 3600)]
+
+
+ALIBABA_2023 = """
+    name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,qos,pod_phase,creation_time,deletion_time,scheduled_time
+    shared,6000,2048,1,250,,LS,Running,0,100,20
+    picky,1000,1024,2,1000,V1|V2,BE,Pending,5,35,
+"""
+
+
+def test_alibaba_2023(tmp_path):
+    pods, notes = read(tmp_path, ALIBABA_2023)
+
+    assert pods == [("shared", 0, 80, None, 6, 2, 1), ("picky", 5, None, 30, 1, 1, 2)]
+    assert "a share of one nvidia.com/gpu counts as a whole one" in notes
+    assert "the qos counts as priority 0" in notes
+
+
+@pytest.mark.parametrize(("model", "never_scheduled"), [("V2", 0), ("T4", 1)])
+def test_alibaba_2023_pods_get_the_models_that_they_name(tmp_path, model, never_scheduled):
+    nodes = f"sn,cpu_milli,memory_mib,gpu,model\nn0,64000,262144,8,{model}\n"
+
+    assert replayed(tmp_path, ALIBABA_2023, nodes, nodes=())["never_scheduled"] == never_scheduled
+
+
+def test_alibaba_2020_has_no_header(tmp_path):
+    job = "0123456789abcdef01234567"
+    tasks = f"{job},worker,2.0,Terminated,7.0,9.0,600.0,2.0,50.0,T4\n{job},ps,1.0,Waiting,,,,,,\n"
+
+    pods, notes = read(tmp_path, tarred(tasks.encode()), f"{job},T4,96,512,2\n")
+
+    assert pods == [(f"{job}-{number}", 0, 2, None, 6, 2, 1) for number in range(2)]
+    assert "a row without start_time was ignored (line 2)" in notes
+
+
+def test_alibaba_2025_has_pods_from_before_and_after_the_trace(tmp_path):
+    content = """
+        instance_sn,role,cpu_request,gpu_request,memory_request,creation_time,scheduled_time,deletion_time
+        old,HN,12,1,120.0,,,
+        new,CN,64,0,320.0,10.0,11.0,31.0
+    """
+
+    pods, _ = read(tmp_path, content)
+
+    assert pods == [("old", 0, None, None, 12, 120, 1), ("new", 10, 20, None, 64, 320, 0)]
+
+
+def test_alibaba_2026_has_gangs_and_spot_jobs(tmp_path):
+    jobs = """
+        job_name,organization,gpu_model,cpu_request,gpu_request,worker_num,submit_time,duration,job_type
+        1,7,A10,4,1,2,0,100,Spot
+        2,7,A10,4,1,1,10,5,HP
+        3,7,A10,4,1,3,200,5,HP
+    """
+    nodes = "node_name,gpu_model,gpu_capacity_num,cpu_num\n0,A10,2,128\n"
+
+    result = replayed(tmp_path, jobs, nodes, nodes=())
+
+    assert (result["preemptions"], result["never_scheduled"]) == (1, 3)

@@ -1,0 +1,139 @@
+"""``kactors bench scheduler`` on traces, and its check for regressions."""
+
+import csv
+import json
+import sys
+from pathlib import Path
+
+import pytest
+
+from kactors.bench.traces.player import Player
+from tests.cli.test_bench import run
+
+pytestmark = pytest.mark.usefixtures("young_garbage_only")
+
+TRACE = "arrival,duration,cpu,gpu,replicas,priority\n0,100,1,1,4,low\n1,10,1,4,1,0\n"
+ON_NODES = ("--trace=t.csv", "--nodes=4", "--node-size=cpu=8,gpu=4", "--priority=Low=0")
+PLUGIN = """
+from kactors.scheduler.framework.plugin import ScorePlugin
+class Fullest(ScorePlugin):
+    name = "Fullest"
+    def score(self, state, pod, node, /): return 100 * bool(node.pods)
+"""
+
+
+@pytest.fixture(autouse=True)
+def _in_folder_with_trace(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    Path("t.csv").write_text(TRACE)
+    Path("fullest_plugin.py").write_text(PLUGIN)
+
+
+def test_policies_are_compared_in_all_formats():
+    hostile = "+<b>[/x]\x1b[2J"
+    policies = ("default", f"{hostile}=bin-packing", "fullest_plugin:Fullest")
+    files = ("--json=r.json", "--csv=r.csv", "--report=r.html")
+
+    result = run(*ON_NODES, *files, *(f"--policy={policy}" for policy in policies))
+
+    assert result.exit_code == 0, result.output
+    assert "max 1.65 min 0 s 0 s" in " ".join(result.stdout.split())
+    assert "\x1b" not in result.stdout
+    written = json.loads(Path("r.json").read_text())
+    assert [policy["waiting_s"]["max"] for policy in written["policies"]] == [99, 0, 0]
+    assert all(policy["memory_bytes"] > 0 for policy in written["policies"])
+    header, *rows = csv.reader(Path("r.csv").read_text().splitlines())
+    assert header[4] == f"'{hostile}"
+    assert ["waiting time", "max", "s", "99.0", "0.0", "0.0"] in rows
+    page = Path("r.html").read_text()
+    assert "+&lt;b&gt;" in page
+    assert "+<b>" not in page
+    assert page.count('class="line c2"') == 3 + 2 * 3
+
+
+def test_a_generated_workload_runs_on_the_nodes_of_a_file():
+    Path("nodes.csv").write_text("node,cpu,memory,count\nsmall,2,8Gi,3\n")
+
+    result = run("--generate=rate=1/h", "--trace=nodes.csv", "--pods=20", "--json=-")
+
+    written = json.loads(result.stdout)
+    assert (written["trace"]["nodes"], written["policies"][0]["pods"]["finished"]) == (3, 20)
+
+
+def test_an_interrupt_keeps_the_results(monkeypatch):
+    advance = Player.advance
+
+    def interrupted(player, now_ns):
+        if now_ns == 110 * 10**9:  # only the default policy takes so long
+            raise KeyboardInterrupt
+        advance(player, now_ns)
+
+    monkeypatch.setattr(Player, "advance", interrupted)
+
+    result = run(*ON_NODES, "--policy=bin-packing", "--policy=default", "--json=r.json")
+
+    assert result.exit_code == 1
+    assert "default (interrupted)" in result.stdout
+    policies = json.loads(Path("r.json").read_text())["policies"]
+    assert [(one["complete"], one["pods"]["finished"]) for one in policies] == [
+        (True, 5),
+        (False, 4),
+    ]
+
+
+def test_longer_waits_fail_only_with_the_option():
+    run(*ON_NODES, "--policy=bin-packing", "--rounds=4", "--json=old.json")
+    compared = (*ON_NODES, "--rounds=4", "--baseline=old.json")
+    # No speed is worse by more than 100 %, so a busy machine cannot fail this.
+    checked = (*compared, "--fail-on-regression", "--tolerance=100")
+
+    worse = run(*checked)
+
+    assert worse.exit_code == 1
+    assert "regression: default: mean waiting time: 0.0 before, 19.8 now (worse)" in worse.stderr
+    assert run(*compared).exit_code == 0
+    assert run(*checked, "--policy=bin-packing").exit_code == 0
+
+
+@pytest.mark.parametrize(("rate", "status"), [(1e12, 1), (1e-3, 0)])
+def test_a_slower_workload_fails_only_with_the_option(rate, status):
+    small = ("--nodes=3", "--pods=4", "--rounds=4")
+    earlier = json.loads(run(*small, "--json=-").stdout)
+    for item in earlier["dataItems"]:
+        item["data"] = {f"Round{number}": rate * number for number in range(1, 5)}
+    Path("old.json").write_text(json.dumps(earlier))
+
+    assert run(*small, "--baseline=old.json", "--fail-on-regression").exit_code == status
+    assert run(*small, "--baseline=old.json").exit_code == 0
+
+
+@pytest.mark.parametrize("workload", [ON_NODES, ("--nodes=3", "--pods=4")])
+def test_a_check_that_could_not_fail_is_refused(workload):
+    run(*workload, "--json=old.json")
+
+    result = run(*workload, "--baseline=old.json", "--fail-on-regression")
+
+    assert result.exit_code == 2
+    assert "use --rounds 4 for both" in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (("--trace=t.csv", "--priority=low=0"), "there are no nodes"),
+        (("--trace=t.csv", "--nodes=1"), "t.csv:2: column priority"),
+        ((*ON_NODES, "--policy=best"), "'best' is unknown"),
+        ((*ON_NODES, "--policy=default", "--policy=default"), "two policies"),
+        ((*ON_NODES, "--case=basic"), "--case cannot be combined"),
+        ((*ON_NODES, "--baseline=t.csv"), "is not what"),
+        (("--generate=", "--node-size=cores=1"), "'cores' is no resource"),
+        (("--policy=default",), "--policy needs --trace"),
+        (("--fail-on-regression",), "needs --baseline"),
+    ],
+)
+def test_mistakes_are_usage_errors(arguments, message):
+    result = run(*arguments)
+
+    assert result.exit_code == 2
+    assert message in result.stderr
