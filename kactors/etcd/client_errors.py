@@ -1,9 +1,17 @@
 """Errors of clients and of members' configurations, which etcd itself does not define."""
 
 from kactors.errors import KactorsError
-from kactors.replication.errors import ClusterUnavailable, OutcomeUnknown
 
-__all__ = ["BadMemberConfig", "BadUrl", "ClusterUnavailable", "MemberRemoved", "OutcomeUnknown"]
+
+class OutcomeUnknown(KactorsError):
+    """The result of a write is unknown: it may have been applied, or may still be.
+
+    Read the key to find out, or repeat the write if applying it twice is harmless.
+    """
+
+
+class ClusterUnavailable(KactorsError):
+    """No member has served the request in time. It was certainly not executed: retry later."""
 
 
 class BadUrl(KactorsError, ValueError):

@@ -14,14 +14,14 @@ REPLACE_MEMBER: Final = (
 
 
 class OutcomeUnknown(KactorsError):
-    """The result of a write is unknown: it may have been applied, or may still be.
+    """A request has no answer in time: it may have taken effect, or may still do so.
 
-    Read the state to find out, or repeat the write if applying it twice is harmless.
+    Query the state to find out, or send a new command if applying the change twice is harmless.
     """
 
 
 class ClusterUnavailable(KactorsError):
-    """No member has served the request in time. It was certainly not executed: retry later."""
+    """No replica has served the request in time. It was certainly not executed: retry later."""
 
 
 class MemberFailed(KactorsError):
