@@ -9,10 +9,12 @@ import attrs
 
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of, owner_of_controller, uid_of
 from kactors.api.objects import Object, replaced
+from kactors.bench.fragmentation import fragmentation
 from kactors.controllers.pods import is_terminal
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.framework.framework import Registry
 from kactors.scheduler.node_info import NodeInfo
+from kactors.scheduler.pod_info import PodInfo
 from kactors.whatif.dump import Dump
 from kactors.whatif.scheduling import place, scheduler_of, unattempted
 from kactors.whatif.table import Table
@@ -34,6 +36,9 @@ class Arrangement:
             it is spread over nodes that have too little of it each.
         zone_skew: the difference in pods between the fullest and the emptiest zone of a workload;
             the mean of all workloads.
+        requested: the requested share of each resource besides CPU and memory, such as GPUs.
+        fragmented: for each resource, the share of its free amount that is on nodes where a pod
+            does not fit; see `kactors.bench.fragmentation`.
     """
 
     nodes: Mapping[str, str]
@@ -45,6 +50,16 @@ class Arrangement:
     memory_deviation: float
     fragmentation: float
     zone_skew: float
+    requested: Mapping[str, float] = attrs.field(factory=dict)
+    fragmented: Mapping[str, float] = attrs.field(factory=dict)
+
+    def figures(self) -> dict[str, float]:
+        """Return all statistics by their names; `label_of` describes these."""
+        return {
+            **{name: getattr(self, name) for name in FIGURES},
+            **{f"requested:{name}": share for name, share in self.requested.items()},
+            **{f"fragmented:{name}": share for name, share in self.fragmented.items()},
+        }
 
     def moved(self, other: "Arrangement") -> dict[str, tuple[str, str]]:
         """Return the pods whose node differs, with both nodes; empty for pending ones."""
@@ -121,21 +136,54 @@ def measured(
         nodes: the nodes of scheduled pods.
         pending: the reasons for which other pods are pending.
     """
-    cpu = [(info.cpu_milli, info.known.allocatable.cpu_milli) for info in infos]
-    memory = [(info.memory_bytes, info.known.allocatable.memory_bytes) for info in infos]
     owners = {key_of(pod): _owner_key(pod) for pod in pods}
     daemons = {key for key, owner in owners.items() if owner[0] in {"DaemonSet", "Node"}}
+    others = _other_resources(infos)
+    amounts = {
+        name: [(_requested(info, name), info.known.allocatable.get(name)) for info in infos]
+        for name in ("cpu", "memory", *others)
+    }
+    cpu, memory = amounts["cpu"], amounts["memory"]
     return Arrangement(
         nodes=nodes,
         pending=pending,
         nodes_used=len({node for pod, node in nodes.items() if pod not in daemons}),
         cpu=_used_fraction(cpu),
         memory=_used_fraction(memory),
-        cpu_deviation=pstdev([_used_fraction([amounts]) for amounts in cpu] or [0.0]),
-        memory_deviation=pstdev([_used_fraction([amounts]) for amounts in memory] or [0.0]),
+        cpu_deviation=pstdev([_used_fraction([pair]) for pair in cpu] or [0.0]),
+        memory_deviation=pstdev([_used_fraction([pair]) for pair in memory] or [0.0]),
         fragmentation=_fragmentation(infos),
         zone_skew=_zone_skew(dump, nodes, owners),
+        requested={name: _used_fraction(amounts[name]) for name in others},
+        fragmented=_fragmented(amounts, pods),
     )
+
+
+def _other_resources(infos: Sequence[NodeInfo]) -> list[str]:
+    """Return the resources besides CPU and memory: all that nodes offer, and requested storage."""
+    names = {name for info in infos for name in info.known.allocatable.scalars}
+    if any(info.ephemeral_bytes for info in infos):
+        names.add("ephemeral-storage")
+    return sorted(names)
+
+
+def _requested(info: NodeInfo, name: str) -> int:
+    native = {
+        "cpu": info.cpu_milli,
+        "memory": info.memory_bytes,
+        "ephemeral-storage": info.ephemeral_bytes,
+    }
+    return native.get(name, info.scalars.get(name, 0))
+
+
+def _fragmented(
+    amounts: Mapping[str, Sequence[tuple[int, int]]], pods: Sequence[Object]
+) -> dict[str, float]:
+    """Return the fragmentation of each resource, for all pods including the pending ones."""
+    free = [[there - used for used, there in node] for node in zip(*amounts.values(), strict=True)]
+    requests = (PodInfo.of(pod).needs.requests for pod in pods)
+    sizes = Counter(tuple(map(size.get, amounts)) for size in requests)
+    return dict(zip(amounts, fragmentation(free, sizes, len(amounts)), strict=True))
 
 
 def _used_fraction(amounts: Sequence[tuple[int, int]]) -> float:
@@ -195,6 +243,17 @@ FIGURES: Final[Mapping[str, tuple[str, str]]] = {
 }
 
 
+def label_of(figure: str) -> tuple[str, str]:
+    """Return the label and the unit of a figure.
+
+    Example:
+        >>> label_of("requested:nvidia.com/gpu")
+        ('nvidia.com/gpu requested', '%')
+    """
+    measure, _, resource = figure.partition(":")
+    return FIGURES.get(figure) or (f"{'CPU' if resource == 'cpu' else resource} {measure}", "%")
+
+
 def figure_text(value: float, unit: str) -> str:
     """Return a figure with its unit.
 
@@ -204,7 +263,8 @@ def figure_text(value: float, unit: str) -> str:
     """
     if unit == "%":
         return f"{100 * value:.3g} %"
-    return f"{value:.3g} {unit.removesuffix('s') if value == 1 else unit}"
+    number = f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+    return f"{number} {unit.removesuffix('s') if value == 1 else unit}"
 
 
 class Comparison(Table):
@@ -212,24 +272,29 @@ class Comparison(Table):
 
     def __str__(self) -> str:
         """Return the statistics and the moved pods as text."""
-        shown = Table(
+        moved = Table(self[-1]["moved"])
+        return f"{self.statistics()}\n\n{moved}" if moved else str(self.statistics())
+
+    def statistics(self) -> Table:
+        """Return the statistics with their units."""
+        return Table(
             {"figure": row["figure"]}
             | {side: figure_text(row[side], row["unit"]) for side in ("against", "config")}
             for row in self
         )
-        moved = Table(self[-1]["moved"])
-        return f"{shown}\n\n{moved}" if moved else str(shown)
 
 
 def compared(first: Arrangement, other: Arrangement) -> Comparison:
     """Return the comparison of two placements."""
+    against, config = other.figures(), first.figures()
     rows: list[dict[str, Any]] = [
-        {"figure": label, "against": getattr(other, name), "config": getattr(first, name),
-         "unit": unit}
-        for name, (label, unit) in FIGURES.items()
+        {"figure": label_of(name)[0], "against": against.get(name, 0.0),
+         "config": config.get(name, 0.0), "unit": label_of(name)[1]}
+        for name in against | config
     ]  # fmt: skip
-    rows.append({"figure": "pending pods", "against": len(other.pending),
-                 "config": len(first.pending), "unit": "pods"})  # fmt: skip
+    pending = {"against": len(other.pending), "config": len(first.pending)}
+    # The rows of resources come after this one, whose place programs may rely on.
+    rows.insert(len(FIGURES), {"figure": "pending pods", **pending, "unit": "pods"})
     moved = [
         {"pod": pod, "from": there or "(pending)", "to": here or "(pending)"}
         for pod, (here, there) in first.moved(other).items()

@@ -25,7 +25,7 @@ from kactors.scheduler.node_info import NodeInfo
 from kactors.whatif import forecast, simulation
 from kactors.whatif.assumptions import Assumptions
 from kactors.whatif.budgets import Budgets, is_ready, movable_pods
-from kactors.whatif.comparison import FIGURES, measured
+from kactors.whatif.comparison import measured
 from kactors.whatif.errors import UnknownObject, WhatIfError
 from kactors.whatif.reports import DrainReport, EvictedPod, EvictionReport, OutageReport
 from kactors.whatif.scheduling import released
@@ -248,7 +248,7 @@ def evicted(cluster: DumpedCluster, named: Sequence[str], namespace: str) -> Evi
     after = measured(dump, living, there, {}, trial.core.cache.snapshot().nodes)
     return EvictionReport(
         tuple(evicted),
-        {name: getattr(before, name) for name in FIGURES},
-        {name: getattr(after, name) for name in FIGURES},
+        before.figures(),
+        after.figures(),
         tuple(assumptions.notes()),
     )

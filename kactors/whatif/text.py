@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.whatif.comparison import FIGURES, Comparison, figure_text
+from kactors.whatif.comparison import Comparison, figure_text, label_of
 from kactors.whatif.reports import DrainReport, EvictionReport, FitReport, LoadReport, OutageReport
 from kactors.whatif.table import Table
 
@@ -33,13 +33,25 @@ def lines_of(answer: Answer) -> Iterator[str]:
             yield from _eviction_lines(answer)
         case LoadReport():
             yield from _load_lines(answer)
+        case Comparison():
+            yield str(answer.statistics())
+            if moved := answer[-1]["moved"]:
+                yield ""
+                yield from _first_rows(sorted(moved, key=lambda row: row["to"] != "(pending)"))
         case _:
-            if answer:
-                yield str(answer if isinstance(answer, Comparison) else _compact(answer))
+            if len(answer) > _ROWS_MAX:
+                yield from _first_rows(sorted(_compact(answer), key=_is_unremarkable))
+            elif answer:
+                yield str(_compact(answer))
             elif not answer.conclusion:
                 yield "There are no pods to place."
             if answer.conclusion:
                 yield from ("", answer.conclusion) if answer else (answer.conclusion,)
+
+
+def _is_unremarkable(row: Mapping[str, Any]) -> bool:
+    """Return whether a row can be left out sooner than one about a pending or evicting pod."""
+    return not ("pod" in row and (row.get("reason") or row.get("evicts")))
 
 
 def _compact(table: Table) -> Table:
@@ -119,8 +131,9 @@ def _eviction_lines(answer: EvictionReport) -> Iterator[str]:
     yield str(
         Table(
             {"figure": label, "before": figure_text(answer.before[name], unit),
-             "after": figure_text(answer.after[name], unit)}
-            for name, (label, unit) in FIGURES.items()
+             "after": figure_text(answer.after.get(name, 0.0), unit)}
+            for name in answer.before
+            for label, unit in [label_of(name)]
         )
     )  # fmt: skip
 
