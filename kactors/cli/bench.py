@@ -152,7 +152,7 @@ def bench() -> None:
     "--tolerance",
     type=click.IntRange(min=0),
     metavar="PERCENT",
-    help=f"How much worse a result may be with --fail-on-regression.  [default: {TOLERANCE}]",
+    help=f"Percentage by which a result may be worse with --fail-on-regression.  [default: {TOLERANCE}]",
 )
 @click.option(
     "--profile",
@@ -173,7 +173,7 @@ def bench() -> None:
 )
 @click.pass_context
 def scheduler(context: click.Context, /, **values: Any) -> None:
-    """Measure how fast the scheduler places pods, or compare its policies on a trace.
+    """Measure the scheduler's speed, or compare policies on a trace.
 
     The results of each workload are checked, such as the placement of the pods, and written to the
     files of --json and --report. Ctrl-C ends the measurement with the results until then.

@@ -22,6 +22,23 @@ _GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:([ '\u2019,_])\d{3})(?:\1\d{3
 _GROUPED_BY_POINTS: Final = re.compile(r"[+-]?[1-9]\d{0,2}(?:(?:[. ]\d{3})+,\d+|(?:\.\d{3}){2,})")
 _AMBIGUOUS: Final = re.compile(r"[+-]?[1-9]\d{0,2}[,.]\d{3}")
 _CLOCK: Final = re.compile(r"(?:(\d+)(?:-| days?,? ))?(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)")
+_YEAR_FIRST: Final = re.compile(r"(\d{4})([-/.])(\d\d?)\2(\d\d?)")
+_DAY_FIRST: Final = re.compile(r"(\d\d?)(?:\.(\d\d?)\.|[ -]([A-Za-z]{3})[a-z]*[ -])(\d{4})")
+_MONTHS: Final = (
+    "jan",
+    "feb",
+    "mar",
+    "apr",
+    "may",
+    "jun",
+    "jul",
+    "aug",
+    "sep",
+    "oct",
+    "nov",
+    "dec",
+)
+_PADDED_HOUR: Final = r" 0\1:"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 TIME_UNITS: Final = {
     "ns": 1,
@@ -105,19 +122,35 @@ def duration(text: str, unit_ns: int = SECOND) -> int:
 
 
 def is_date(text: str) -> bool:
-    """Return whether a time is a date that begins with its year."""
-    return text[4:5] in {"-", "/", "."} and text[7:8] == text[4] and text[:4].isdigit()
+    """Return whether a time is a date: with its year first, as 31.01.2026, or as 31 Jan 2026."""
+    return bool(_YEAR_FIRST.match(text) or _DAY_FIRST.match(text))
+
+
+def _iso_date(text: str) -> str:
+    if parts := _YEAR_FIRST.match(text):
+        year, _, month, day = parts.groups()
+    else:
+        parts = _DAY_FIRST.match(text)
+        assert parts is not None, "the text is a date"
+        day, month, name, year = parts.groups()
+        month = month or _MONTHS.index(name.lower()) + 1
+    time = text[parts.end() :].removesuffix(" UTC")
+    return f"{year}-{month:0>2}-{day:0>2}{re.sub(r'^ ([0-9]):', _PADDED_HOUR, time)}"
 
 
 def moment(text: str, unit_ns: int = SECOND) -> int:
-    """Return the nanoseconds of a time: a date in ISO 8601, UTC by default, or a `duration`."""
+    """Return the nanoseconds of a time: a date, in UTC by default, or a `duration`."""
     try:
         if not is_date(text):
             return duration(text, unit_ns)
-        date = datetime.fromisoformat(f"{text[:4]}-{text[5:7]}-{text[8:]}".removesuffix(" UTC"))
+        date = datetime.fromisoformat(_iso_date(text))
     except ValueError:
         if _PLAIN.fullmatch(text):
             raise
+        if re.match(r"\d\d?/\d\d?/\d", text):
+            raise ValueError(
+                f"in {text!r} the day or the month may come first: write dates as 2026-01-31"
+            ) from None
         raise ValueError(
             f"{text!r} is not a time: write seconds, 1h30m, 01:30:00 or 2026-01-31T12:00:00Z"
         ) from None

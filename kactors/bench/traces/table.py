@@ -4,9 +4,11 @@ import csv
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
+from functools import partial
 from itertools import chain, islice
 from math import ceil
 from typing import Final, TypeVar
+from unicodedata import normalize
 
 from kactors.bench.traces import cells
 from kactors.bench.traces.events import (
@@ -33,6 +35,9 @@ _DELIMITERS: Final = (",", ";", "\t", "|", " ")
 #: The header is looked for in this many lines.
 _HEADER_LINES: Final = 50
 _EMPTY: Final = frozenset({"", "-", "nan", "na", "n/a", "#n/a", "null", "none", "<none>", "\\n"})
+_TOTALS: Final = frozenset({"total", "totals", "grand total", "sum"})
+#: The numbers that spreadsheets have for the days from 2009 to 2036, if they were seconds.
+_DAY_NUMBERS: Final = range(40_000 * SECOND, 50_000 * SECOND)
 _ACTIONS: Final = {
     "add_node": "put",
     "remove_node": "remove",
@@ -70,6 +75,7 @@ def read_table(
             line = skipped + reader.line_num + 1
     except (ValueError, csv.Error) as problem:
         raise TraceError(f"{file}:{line}: {problem}") from None
+    rows.check_times()
 
 
 def _find_header(
@@ -78,7 +84,6 @@ def _find_header(
     """Return the number of lines before the header, the delimiter, the names and the layout."""
     for index, text in enumerate(head):
         candidates = []
-        # Words in a title or a comment are no header, so spaces must separate nothing but names.
         for delimiter in _DELIMITERS:
             try:
                 row = next(csv.reader([text], delimiter=delimiter, skipinitialspace=True), [])
@@ -86,6 +91,7 @@ def _find_header(
                 continue
             names = [normal_name(name) for name in implied_header(row) or row]
             layout = layout_of(names)
+            # A title may mention some columns, so most words between spaces must be known.
             if layout and (delimiter != " " or 2 * len(layout.columns) > len(names)):
                 candidates.append((delimiter, names, layout))
         if candidates and not (text.startswith("# ") and _has_header(head[index + 1 :], file)):
@@ -133,6 +139,7 @@ class _Rows:
         self._headers = {column.field: names[index] for index, column in self._used}
         self._resources = sorted(field for field in self._units if cells.resource_name(field))
         self._has_dates: bool | None = None
+        self._day_numbers = True
         self._row: dict[str, str] = {}
         self._line = 0
 
@@ -150,13 +157,24 @@ class _Rows:
         if not self._layout.nodes and "arrival" not in self._units:
             self._notes.add("there is no column 'arrival', so all pods arrive at once")
 
+    def check_times(self) -> None:
+        """Warn, after the last row, if a spreadsheet seems to have written dates as numbers."""
+        if self._day_numbers and self._has_dates is not None:
+            self._notes.add(
+                "the times are read as seconds, but look like a spreadsheet's dates: if they are, "
+                "end the names of their columns with _days"
+            )
+
     def events(self, row: Sequence[str], line: int) -> Iterable[Event]:
         """Return the events of a row."""
-        texts = [text.strip().replace("\xa0", " ").replace("\u202f", " ") for text in row]
+        texts = [text.strip() for text in row]
         if not any(texts) or self._is_header(texts):
             return ()
-        if texts[0].startswith("#") and texts[0].lower() not in _EMPTY:
+        if texts[0].startswith(("#", "```")) and texts[0].lower() not in _EMPTY:
             self._notes.add("a comment was ignored", line)
+            return ()
+        if texts[0].lower() in _TOTALS:
+            self._notes.add("a row of totals was ignored", line)
             return ()
         if any(texts[len(self._names) :]):
             raise ValueError(
@@ -203,7 +221,7 @@ class _Rows:
 
         def parse_plain(text: str) -> T:
             if not _PLAIN_CELL.fullmatch(text):
-                text = text.removeprefix("'").replace("\u2212", "-")
+                text = normalize("NFKC", text).removeprefix("'").replace("\u2212", "-")
                 text = cells.plain_number(text, decimal_comma=self._decimal_comma)
             return parse(text)
 
@@ -215,6 +233,7 @@ class _Rows:
             if self._has_dates not in {None, cells.is_date(text)}:
                 raise ValueError(f"{text!r}: write all times as dates, or none")
             self._has_dates = cells.is_date(text)
+            self._day_numbers &= at_ns in _DAY_NUMBERS and self._units[field] is None
             return at_ns
 
         return self._numeric(field, parse)
@@ -225,7 +244,7 @@ class _Rows:
     def _amounts(self) -> Amounts:
         amounts = []
         for name in self._resources:
-            exact = self._numeric(name, lambda text, name=name: self._amount(text, name))  # type: ignore[misc] # mypy cannot infer a lambda with a default
+            exact = self._numeric(name, partial(self._amount, name=name))
             if exact is not None:
                 amounts.append((name, ceil(exact)))
         return tuple(amounts)
@@ -279,6 +298,8 @@ class _Rows:
         if at_ns is None and "arrival" in self._units and not self._layout.marks:
             raise ValueError(f"column {self._headers['arrival']} is empty: fill in a time")
         unit_ns = int(self._units.get("duration") or SECOND)
+        if self._row.get("duration", "").lower() in {"inf", "infinity", "forever"}:
+            del self._row["duration"]
         duration_ns = self._numeric("duration", lambda text: cells.duration(text, unit_ns))
         scheduled_ns, end_ns, finish_ns = map(self._moment, ("scheduled", "end", "finish"))
         if at_ns is None:  # it existed before the trace began

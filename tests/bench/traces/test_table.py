@@ -50,6 +50,8 @@ def test_compressed_files_are_read(tmp_path, pack):
         PLAIN.replace(",", "\t").encode("utf-16"),
         "sep=;\n" + PLAIN.replace(",", ";").replace("0.5", "0,5"),
         PLAIN.replace(",", " | "),
+        PLAIN.replace(",10,", ",14.3.2026 9:00:00,").replace(",70,", ",14 Mar 2026 09:01,"),
+        PLAIN.replace("3600", "\uff13\u202f600"),
         PLAIN.replace("\na,", "\n\n,,,,,\n" + PLAIN.partition("\n")[0] + "\na,"),
         (
             'GPUs,Memory (MiB),cpu_milli,Run Time,Name,Submit Time\n1,512,"2,000",1h,b,1m10s\n'
@@ -80,11 +82,20 @@ def test_what_is_ignored_is_reported(tmp_path):
     assert "a comment was ignored (line 5)" in notes
 
 
+def test_what_spreadsheets_add_is_reported(tmp_path):
+    pods, notes = read(tmp_path, "arrival,duration\n46095.25,inf\n46095.75,1\nTotal,1\n")
+
+    assert [pod[1:3] for pod in pods] == [(0, None), (0.5, 1)]
+    assert "a row of totals was ignored (line 4)" in notes
+    assert "end the names of their columns with _days" in notes
+    assert read(tmp_path, "arrival_days,cpu\n46095.25,1\n46095.75,1\n")[0][1][1] == 43200
+
+
 @pytest.mark.parametrize(
     ("row", "message"),
     [
         ("c,soon,1,1,1Gi,0", "column arrival: 'soon' is not a time"),
-        ("c,01/02/2026,1,1,1Gi,0", "is not a time"),
+        ("c,01/02/2026,1,1,1Gi,0", "the day or the month may come first"),
         ("c,2026-01-02,1,1,1Gi,0", "all times as dates, or none"),
         ("c,,1,1,1Gi,0", "column arrival is empty"),
         ("c,1,-1,1,1Gi,0", "column duration: '-1' is negative"),
