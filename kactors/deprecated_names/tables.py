@@ -38,6 +38,7 @@ MODULES: Final[Mapping[str, str]] = {
 #: Classes, functions and constants, by their module; ``module:name`` is one of another module.
 NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "actors": {"Asker": "PendingReply", "Inbox": "StreamReader", "Outbox": "StreamWriter"},
+    "cluster.live.network.kubelet_server": {"attributes_of": "cluster.kubelet_front:attributes_of"},
     "cluster.traffic": {"Outcome": "CallOutcome"},
     "client": {"SystemAsker": "HostRequester"},
     "etcd.client_errors": {
@@ -48,8 +49,15 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
         "BURST_SECONDS": "replication.driver:BURST_SECONDS",
         "DriverCallbacks": "replication.driver:DriverCallbacks",
         "Installed": "replication.storage:Installed",
+        "SNAPSHOT_DIRECTORY": "replication.storage:SNAPSHOT_DIRECTORY",
+        "WAL_DIRECTORY": "replication.storage:WAL_DIRECTORY",
     },
     "etcd.errors": {"SnapshotMalformed": "replication.errors:SnapshotMalformed"},
+    "etcd.server.applier": {
+        "PendingProposal": "replication.applier:PendingProposal",
+        "Proposer": "replication.applier:Proposer",
+    },
+    "images.loading": {"cache_folder": "images.cache:cache_folder"},
     "runtime": {"RuntimeFaceError": "RuntimeInterfaceError"},
     "scenario.campaigns.branches": {"Place": "BranchPoint"},
     "testing.engine": {"Outcome": "SubjectOutcome"},

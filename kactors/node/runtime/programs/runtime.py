@@ -448,7 +448,7 @@ def _limits_storage(pod: Object) -> bool:
     )
 
 
-def programs(images: Images, on_output: OnOutput) -> Callable[[str], MakeRuntime]:
+def programs(images: Images, on_output: OnOutput = lambda *_: None) -> Callable[[str], MakeRuntime]:
     """Return the factory of the runtimes of one cluster's nodes, for `Blueprint.runtime_of`."""
     shared: dict[str, Volume] = {}
     latest: dict[str, ProgramRuntime] = {}
