@@ -152,7 +152,7 @@ def bench() -> None:
     "--tolerance",
     type=click.IntRange(min=0),
     metavar="PERCENT",
-    help=f"Percentage by which a result may be worse with --fail-on-regression.  [default: {TOLERANCE}]",
+    help=f"Percentage by which a result may be worse than the baseline.  [default: {TOLERANCE}]",
 )
 @click.option(
     "--profile",

@@ -14,7 +14,6 @@ from sortedcontainers import SortedDict
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.node_info import NodeInfo
-from kactors.scheduler.pod_groups import group_of
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.nominator import QueuedPod
 
@@ -101,10 +100,10 @@ class Backlog:
         if self._hopeful:
             snapshot = self._core.cache.snapshot()
             nodes = [node for name in self._freed if (node := snapshot.get(name)) is not None]
-            rooms: dict[int | None, list[_Room]] = {}
+            rooms: dict[int, list[_Room]] = {}
             for key, line in list(self._hopeful.items()):
                 pod = line.example
-                priority = None if group_of(pod) else pod.priority  # gangs do not preempt
+                priority = pod.priority
                 if priority not in rooms:
                     rooms[priority] = [_room(node, priority) for node in nodes]
                 if not _fits_any(pod, rooms[priority]):
@@ -148,14 +147,14 @@ def _line_key(pods: Sequence[PodInfo], minimum: int) -> Hashable | None:
     return needs, tuple(pod.labels.items()), len(pods), minimum
 
 
-def _room(node: NodeInfo, priority: int | None) -> _Room:
+def _room(node: NodeInfo, priority: int) -> _Room:
     """Return what a node would have left without the pods below a priority."""
     there = node.known.allocatable
     cpu, memory = there.cpu_milli - node.cpu_milli, there.memory_bytes - node.memory_bytes
     slots = there.pods - len(node.pods)
     others = {name: amount - node.scalars.get(name, 0) for name, amount in there.scalars.items()}
-    for pod in () if priority is None else node.pods.values():
-        if pod.needs.priority < (priority or 0):
+    for pod in node.pods.values():
+        if pod.needs.priority < priority:
             requests = pod.needs.requests
             cpu, memory, slots = cpu + requests.cpu_milli, memory + requests.memory_bytes, slots + 1
             for name, amount in requests.scalars.items():
