@@ -59,6 +59,21 @@ _TOO_FEW_ANSWERS: Final = (
 )
 @click.option("--no-faults", is_flag=True, help="Run one schedule without its faults.")
 @click.option(
+    "--fault",
+    "faults",
+    multiple=True,
+    metavar="NAME",
+    help="Draw this fault, such as stop or bounce-all, instead of those that the store names. "
+    "Can be repeated.",
+)
+@click.option(
+    "--operation",
+    "operations",
+    multiple=True,
+    metavar="NAME",
+    help="Draw only this one of the store's operations, such as transfer. Can be repeated.",
+)
+@click.option(
     "--history",
     type=OutputPath(),
     metavar="FILE",
@@ -79,6 +94,8 @@ def store(
     seed: int,
     replay: Path | None,
     number: int | None,
+    faults: tuple[str, ...],
+    operations: tuple[str, ...],
     history: IO[str] | None,
     replays: Path,
     hunting: Hunting,
@@ -99,6 +116,7 @@ def store(
     Examples:
       kactors store my_store.py
       kactors store redis-sentinel --schedules 100
+      kactors store my_store.py --fault stop --fault corruption --operation snapshot
       kactors store my_store.py --no-faults --history history.jsonl --logs
       kactors store my_store.py --replay replays/my_store_17.json --logs
 
@@ -125,14 +143,14 @@ def store(
         raise click.UsageError("--replay and --schedule both name a schedule: give one of them")
     is_single = replay is not None or number is not None or no_faults
     try:
-        subject = named_subject(name)
+        subject = named_subject(name, faults, operations)
         if not is_single:
             with progress("running the store without faults"):
                 check_store(subject.store)
             campaign, failure = hunt_subject(
                 hunting,
                 named_subject,
-                (name,),
+                (name, faults, operations),
                 seed=seed,
                 schedules=schedules,
                 save=save_failure,
@@ -145,6 +163,7 @@ def store(
                 outcome = subject.run(subject.draw(seed, 0))
         else:
             words = ["--seed", str(seed), "--schedule", str(number or 0)]
+            words += [*map("--fault={}".format, faults), *map("--operation={}".format, operations)]
             schedule = subject.draw(seed, number or 0)
             if replay is not None:
                 words = ["--replay", str(replay)]
@@ -194,11 +213,17 @@ def _run_one(
     return campaign, outcome
 
 
-def named_subject(name: str) -> StoreSubject:
-    """Return the subject for a store's name, in a worker, too."""
+def named_subject(
+    name: str, faults: tuple[str, ...] = (), operations: tuple[str, ...] = ()
+) -> StoreSubject:
+    """Return the subject for a store's name, with other faults or operations if they are given."""
     from kactors.testing.stores.run import StoreSubject
 
-    return StoreSubject(_find(name), Path(name).stem)
+    whole = _find(name)
+    narrowed = attrs.evolve(
+        whole, faults=faults or whole.faults, operations=operations or whole.operations
+    )
+    return StoreSubject(narrowed, Path(name).stem)
 
 
 def _find(name: str) -> Store:

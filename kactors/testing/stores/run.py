@@ -9,7 +9,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.actors import World
-from kactors.checking import Get, Operation, Put, Verdict, check
+from kactors.checking import Get, Operation, Put, Verdict
 from kactors.checking.linearizability import UNDECIDED
 from kactors.errors import KactorsError
 from kactors.evidence.verdict import Coverage
@@ -18,6 +18,7 @@ from kactors.faults.injector import Counts
 from kactors.faults.vocabulary import add_roles, damaged_hosts
 from kactors.testing.engine import Subject, items_of, milder
 from kactors.testing.stores.clients import PAUSE_S, Clients
+from kactors.testing.stores.history import check_history
 from kactors.testing.stores.schedule import CLIENTS, STORM_S, Schedule, draw_schedule
 from kactors.testing.stores.store import Store, StoreError
 
@@ -185,7 +186,7 @@ class StoreSubject(Subject[Schedule, StoreOutcome]):
         if clients.broken:
             return "client", clients.broken, ()
         promise = self.store.promise
-        result = check(
+        result = check_history(
             [
                 operation
                 for operation in clients.history

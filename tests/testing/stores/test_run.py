@@ -64,6 +64,12 @@ def test_the_guides_server_answers_stale_reads_until_it_is_mended(
     assert status == 0, output
 
 
+def test_the_guide_shows_the_store_file_that_is_tested() -> None:
+    source = (GUIDE / "store.py").read_text(encoding="utf-8")
+
+    assert source[source.index("from urllib") :] in GUIDE.with_suffix(".md").read_text("utf-8")
+
+
 @needs_etcd
 def test_etcd_is_linearizable_and_a_run_repeats() -> None:
     subject = StoreSubject(READY_MADE["etcd"])

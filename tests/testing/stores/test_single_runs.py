@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from kactors.cli.main import main
+from kactors.cli.store import named_subject
 
 #: A store in memory, which refuses requests for some of every seven seconds.
 STORE = """
@@ -61,3 +62,13 @@ def test_a_hunt_with_hardly_an_answer_is_no_success(store, seconds, status):
 
     assert result.exit_code == status, result.output
     assert ("too few requests were answered" in result.output) == bool(status)
+
+
+def test_options_replace_the_faults_of_a_store(store):
+    result = store("--schedule", "0", "--fault", "drift", "--json", "-")
+    unknown = store("--operation", "transfer")
+
+    assert result.exit_code == 0, result.output
+    assert named_subject("store.py", ("drift",)).store.faults == ("drift",)
+    assert unknown.exit_code == 2
+    assert "Client has no method 'transfer'" in unknown.output

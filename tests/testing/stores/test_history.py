@@ -1,0 +1,53 @@
+"""Leaving out the writes that nobody saw changes no verdict."""
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from kactors.checking import Cas, Get, Operation, Put, Verdict, check
+from kactors.testing.stores.history import check_history
+
+
+@st.composite
+def histories(draw):
+    history = []
+    for number in range(draw(st.integers(1, 6))):
+        value = draw(st.sampled_from([f"v{earlier}" for earlier in range(number + 1)]))
+        action, result = draw(
+            st.sampled_from(
+                [
+                    (Put("x", f"v{number}"), None),
+                    (Get("x"), value),
+                    (Cas("x", value, f"v{number}"), True),
+                    (Cas("x", value, f"v{number}"), False),
+                ]
+            )
+        )
+        end = draw(st.sampled_from([None, 10 * number + 5, 10 * number + 25]))
+        answer = {} if end is None else {"result": result}
+        history.append(
+            Operation(
+                client=str(number), action=action, call_ns=10 * number, return_ns=end, **answer
+            )
+        )
+    return history
+
+
+@settings(max_examples=300, deadline=None, derandomize=True)
+@given(histories())
+def test_the_verdict_is_that_of_the_whole_history(history):
+    assert check_history(history).verdict is check(history).verdict
+
+
+def test_a_stale_read_among_many_unknown_writes_takes_few_steps():
+    def write(number, end):
+        return Operation(client="c", action=Put("x", f"v{number}"), call_ns=number, return_ns=end)
+
+    history = [*(write(number, None) for number in range(100)), write(200, 201), write(300, 301)]
+    history.append(
+        Operation(client="c", action=Get("x"), call_ns=400, return_ns=401, result="v200")
+    )
+
+    result = check_history(history)
+
+    assert result.verdict is Verdict.NOT_LINEARIZABLE
+    assert result.steps < 100
