@@ -16,7 +16,7 @@ from kactors.evidence.output_file import printable
 CASES: Final = ("basic", "node-affinity", "spread", "preemption")
 METERS: Final = ("algorithm", "end-to-end")
 #: The parameters that only traces have, and those that they do not have.
-_OF_TRACES: Final = ("policies", "node_size", "speedup", "priorities", "csv_file")
+_OF_TRACES: Final = ("policies", "node_size", "speedup", "until", "priorities", "csv_file")
 _OF_WORKLOADS: Final = (
     "case", "config", "workload", "label_filter", "listed", "meter", "masters", "profile",
 )  # fmt: skip
@@ -91,6 +91,11 @@ def bench() -> None:
     type=click.FloatRange(min=0.001),
     metavar="FACTOR",
     help="Let the pods of the trace arrive this many times as fast; they run as long as before.",
+)
+@click.option(
+    "--until",
+    metavar="DURATION",
+    help="Stop the replay after this virtual time, such as 6h.  [default: at its end]",
 )
 @click.option(
     "--priority",

@@ -34,6 +34,7 @@ class BenchOptions:
     policies: tuple[str, ...]
     node_size: str | None
     speedup: float | None
+    until: str | None
     priorities: tuple[str, ...]
     cluster: Path | None
     scheduler_config: Path | None

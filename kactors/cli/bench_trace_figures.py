@@ -6,10 +6,13 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from kactors.bench.traces.comparing import Comparison, Result
+from kactors.bench.traces.events import SECOND
 from kactors.bench.traces.summaries import PERCENTILES
 
 #: Tables show this many priorities, the highest ones; JSON and CSV have all.
 _PRIORITIES_SHOWN: Final = 8
+#: A replay that lasts this many times as long as its arrivals mostly shows a cluster that empties.
+_TAIL_FACTOR: Final = 20
 _STATISTICS: Final = ("mean", *(f"p{percent}" for percent in PERCENTILES), "max")
 _TIME_UNITS: Final = ((86400, "d"), (3600, "h"), (60, "min"), (1, "s"), (1e-3, "ms"), (1e-6, "µs"))
 
@@ -103,6 +106,13 @@ def remarks(comparison: Comparison) -> Iterator[str]:
     results = [outcome.results[0] for outcome in comparison.outcomes]
     if any(len(result["priorities"]) > _PRIORITIES_SHOWN for result in results):
         yield f"These are the highest {_PRIORITIES_SHOWN} priorities; --json and --csv have all."
+    busy_s = comparison.trace.span_ns / SECOND
+    end_s = max((result["series"]["end_s"][-1] for result in results), default=0.0)
+    if 0 < _TAIL_FACTOR * busy_s < end_s:
+        yield (
+            f"Pods arrive for about {figure_text(busy_s, 's')}, but means and plots cover "
+            f"{figure_text(end_s, 's')}; --until stops the replay earlier."
+        )
     for outcome in comparison.outcomes:
         if len(rounds := outcome.rounds) > 1:
             rates = [values["pods_per_cpu_second"] for values in rounds]

@@ -37,7 +37,9 @@ def compare_on_trace(options: BenchOptions) -> bool:
 
     policies = read_policies(options.policies, options.settings())
     baseline, rounds = options.baseline, options.rounds
-    with _open_trace(options) as trace:
+    until_ns = _until_ns(options.until)
+    with _open_trace(options) as whole:
+        trace = attrs.evolve(whole, until_ns=until_ns)
         earlier = {} if baseline is None else read_baseline(baseline, trace)
         for policy in policies:
             policy.scheduler(trace)  # a mistake in the last one should not wait for the others
@@ -165,6 +167,15 @@ def _dumped_nodes(file: Path) -> list[Object]:
     if dump.of("Pod"):
         echo(f"warning: {file}: only the nodes are used; the replay starts without pods", err=True)
     return [replayed_node(node) for node in dump.nodes]
+
+
+def _until_ns(text: str | None) -> int | None:
+    from kactors.bench.traces import cells
+
+    try:
+        return None if text is None else max(cells.duration(text), 1)
+    except ValueError as problem:
+        raise click.UsageError(f"--until: {problem}") from None
 
 
 def _priorities(texts: tuple[str, ...]) -> Mapping[str, int]:

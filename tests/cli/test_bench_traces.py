@@ -61,6 +61,17 @@ def test_a_generated_workload_runs_on_the_nodes_of_a_file():
     assert (written["trace"]["nodes"], written["policies"][0]["pods"]["finished"]) == (3, 20)
 
 
+def test_a_replay_can_stop_early():
+    (policy,) = json.loads(run(*ON_NODES, "--until=50s", "--json=-").stdout)["policies"]
+
+    assert (policy["pods"]["running"], policy["never_scheduled"]) == (4, 1)
+    assert (policy["series"]["end_s"][-1], policy["utilization"]["nvidia.com/gpu"]) == (
+        50,
+        pytest.approx(0.25),
+    )
+    assert "--until stops the replay earlier" in run(*ON_NODES).stdout
+
+
 def test_an_interrupt_keeps_the_results(monkeypatch):
     advance = Player.advance
 

@@ -68,6 +68,7 @@ class Trace:
         events: returns the events in the order of their times, from 0 on.
         pods, nodes: the number of pods, and of nodes that are added.
         span_ns: the time of the last event; an estimate for a generated trace.
+        until_ns: the time at which a replay stops; None to run until nothing more happens.
         resources: the resources to measure.
         has_gangs: whether any pod belongs to a gang.
         notes: what was ignored or assumed, one sentence each.
@@ -79,6 +80,7 @@ class Trace:
     nodes: int
     span_ns: int
     resources: tuple[str, ...]
+    until_ns: int | None = None
     has_gangs: bool = False
     notes: tuple[str, ...] = ()
 

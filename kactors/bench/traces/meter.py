@@ -74,7 +74,9 @@ class Meter:
         self._sizes: Counter[Size] = Counter()
         # The counts, then the requested amount of each resource, then its capacity.
         self._levels = [0] * (len(_COUNTS) + 2 * len(trace.resources))
-        self._curves = Curves(trace.span_ns, self._levels, self._fragmentation)
+        self._curves = Curves(
+            min(trace.span_ns, trace.until_ns or trace.span_ns), self._levels, self._fragmentation
+        )
 
     def size_of(self, amounts: Resources) -> Size:
         """Return the amounts of the resources that are measured."""
@@ -86,6 +88,10 @@ class Meter:
         The curves follow only when something changes, so they end with the last change.
         """
         self._now_ns = now_ns
+
+    def stop(self) -> None:
+        """Extend the curves to the present, at which the replay is cut off."""
+        self._curves.advance(self._now_ns)
 
     def problem(self, text: str) -> None:
         """Record an invalid result; only the first few are kept."""

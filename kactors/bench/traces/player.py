@@ -63,6 +63,7 @@ class Player:
         self.now_ns = 0
         self._cluster = cluster
         self._meter = meter
+        self._until_ns = trace.until_ns
         self._events = trace.events()
         self._next = next(self._events, None)
         self._serial = 0
@@ -77,14 +78,22 @@ class Player:
         """The number of pods that wait or run."""
         return len(self._pods)
 
+    @property
+    def is_over(self) -> bool:
+        """Whether the time has come at which the trace is cut off."""
+        return self._until_ns is not None and self.now_ns >= self._until_ns
+
     def next_ns(self) -> int | None:
         """Return the time of the next event or end of a pod; None if there is none."""
         ends = self._ends
         while ends and ends[0][1] not in self._pods:
             heappop(ends)
-        if self._next is None:
-            return ends[0][0] if ends else None
-        return min(ends[0][0], self._next.at_ns) if ends else self._next.at_ns
+        times = [ends[0][0]] if ends else []
+        if self._next is not None:
+            times.append(self._next.at_ns)
+        if not times or self.is_over:
+            return None
+        return min(times) if self._until_ns is None else min(*times, self._until_ns)
 
     def advance(self, now_ns: int) -> None:
         """Move to a time, and apply everything that is due: first the ends, then the events.
@@ -94,6 +103,8 @@ class Player:
         """
         self.now_ns = now_ns
         self._meter.advance(now_ns)
+        if self.is_over:
+            self._meter.stop()
         while self._ends and self._ends[0][0] <= now_ns:
             pod = self._pods.get(heappop(self._ends)[1])
             if pod is not None:

@@ -52,7 +52,7 @@ class Policy:
                 seed=seed,
                 registry=self.settings.registry(),
             )
-        except SchedulerError as problem:
+        except (SchedulerError, TypeError) as problem:  # a plugin may lack an abstract method
             raise BenchError(f"policy {self.name}: {problem}") from problem
 
     def _adapted(self, profile: Profile, trace: Trace) -> Profile:

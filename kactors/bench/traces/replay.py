@@ -49,6 +49,7 @@ class Replay:
         backlog: bool = True,
     ) -> None:
         self.meter = Meter(trace)
+        self._until_ns = trace.until_ns
         self._core = core
         self._progress = progress
         self._holds_back = backlog
@@ -56,7 +57,7 @@ class Replay:
         self._player = Player(trace, self, self.meter)
         self._objects: dict[tuple[str, str, str], Object] = {}
         self._waiting: dict[str, tuple[Object, int]] = {}
-        self._gang_failures: dict[tuple[str, str], list[PodInfo]] = {}
+        self._gang_failures: dict[tuple[str, str], dict[str, PodInfo]] = {}
         self._measured_alive = self._measured_arrived = _FIRST_MEASURED // 2
         self._reasons: dict[str, str] = {}
 
@@ -80,12 +81,13 @@ class Replay:
         player, core = self._player, self._core
         patience_ns = core.config.unschedulable_flush_ns + SchedulingQueue.FLUSH_INTERVAL_NS
         retry_ns: int | None = None
-        while True:
+        while not player.is_over:
             event_ns = player.next_ns()
             expiry_ns = core.cycles.waiting.next_expiry_ns()
             if event_ns is None and retry_ns is None:
                 return
-            now_ns = min(time for time in (event_ns, retry_ns, expiry_ns) if time is not None)
+            times = (event_ns, retry_ns, expiry_ns, self._until_ns)
+            now_ns = min(time for time in times if time is not None)
             player.advance(now_ns)
             if expiry_ns is not None:
                 for attempt in core.cycles.expire(now_ns):
@@ -179,13 +181,13 @@ class Replay:
             key = (pod.namespace, name)
             if key not in self._gang_failures and any(map(self._core.cache.pod, members)):
                 return  # The rest of a gang that has started stays in the queue.
-            pods = self._gang_failures.setdefault(key, [])
-            pods.append(pod)
-            if len(pods) < len(members):
+            failed = self._gang_failures.setdefault(key, {})
+            failed[pod.uid] = pod
+            if len(failed) < len(members):
                 return
-            del self._gang_failures[key]
+            pods = list(self._gang_failures.pop(key).values())
         queued = [self._core.queue.unschedulable(member.uid) for member in pods]
-        if all(queued):
+        if all(queued) and not any(self._core.nominator.node_of(member.uid) for member in pods):
             arrived_ns = min(self._waiting[member.uid][1] for member in pods)
             self._backlog.hold([entry for entry in queued if entry], arrived_ns)
 

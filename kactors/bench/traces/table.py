@@ -266,8 +266,7 @@ class _Rows:
             return cells.integer(text, -_PRIORITY_MAX - 1, _PRIORITY_MAX)
         if not self._layout.marks:
             raise ValueError(f"{text!r} is not a number: give it one with --priority {text}=NUMBER")
-        column = self._headers["priority"]
-        self._notes.add(f"the {column} counts as priority 0; --priority NAME=NUMBER sets another")
+        self._notes.add(f"{text} counts as priority 0; --priority {text}=NUMBER sets another")
         return 0
 
     def _names_of_row(self, name: str) -> Iterable[str]:

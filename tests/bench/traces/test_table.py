@@ -167,7 +167,7 @@ def test_alibaba_2023(tmp_path):
 
     assert pods == [("shared", 0, 80, None, 6, 2, 1), ("picky", 5, None, 30, 1, 1, 2)]
     assert "a share of one nvidia.com/gpu counts as a whole one" in notes
-    assert "the qos counts as priority 0" in notes
+    assert "LS counts as priority 0" in notes
 
 
 @pytest.mark.parametrize(("model", "never_scheduled"), [("V2", 0), ("T4", 1)])
