@@ -74,7 +74,7 @@ class StoreOutcome:
             random_faults=True,
             untested={
                 name: f"the operation {name} never succeeded, so it was not tested"
-                for name in self.untested
+                for name in (self.untested if self.violation is None else ())
             },
             limits=self.limits,
             ended_early=self.violation is not None,

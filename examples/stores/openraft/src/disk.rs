@@ -23,6 +23,7 @@ type Meta = SnapshotMeta<u64, EmptyNode>;
 #[derive(Default, Serialize, Deserialize)]
 struct State {
     vote: Option<Vote<u64>>,
+    committed: Option<LogId<u64>>,
     purged: Option<LogId<u64>>,
     snapshot: Option<(Meta, String)>,
     /// The entries as JSON, so that each is encoded only once.
@@ -120,6 +121,16 @@ impl RaftLogStorage<Types> for Store {
 
     async fn save_vote(&mut self, vote: &Vote<u64>) -> Stored<()> {
         self.change(|state| state.vote = Some(*vote))
+    }
+
+    async fn read_committed(&mut self) -> Stored<Option<LogId<u64>>> {
+        Ok(self.state().committed)
+    }
+
+    /// A leader stays the leader when it restarts. Without this, it would answer reads from its
+    /// last snapshot until it has committed again.
+    async fn save_committed(&mut self, committed: Option<LogId<u64>>) -> Stored<()> {
+        self.change(|state| state.committed = committed)
     }
 
     async fn append<I: IntoIterator<Item = Entry<Types>>>(&mut self, entries: I, flushed: LogFlushed<Types>) -> Stored<()> {
