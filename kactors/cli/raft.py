@@ -154,7 +154,7 @@ def hunt_command(
 
     if implementation:
         members = _check(implementation, members)
-    scope = Scope(members, safety_only=only == "safety", specification=specification)
+    scope = Scope(members, safety_only=only == "safety", specification=specification, aimed=True)
     schedules = hunting.number_of(schedules)
     explanation = ""
 
@@ -193,6 +193,8 @@ def _replay_command(implementation: str, seed: int, number: int, scope: Scope) -
         parts.append(f"--members {members[0]}:{members[-1]}")
     if scope.safety_only:
         parts.append("--only safety")
+    if scope.aims(number):
+        parts.append("--aimed")
     if scope.specification:
         parts.append("--spec")
     return " ".join(parts)
@@ -253,6 +255,12 @@ def _check(implementation: str, members: tuple[int, ...]) -> tuple[int, ...]:
 @only_option
 @spec_option
 @click.option(
+    "--aimed",
+    is_flag=True,
+    help="Odd numbers are schedules with aimed faults, as in a hunt. Without this option they are "
+    "plain storms, as in the hunts of earlier releases.",
+)
+@click.option(
     "--trace",
     type=OutputPath(),
     metavar="FILE",
@@ -271,15 +279,17 @@ def replay(
     trace: IO[str] | None,
     *,
     specification: bool,
+    aimed: bool,
     shrink: bool,
     pages: Path,
 ) -> None:
     """Run schedule NUMBER of a hunt again, and explain its failure.
 
-    Give the options --seed, --implementation, --members and --only of that hunt.
+    Give the options --seed, --implementation, --members and --only of that hunt, and --aimed.
+    A hunt that fails prints the whole command.
 
     Examples:
-      kactors raft replay 4711 --implementation myraft:Raft --no-shrink
+      kactors raft replay 4711 --aimed --implementation myraft:Raft --no-shrink
 
     Exit status:
       0  no violation
@@ -292,7 +302,7 @@ def replay(
     from kactors.testing.raft.subject import RaftSubject, Scope
     from kactors.testing.raft.survive import explain
 
-    scope = Scope(members, safety_only=only == "safety", specification=specification)
+    scope = Scope(members, safety_only=only == "safety", specification=specification, aimed=aimed)
     subject = RaftSubject(implementation, scope)
     schedule = subject.draw(seed, number)
 

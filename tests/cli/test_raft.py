@@ -17,6 +17,7 @@ from click.testing import CliRunner, Result
 
 from kactors.cli import hunting, progress, subjects
 from kactors.cli.main import main
+from kactors.cli.raft import _replay_command
 from kactors.testing.engine.workers import JobResult
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import hunt
@@ -35,6 +36,18 @@ def run(*arguments: str) -> Result:
     result = CliRunner().invoke(main, ["raft", *arguments])
     assert result.exception is None or isinstance(result.exception, SystemExit), result.exception
     return result
+
+
+@pytest.mark.parametrize("aimed", [False, True])
+def test_an_odd_number_is_an_aimed_storm_only_if_the_command_says_so(aimed: bool) -> None:
+    """So the commands that earlier releases have printed keep their schedules."""
+    command = _replay_command("", 0, 1, Scope(aimed=aimed))
+
+    result = run(*command.split()[2:])
+
+    assert ("--aimed" in command) == aimed
+    assert str(nth_schedule(0, 1, scope=Scope(aimed=aimed))) in result.stdout
+    assert ("Moment." in result.stdout) == aimed
 
 
 def test_a_hunt_lists_the_states_that_it_never_reached(tmp_path: Path) -> None:
@@ -60,7 +73,7 @@ def test_a_hunt_in_processes_is_the_hunt(tmp_path: Path) -> None:
 
     result = run("hunt", "--schedules", "16", "--seed", "5", "--jobs", "2", "--json", str(file))
 
-    body, alone = json.loads(file.read_text()), hunt(5, range(16))
+    body, alone = json.loads(file.read_text()), hunt(5, range(16), scope=Scope(aimed=True))
     assert "No violation in 16 schedules." in result.stdout
     assert (body["schedules"], body["violated"], body["violation"]) == (16, 0, None)
     assert (body["steps"], body["acknowledged"]) == (alone.steps, alone.acknowledged)

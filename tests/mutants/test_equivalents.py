@@ -8,7 +8,7 @@ import pytest
 
 from kactors.testing.mutants import Edit, edited
 from kactors.testing.mutants.corpus import load_corpus
-from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, hunt, survives
+from kactors.testing.raft import AIMED, Fault, Kind, Knobs, Schedule, Target, hunt, survives
 from kactors.testing.raft.rules import Rule
 
 TIMER = Edit(
@@ -43,7 +43,7 @@ def test_what_is_equivalent_survives(edit: Edit) -> None:
 def test_a_timer_that_a_refused_candidate_restarts_is_late() -> None:
     """Row 21 only delays an election, but that is more than the declared timers allow."""
     with edited(TIMER)():
-        found = hunt(21, range(16)).found
+        found = hunt(21, range(16), scope=AIMED).found
 
     assert found.violation.invariant == Rule.CAMPAIGNS.text
 

@@ -11,7 +11,7 @@ from kactors.evidence.planting_modules import planting_modules
 from kactors.testing.engine import Subject
 from kactors.testing.mutants.mutant import Mutant, MutantError
 from kactors.testing.raft.schedule import Schedule
-from kactors.testing.raft.subject import EVERYTHING, RaftSubject, Scope, nth_schedule
+from kactors.testing.raft.subject import AIMED, RaftSubject, Scope, nth_schedule
 
 _COMPARED: Final = Scope(specification=True)
 
@@ -25,7 +25,7 @@ class _HalfCompared(RaftSubject):
 
     def draw(self, seed: int, number: int) -> Schedule:
         """Return the schedule of a trial."""
-        return nth_schedule(seed, number // 2, scope=_COMPARED if number % 2 else EVERYTHING)
+        return nth_schedule(seed, number // 2, scope=_COMPARED if number % 2 else AIMED)
 
 
 @attrs.frozen

@@ -33,11 +33,12 @@ from kactors.testing.raft.protocol import (
 from kactors.testing.raft.run import RaftOutcome, run
 from kactors.testing.raft.schedule import Calm, Fault, Kind, Moment, Schedule, Target
 from kactors.testing.raft.storm import storm
-from kactors.testing.raft.subject import Hunt, hunt, minimise, nth_schedule
+from kactors.testing.raft.subject import AIMED, Hunt, hunt, minimise, nth_schedule
 from kactors.testing.raft.survive import PropertyBroken, explain, survives
 from kactors.testing.raft.traits import Trait
 
 __all__ = [
+    "AIMED",
     "OURS",
     "Adapter",
     "Calm",

@@ -32,11 +32,19 @@ class Scope:
         safety_only: end each run with its last fault, and do not check that the cluster recovers.
         specification: compare each step with the TLA+ specification; what that does not know is
             left out of the schedules.
+        aimed: odd numbers are aimed storms, as in ``kactors raft hunt``. This is not the default,
+            so that the numbers in users' tests and replay commands keep their schedules.
     """
 
     members: tuple[int, ...] = ()
     safety_only: bool = False
     specification: bool = False
+    aimed: bool = False
+
+    def aims(self, number: int) -> bool:
+        """Return whether schedule ``number`` is an aimed storm."""
+        # These are mostly about what the specification lacks: changes, hints and snapshots.
+        return self.aimed and number % 2 == 1 and not self.specification
 
     def limit(self, schedule: Schedule) -> Schedule:
         """Return the schedule with an allowed size, and without a recovery phase if requested."""
@@ -50,6 +58,8 @@ class Scope:
 
 #: All schedules that storms draw.
 EVERYTHING: Final = Scope()
+#: Storms and aimed storms in turn, which find the most.
+AIMED: Final = Scope(aimed=True)
 
 
 @attrs.define
@@ -128,8 +138,7 @@ def nth_schedule(
 ) -> Schedule:
     """Return schedule ``number`` of the hunt with ``seed``: a storm, or an aimed one."""
     tested, dice = implementation_of(implementation), Dice(seed, 0x40A7, number)
-    # Aimed storms are mostly about what the specification lacks: changes, hints and snapshots.
-    if number % 2 and not scope.specification:
+    if scope.aims(number):
         return scope.limit(aimed_storm(dice, tested.capabilities, traits_of(tested)))
     return scope.limit(storm(dice, tested.capabilities))
 

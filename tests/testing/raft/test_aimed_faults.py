@@ -3,6 +3,7 @@
 import pytest
 
 from kactors.testing.raft import (
+    AIMED,
     OURS,
     Calm,
     Fault,
@@ -55,7 +56,11 @@ def test_a_fault_waits_at_most_three_timeouts():
 
 
 def test_a_few_aimed_storms_reach_many_of_the_listed_states():
-    reached = {state for number in range(1, 30, 2) for state in run(nth_schedule(0, number)).probes}
+    reached = {
+        state
+        for number in range(1, 30, 2)
+        for state in run(nth_schedule(0, number, scope=AIMED)).probes
+    }
 
     assert len(reached & set(possible_states(OURS.capabilities))) > 30
     assert len(possible_states(frozenset())) == 11

@@ -8,7 +8,7 @@ import pytest
 from kactors.raft import Role, check_quorum, election, membership, snapshot
 from kactors.raft.configuration import changed
 from kactors.raft.log import RaftLog
-from kactors.testing.raft import nth_schedule, run
+from kactors.testing.raft import AIMED, nth_schedule, run
 from kactors.testing.raft.rules import Rule
 
 
@@ -63,7 +63,7 @@ CASES = [
 
 @pytest.mark.parametrize(("plant", "rule", "number"), CASES)
 def test_the_failure_names_the_cause(plant, rule, number, monkeypatch):
-    schedule = nth_schedule(0, number)
+    schedule = nth_schedule(0, number, scope=AIMED)
     assert run(schedule).violation is None
 
     plant(monkeypatch)

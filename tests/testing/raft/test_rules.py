@@ -4,7 +4,7 @@ import attrs
 import pytest
 
 from kactors.testing.mutants import Edit, edited
-from kactors.testing.raft import OURS, Calm, HarnessError, Schedule, Trait, nth_schedule, run
+from kactors.testing.raft import AIMED, OURS, Calm, HarnessError, Schedule, Trait, nth_schedule, run
 from kactors.testing.raft.adapter_check import check_adapter, elects_alone
 from kactors.testing.raft.ours import Ours
 from kactors.testing.raft.rules import Rule
@@ -162,7 +162,7 @@ def broken_rule(schedule, implementation=OURS):
 
 @pytest.mark.parametrize("rule", list(Rule), ids=lambda rule: rule.name.lower())
 def test_every_rule_objects_to_its_mistake(rule):
-    schedule = nth_schedule(0, NUMBERS.get(rule, 1))
+    schedule = nth_schedule(0, NUMBERS.get(rule, 1), scope=AIMED)
     assert broken_rule(schedule) is None
 
     with planted(rule):

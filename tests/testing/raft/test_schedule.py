@@ -7,7 +7,16 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import kactors.testing.raft
-from kactors.testing.raft import Calm, Fault, InvalidSchedule, Kind, Knobs, Schedule, nth_schedule
+from kactors.testing.raft import (
+    AIMED,
+    Calm,
+    Fault,
+    InvalidSchedule,
+    Kind,
+    Knobs,
+    Schedule,
+    nth_schedule,
+)
 
 NAMES: dict[str, Any] = vars(kactors.testing.raft)
 
@@ -16,7 +25,7 @@ NAMES: dict[str, Any] = vars(kactors.testing.raft)
 @given(st.integers(0, 2**32), st.integers(0, 100_000))
 def test_a_schedule_is_its_text(seed: int, number: int) -> None:
     """Both texts of a schedule are source code that makes it again."""
-    schedule = nth_schedule(seed, number)
+    schedule = nth_schedule(seed, number, scope=AIMED)
 
     assert eval(repr(schedule), NAMES) == schedule
     assert eval(str(schedule), NAMES) == schedule

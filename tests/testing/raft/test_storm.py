@@ -6,6 +6,7 @@ import attrs
 from hypothesis import HealthCheck, given, settings
 
 from kactors.testing.raft import (
+    AIMED,
     OURS,
     Capability,
     Kind,
@@ -39,7 +40,9 @@ def many(capabilities: frozenset[Capability]) -> list[Schedule]:
 
 def test_every_kind_and_target_occurs() -> None:
     """A series of storms leaves no kind of fault out."""
-    faults = [fault for number in range(200) for fault in nth_schedule(5, number).faults]
+    faults = [
+        fault for number in range(200) for fault in nth_schedule(5, number, scope=AIMED).faults
+    ]
 
     assert {fault.kind for fault in faults} == set(Kind)
     assert {fault.target for fault in faults} == set(Target)
