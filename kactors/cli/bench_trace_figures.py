@@ -90,6 +90,8 @@ def figure_text(value: float | None, unit: str) -> str:
 
 
 def _digits(value: float) -> str:
+    if value < 0.1:
+        return f"{value:.2g}"
     return f"{value:,.{0 if value >= 100 else 1 if value >= 10 else 2}f}"
 
 
