@@ -5,7 +5,7 @@ import sys
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Final
 
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.times import format_time
 from kactors.bench.clock import cpu_ns
 from kactors.bench.progress import Progress, silent
@@ -156,22 +156,27 @@ class Replay:
             if isinstance(effect, EvictPod):
                 self._player.preempted(effect.pod.uid)
             elif isinstance(effect, PatchPodStatus):
-                self._reasons[pod.uid] = effect.message
+                if effect.reason:
+                    self._reasons[pod.uid] = effect.message
                 if effect.reason == "SchedulerError":
                     self.meter.problem(f"{pod.key}: {effect.message}")
                     may_wait = False
-                if effect.nominated_node not in {None, pod.nominated_node_name}:
-                    self._nominate(pod, effect.nominated_node or "")
+                if effect.nominated_node is not None:
+                    self._nominate(effect.pod.uid, effect.nominated_node)
         if may_wait and not self._core.nominator.node_of(pod.uid):
             self._hold(pod)
 
-    def _nominate(self, pod: PodInfo, node: str) -> None:
-        old, arrived_ns = self._waiting[pod.uid]
+    def _nominate(self, uid: str, node: str) -> None:
+        """Write the nomination of a preemptor, or remove that of a pod whose place it takes."""
+        old, arrived_ns = self._waiting[uid]
+        before = field(old, "status", "nominatedNodeName", default="")
+        if node == before:
+            return
         new = {**old, "status": {"nominatedNodeName": node}}
-        self._waiting[pod.uid] = (new, arrived_ns)
+        self._waiting[uid] = (new, arrived_ns)
         self._core.pod_changed(old, new, self._player.now_ns)
-        if pod.nominated_node_name:
-            self._backlog.freed(pod.nominated_node_name)
+        if before:
+            self._backlog.freed(before)
 
     def _hold(self, pod: PodInfo) -> None:
         """Offer a pod that has failed to the backlog; a gang when all its members have failed."""
