@@ -25,7 +25,15 @@ class BrokenConfig(BenchError):
 
 
 class BrokenTemplate(BenchError):
-    """A template cannot be evaluated."""
+    """A template cannot be parsed or evaluated.
+
+    Args:
+        line: the line number in the template, from 1.
+    """
+
+    def __init__(self, problem: str, line: int = 1) -> None:
+        super().__init__(problem)
+        self.line = line
 
 
 class NoWorkload(BenchError):

@@ -1,14 +1,12 @@
-"""Object templates in the subset of Go's text/template that upstream uses.
+"""Templates of objects: YAML with actions of Go's text/template.
 
-A placeholder is ``{{.Index}}``, ``{{.Count}}``, a number, or a function of two of these:
-``{{DivideInt .Index 10}}``.
+A template sees ``.Index``, ``.Count`` and the ``templateParams`` of its operation.
 
-Source: kubernetes test/integration/scheduler_perf/util.go (``getSpecFromTextTemplateFile``).
+Source: kubernetes test/integration/scheduler_perf/operations.go (``getSpecFromTextTemplateFile``).
 """
 
-import operator
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
@@ -18,28 +16,12 @@ import attrs
 from kactors.api.objects import Object
 from kactors.bench.document import read_document
 from kactors.bench.errors import BrokenConfig, BrokenTemplate
+from kactors.bench.go_template.execution import NO_VALUE, Execution
+from kactors.bench.go_template.functions import FUNCTIONS
+from kactors.bench.go_template.syntax import Tree, parse
 from kactors.wire.documents import MalformedDocument, decoded
 
-Number = int | float
-
-_PLACEHOLDER: Final = re.compile(r"\{\{-?(.*?)-?\}\}")
-
-
-def _on_integers(function: Callable[[int, int], int]) -> Callable[[Number, Number], Number]:
-    return lambda a, b: function(int(a), int(b))
-
-
-FUNCTIONS: Final[Mapping[str, Callable[[Number, Number], Number]]] = {
-    "AddFloat": operator.add,
-    "AddInt": _on_integers(operator.add),
-    "DivideFloat": operator.truediv,
-    "DivideInt": _on_integers(operator.floordiv),
-    "Mod": _on_integers(operator.mod),
-    "MultiplyFloat": operator.mul,
-    "MultiplyInt": _on_integers(operator.mul),
-    "SubtractFloat": operator.sub,
-    "SubtractInt": _on_integers(operator.sub),
-}
+_COUNTER: Final = re.compile(r"0|[1-9][0-9]{0,8}")
 
 
 @attrs.frozen
@@ -47,92 +29,123 @@ class Template:
     """A template from which objects are created.
 
     Attributes:
-        text: the text with placeholders.
-        fixed: the object, if there are no placeholders.
-        values: the values of additional placeholders such as ``{{.podsPerGroup}}``.
+        text: the text with its actions.
+        fixed: the object, if there are no actions.
+        values: the names and values of further fields, such as ``{{.podsPerGroup}}``.
     """
 
     file: Path
     text: str
     fixed: Object | None = None
-    values: tuple[tuple[str, Number | str], ...] = ()
+    values: tuple[tuple[str, object], ...] = ()
 
-    def with_values(self, values: Mapping[str, Number | str]) -> "Template":
-        """Return the template with values for additional placeholders.
+    def with_values(self, values: Mapping[str, object], count: int = 1) -> "Template":
+        """Return the template with further fields, after a trial with the first of its objects.
 
         Raises:
-            BrokenConfig: the result is not an object.
+            BrokenConfig: an action fails, or the result is not an object.
         """
-        named = tuple((f".{name}", value) for name, value in values.items())
-        return _check_template(attrs.evolve(self, fixed=None, values=named))
+        template = attrs.evolve(self, values=tuple(values.items()))
+        if count:
+            template.object(0, count)
+        return template
 
     def object(self, index: int, count: int) -> Object:
         """Return the object with this ``index``, from 0; parts of it may be shared with others.
 
         Raises:
-            BrokenTemplate: a placeholder cannot be evaluated.
-            BrokenConfig: the result is not an object.
+            BrokenConfig: an action fails, or the result is not an object.
         """
         if self.fixed is not None:
             return self.fixed
-        values = self.fill_places(index, count)
-        if index < 2:
-            return self.parse(values)
-        return _form(self).fill(values) or self.parse(values)
+        data = {**dict(self.values), "Index": index, "Count": count}
+        try:
+            run = Execution(_tree(self.text), data)
+        except BrokenTemplate as problem:
+            raise BrokenConfig(self.file, problem.line, str(problem)) from problem
+        obj = _from_form(self.file, run) if index > 1 else None
+        obj = obj or _parse_object(self.file, "".join(run.pieces))
+        if run.missing_line and NO_VALUE in str(obj):
+            raise BrokenConfig(
+                self.file,
+                run.missing_line,
+                f"a field without a value is printed: add it to templateParams, or use one of "
+                f"{', '.join(f'.{name}' for name, value in data.items() if value is not None)}",
+            )
+        return obj
 
-    def fill_places(self, index: int, count: int) -> list[Number | str]:
-        """Return the values of all placeholders in order.
 
-        Raises:
-            BrokenTemplate: a placeholder cannot be evaluated.
-        """
-        values: dict[str, Number | str] = {".Index": index, ".Count": count, **dict(self.values)}
-        return [
-            _evaluate(expression.split(), values) for expression in _PLACEHOLDER.findall(self.text)
-        ]
+@lru_cache(maxsize=256)
+def _tree(text: str) -> Tree:
+    return parse(text, FUNCTIONS)
 
-    def parse(self, values: Iterable[Number | str]) -> Object:
-        """Insert values for the placeholders, and parse the resulting object.
 
-        Raises:
-            BrokenConfig: the result is not an object.
-        """
-        left = iter(values)
-        return _parse_object(self.file, _PLACEHOLDER.sub(lambda _: str(next(left)), self.text))
+def _from_form(file: Path, run: Execution) -> Object | None:
+    """Return the object of a template's output without parsing YAML; None if that is necessary."""
+    shape: list[str | None] = [*run.pieces]
+    numbers = []
+    for index in run.printed:
+        if _COUNTER.fullmatch(run.pieces[index]):
+            numbers.append(int(run.pieces[index]))
+            shape[index] = None
+    return _form(file, tuple(shape)).fill(numbers)
 
 
 class _Form:
-    """An object with markers for its placeholders.
+    """An object with markers for the numbers that a template has printed.
 
-    Replacing markers is faster than parsing YAML again. A marker is a large number, so that it is
-    parsed as a number where one is expected, and as text within a string.
+    Most objects of a template differ only in such numbers, and replacing markers is much faster
+    than parsing YAML again. A marker is a large number, so that it is parsed as a number where one
+    is expected, and as text within a string.
+
+    Args:
+        shape: the pieces of the output, with None for each number.
     """
 
     FIRST: Final = 987_654_321_000_000
+    MARKER: Final = re.compile(r"987654321[0-9]{6}")
 
-    def __init__(self, template: Template) -> None:
-        count = len(_PLACEHOLDER.findall(template.text))
-        self._marks = {self.FIRST + number: number for number in range(count)}
-        self._text = re.compile("|".join(map(str, self._marks)))
-        self._form = template.parse(self._marks)
-        values = template.fill_places(3, 7)
-        self._good = self._fill_in(self._form, values) == template.parse(values)
+    def __init__(self, file: Path, shape: tuple[str | None, ...]) -> None:
+        self._file = file
+        self._shape = shape
+        self._uses = 0
+        self._marked: Object | None = None
 
-    def fill(self, values: Sequence[Number | str]) -> Object | None:
-        """Return the object with these values; None if its text must be parsed instead."""
-        return self._fill_in(self._form, values) if self._good else None
+    def fill(self, numbers: Sequence[int]) -> Object | None:
+        """Return the object with these numbers; None if its text must be parsed instead."""
+        self._uses += 1
+        if self._uses == 2:  # a shape that occurs only once is not worth the preparation
+            self._marked = self._prepare(len(numbers))
+        return self._marked and self._fill_in(self._marked, numbers)
 
-    def _fill_in(self, node: Any, values: Sequence[Number | str]) -> Any:
+    def _prepare(self, count: int) -> Object | None:
+        """Return the object with markers, unless YAML reads small numbers differently there."""
+        if any("987654321" in piece for piece in self._shape if piece):
+            return None
+        trial = [11 + number % 7 for number in range(count)]  # 011 would be read as octal
+        try:
+            marked = self._parse(range(self.FIRST, self.FIRST + count))
+            return marked if self._fill_in(marked, trial) == self._parse(trial) else None
+        except BrokenConfig:
+            return None
+
+    def _parse(self, numbers: Sequence[int]) -> Object:
+        left = iter(numbers)
+        pieces = (str(next(left)) if piece is None else piece for piece in self._shape)
+        return _parse_object(self._file, "".join(pieces))
+
+    def _fill_in(self, node: Any, numbers: Sequence[int]) -> Any:
         if isinstance(node, dict):
             return {
-                self._fill_in(name, values): self._fill_in(value, values)
+                self._fill_in(name, numbers): self._fill_in(value, numbers)
                 for name, value in node.items()
             }
         if isinstance(node, list):
-            return [self._fill_in(item, values) for item in node]
+            return [self._fill_in(item, numbers) for item in node]
         if isinstance(node, str):
-            return self._text.sub(lambda mark: str(values[self._marks[int(mark[0])]]), node)
-        return values[self._marks[node]] if node in self._marks else node
+            return self.MARKER.sub(lambda mark: str(numbers[int(mark[0]) - self.FIRST]), node)
+        is_marker = isinstance(node, int) and 0 <= node - self.FIRST < len(numbers)
+        return numbers[node - self.FIRST] if is_marker else node
 
 
 _form = lru_cache(maxsize=64)(_Form)
@@ -142,7 +155,7 @@ def read_template(file: Path, *, check: bool = True) -> Template:
     """Read a template, and check that it creates an object.
 
     Args:
-        check: whether to check it; False if it requires values from `Template.with_values`.
+        check: whether to try its actions; False if they require `Template.with_values`.
 
     Raises:
         BrokenConfig: the result is not an object.
@@ -153,49 +166,9 @@ def read_template(file: Path, *, check: bool = True) -> Template:
         raise BrokenConfig(file, 1, f"the template cannot be read: {problem.strerror}") from problem
     except MalformedDocument as problem:
         raise BrokenConfig(file, problem.line, problem.problem) from problem
-    template = Template(file, text)
-    return _check_template(template) if check else template
-
-
-def _check_template(template: Template) -> Template:
-    text = template.text
-    try:
-        first = template.object(0, 1)
-    except BrokenTemplate as problem:
-        line = 1 + text[: text.find("{{")].count("\n")
-        raise BrokenConfig(template.file, line, str(problem)) from problem
-    return template if _PLACEHOLDER.search(text) else Template(template.file, text, first)
-
-
-def _evaluate(words: list[str], values: Mapping[str, Number | str]) -> Number | str:
-    match words:
-        case [word]:
-            return values[word] if word in values else _number_or_variable(word, values)
-        case [name, left, right] if name in FUNCTIONS:
-            try:
-                return FUNCTIONS[name](
-                    _number_or_variable(left, values), _number_or_variable(right, values)
-                )
-            except ZeroDivisionError:
-                raise BrokenTemplate(
-                    f"'{{{{{' '.join(words)}}}}}' divides by zero: change it"
-                ) from None
-    raise BrokenTemplate(
-        f"'{{{{{' '.join(words)}}}}}' is not understood: write .Index, .Count, a number, or one of "
-        f"{', '.join(FUNCTIONS)} of two of these"
-    )
-
-
-def _number_or_variable(word: str, values: Mapping[str, Number | str]) -> Number:
-    value = values.get(word)
-    if isinstance(value, int | float):
-        return value
-    try:
-        return float(word) if "." in word else int(word)
-    except ValueError:
-        raise BrokenTemplate(
-            f"{word!r} in a template is not understood: write .Index, .Count or a number"
-        ) from None
+    if "{{" not in text:
+        return Template(file, text, _parse_object(file, text))
+    return Template(file, text).with_values({}, count=int(check))
 
 
 def _parse_object(file: Path, text: str) -> Object:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kactors.bench.errors import BrokenConfig
-from kactors.bench.template import FUNCTIONS, read_template
+from kactors.bench.template import read_template
 from tests.bench.objects import written
 
 HEAD = "kind: Pod\nmetadata:\n  name: "
@@ -38,7 +38,7 @@ def test_a_template_without_places_makes_the_same_object_each_time(tmp_path: Pat
     assert template.object(0, 5) is template.object(4, 5)
 
 
-@pytest.mark.parametrize("text", ["{{.Name}}", "{{Nope 1 2}}", "{{AddInt 1}}", "{{Mod 1 0}}"])
+@pytest.mark.parametrize("text", ["{{.Name}}", "{{Nope 1 2}}", "{{DivideInt 1}}", "{{Mod 1 0}}"])
 def test_what_is_not_understood_is_refused_before_anything_runs(tmp_path: Path, text: str) -> None:
     """The error names the template's line."""
     file = written(tmp_path, HEAD + text + "\n", "pod.yaml")
@@ -54,9 +54,21 @@ def test_what_makes_no_object_is_refused(tmp_path: Path, text: str) -> None:
         read_template(written(tmp_path, text))
 
 
-def test_all_functions_of_upstream_are_there() -> None:
-    """Four operations, each of integers and of floats, and the remainder."""
-    assert {name: function(7, 2) for name, function in FUNCTIONS.items()} == {
-        "AddFloat": 9, "AddInt": 9, "DivideFloat": 3.5, "DivideInt": 3, "Mod": 1,
-        "MultiplyFloat": 14, "MultiplyInt": 14, "SubtractFloat": 5, "SubtractInt": 5,
-    }  # fmt: skip
+@pytest.mark.parametrize(
+    "value",
+    ["{{.Index}}", "0{{.Index}}", "1.{{.Index}}", "-{{.Index}}", "{{.Index}}m", "a{{.Index}}1",
+     "{{if Mod .Index 2}}[{{.Index}}]{{else}}'{{.Index}}'{{end}}",
+     "[{{range .Index}}{{.}},{{end}}]"],
+)  # fmt: skip
+def test_later_objects_are_those_that_yaml_would_give(tmp_path, value):
+    """Index 0 is always parsed; the others are mostly filled into a prepared object."""
+    text = f"{HEAD}x\nvalue: {value}\n"
+    template = read_template(written(tmp_path, text))
+
+    for index in range(14):
+        plain = read_template(written(tmp_path, text.replace(".Index", str(index)), "plain.yaml"))
+        assert template.object(index, 14) == plain.object(0, 14)
+
+
+def test_a_missing_field_does_no_harm_in_a_comment(tmp_path):
+    assert name_of(tmp_path, "x # {{.nothing}}", 0, 1) == "x"
