@@ -89,6 +89,14 @@ class FitError(SchedulerError):
         self.pre_filter_message = pre_filter_message
         super().__init__(self.text())
 
+    @property
+    def may_preempt(self) -> bool:
+        """Whether PostFilter plugins may help: not if every node's rejection is final."""
+        # Upstream runs them all the same, and so its message ends in a stray "not found", which is
+        # an error of DynamicResources about its own state.
+        filtered = not self.pre_filter_message or self.statuses.absent.code is Code.UNSCHEDULABLE
+        return filtered and bool(self.node_count)
+
     def text(self) -> str:
         """Return upstream's message: the counts by reason, sorted."""
         if not self.node_count:

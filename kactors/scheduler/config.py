@@ -46,7 +46,7 @@ DEFAULT_PLUGINS: Final = (
     PluginChoice("VolumeZone"),
     PluginChoice("PodTopologySpread", 2),
     PluginChoice("InterPodAffinity", 2),
-    PluginChoice("DynamicResources"),
+    PluginChoice("DynamicResources", 2),
     PluginChoice("DefaultPreemption"),
     PluginChoice("NodeResourcesBalancedAllocation", 1),
     PluginChoice("ImageLocality", 1),

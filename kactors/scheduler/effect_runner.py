@@ -16,8 +16,10 @@ from kactors.client.indexer import Lister
 from kactors.client.rest import Client
 from kactors.runtime import Event, Semaphore, current_host, current_time_ns, sleep
 from kactors.runtime.probes import declare, sometimes
+from kactors.scheduler.devices.claims import binding_state, deallocated
 from kactors.scheduler.effects import (
     AskExtender,
+    AwaitDevices,
     AwaitVolumes,
     BindPod,
     Effect,
@@ -27,12 +29,13 @@ from kactors.scheduler.effects import (
     RecordEvent,
     WriteObject,
 )
-from kactors.scheduler.errors import VolumesNotBound
+from kactors.scheduler.errors import NotReady, VolumesNotBound
 from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed, ExtenderRequest
 
 #: Attempts without a pause for a binding of unknown outcome; each has its own timeout.
 _TRIES_AT_ONCE: Final = 3
 _PAUSE_SECONDS: Final = 1.0
+_DEVICE_POLL_SECONDS: Final = 5.0
 #: The pauses before a binding is repeated that failed with 500: client-go's ``DefaultBackoff``.
 _RETRY_SECONDS: Final = (0.01, 0.05, 0.25)
 _INTERNAL_ERROR: Final = 500
@@ -74,20 +77,22 @@ class EffectRunner:
         """Execute the effects that bind a pod, in order.
 
         Args:
-            slots: limits concurrent writes; not occupied while waiting for volumes.
+            slots: limits concurrent writes; not occupied while waiting for volumes or devices.
 
         Raises:
             ApiError, ClientError: the pod was not bound, or the outcome is unknown.
-            VolumesNotBound: the volumes of the pod are not bound.
+            NotReady: the volumes of the pod are not bound, or its devices are not prepared.
         """
         versions: dict[tuple[str, str], str] = {}
         for effect in effects:
-            if isinstance(effect, AwaitVolumes):
-                await self._await_volumes(effect)
+            if isinstance(effect, AwaitDevices | AwaitVolumes):
+                await self._run(effect)
                 continue
             async with slots or Semaphore(1):
                 if isinstance(effect, WriteObject):
                     await self._write(effect, versions)
+                elif isinstance(effect, PatchPodStatus) and effect.nominated_node:
+                    await self.attempt((effect,))  # only a hint, so the binding goes on without it
                 else:
                     await self._run(effect)
 
@@ -119,6 +124,8 @@ class EffectRunner:
                 await self._write(effect, {})
             case AwaitVolumes():
                 await self._await_volumes(effect)
+            case AwaitDevices():
+                await self._await_devices(effect)
             case RecordEvent(pod, kind, reason, _, text):
                 self._recorder.event(_pod_reference(pod), kind, reason, text)
 
@@ -160,6 +167,34 @@ class EffectRunner:
                 raise VolumesNotBound(f"binding volumes: timed out waiting for the claims {names}")
             await sleep(pause)
             pause = min(2 * pause, _PAUSE_SECONDS)
+
+    async def _await_devices(self, effect: AwaitDevices) -> None:
+        """Wait for the binding conditions of all claims; release the devices of one that fails.
+
+        The claims are read from an apiserver, since the informer may not have their allocation yet.
+        """
+        pod, claims = effect.pod, self._client.resource("resourceclaims")
+        until_ns = current_time_ns() + effect.timeout_ns
+        while True:
+            latest = [await claims.get(name, pod.namespace) for name in effect.claims]
+            states = [binding_state(claim) for claim in latest]
+            if not all(field(claim, "status", "allocation") for claim in latest):
+                raise NotReady("a claim has lost its devices")
+            if all(state == "ready" for state in states):
+                return
+            if self._known.get(pod.name, pod.namespace) is None:
+                raise NotReady(f"pod does not exist any more: {pod.namespace}/{pod.name}")
+            if "failed" in states or current_time_ns() >= until_ns:
+                break
+            await sleep(_DEVICE_POLL_SECONDS)
+        cause = "failed" if "failed" in states else "waiting"
+        for claim, state in zip(latest, states, strict=True):
+            users = field(claim, "status", "reservedFor", default=())
+            others = [user for user in users if user.get("uid") != pod.uid]
+            if state == cause:
+                shared = replaced(claim, others, "status", "reservedFor")
+                await claims.update(shared if others else deallocated(claim), subresource="status")
+        raise NotReady("device binding failed" if cause == "failed" else "device binding timeout")
 
     def _is_claim_bound(self, effect: AwaitVolumes, name: str) -> bool:
         pod = effect.pod

@@ -126,6 +126,28 @@ class AwaitVolumes:
     timeout_ns: int
 
 
+@record
+class AwaitDevices:
+    """Wait until drivers report the binding conditions of allocated devices.
+
+    Attributes:
+        pod: the pod that uses them.
+        claims: the names of their ResourceClaims, in the pod's namespace.
+        timeout_ns: afterwards the devices are released, and the pod is scheduled again.
+    """
+
+    pod: PodName
+    claims: tuple[str, ...]
+    timeout_ns: int
+
+
 Effect = (
-    AskExtender | AwaitVolumes | BindPod | EvictPod | PatchPodStatus | RecordEvent | WriteObject
+    AskExtender
+    | AwaitDevices
+    | AwaitVolumes
+    | BindPod
+    | EvictPod
+    | PatchPodStatus
+    | RecordEvent
+    | WriteObject
 )

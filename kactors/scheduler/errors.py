@@ -41,5 +41,9 @@ class UnknownPodError(SchedulerError):
         self.key = key
 
 
-class VolumesNotBound(SchedulerError):
+class NotReady(SchedulerError):
+    """Something that a pod waits for before its binding has failed, or has taken too long."""
+
+
+class VolumesNotBound(NotReady):
     """The volumes of a pod were not bound for its node; the pod is scheduled again."""

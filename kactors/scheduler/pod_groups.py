@@ -7,6 +7,7 @@ Sources: KEP-4671, kubernetes pkg/scheduler/framework/plugins/gangscheduling;
 kubernetes-sigs/scheduler-plugins pkg/coscheduling.
 """
 
+from collections.abc import Mapping
 from typing import Final
 
 from kactors.api.objects import Object, field
@@ -17,11 +18,15 @@ _LABELS: Final = ("scheduling.x-k8s.io/pod-group", "pod-group.scheduling.sigs.k8
 
 def group_of(pod: PodInfo) -> str:
     """Return the name of a pod's group; empty if it has none."""
-    group = pod.counted.get("schedulingGroup")
+    return group_named_by(pod.counted, pod.labels)
+
+
+def group_named_by(spec: Object, labels: Mapping[str, str]) -> str:
+    """Return the group that a pod's spec or its labels name; empty if they name none."""
+    group = spec.get("schedulingGroup")
     if group:
         name: str = group.get("podGroupName") or ""
         return name
-    labels = pod.labels
     return next((labels[label] for label in _LABELS if label in labels), "") if labels else ""
 
 
@@ -30,6 +35,12 @@ def minimum_of(group: Object) -> int:
     gang = field(group, "spec", "schedulingPolicy", "gang")
     minimum = (gang or {}).get("minCount") or field(group, "spec", "minMember") or 0
     return int(minimum)
+
+
+def topology_key_of(group: Object) -> str:
+    """Return the node label that must be equal for all pods of a group; empty if there is none."""
+    constraints = field(group, "spec", "schedulingConstraints", "topology", default=())
+    return next((str(constraint.get("key") or "") for constraint in constraints), "")
 
 
 class PodGroups:

@@ -13,7 +13,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.scheduler.algorithm import Algorithm, ExtendedCycle, FitError
-from kactors.scheduler.binding import Binding, WaitingPods, schedule_group
+from kactors.scheduler.binding import Binding, WaitingPods
 from kactors.scheduler.cache import Cache
 from kactors.scheduler.effects import AskExtender, Effect, PatchPodStatus, PodName, RecordEvent
 from kactors.scheduler.errors import CycleError
@@ -21,6 +21,7 @@ from kactors.scheduler.extenders import ExtenderRequest
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import Code, PostFilterResult, Status
+from kactors.scheduler.group_cycle import GroupCycle
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.pod_groups import group_of
 from kactors.scheduler.pod_info import PodInfo
@@ -39,7 +40,8 @@ class SchedulingAttempt:
 
     Attributes:
         binding: the binding to the chosen node; None if there is none.
-        effects: the steps after a failed attempt; those after a success are in the binding.
+        effects: the steps after a failed attempt, or the nomination of a pod that Permit plugins
+            delay. The steps that bind a pod are in the binding.
     """
 
     pod: PodInfo
@@ -96,7 +98,7 @@ class ScheduleOne:
         framework = self._frameworks[pod.needs.scheduler_name]
         if pod.terminating:
             return self._skip(pod)
-        if framework.gangs is not None and framework.gangs.minimum(pod):
+        if framework.gangs is not None and framework.gangs.needs_group_cycle(pod):
             self._of_groups.extend(self._run_group(framework, framework.gangs, queued, now_ns))
             return self._of_groups.popleft()
         state = CycleState()
@@ -129,7 +131,7 @@ class ScheduleOne:
             return self._keep(framework, state, queued, chosen.node, now_ns)
         except FitError as error:
             failure = _failure_of_fit_error(error, PostFilterResult(None))
-            if _may_preempt(error):
+            if error.may_preempt:
                 try:
                     result = yield from self._extended.make_room(
                         framework, state, pod, error.statuses
@@ -151,20 +153,22 @@ class ScheduleOne:
         members = framework.handle.groups.members(pod.namespace, group_of(pod))
         others = (self._queue.take(uid) for uid in tuple(members) if uid != pod.uid)
         queued = [first, *(other for other in others if other is not None)]
-        there = sum(1 for uid in members if self._cache.pod(uid) is not None)
-        wanted = gangs.minimum(pod)
-        return schedule_group(self, framework, queued, wanted=wanted, there=there, now_ns=now_ns)
+        return GroupCycle(self, framework, gangs, queued).run(now_ns)
 
-    def choose(self, framework: Framework, queued: QueuedPod) -> Binding | Status:
+    def choose(
+        self, framework: Framework, queued: QueuedPod, pod: PodInfo, state: CycleState
+    ) -> Binding | Status:
         """Choose a node, and assume the pod there; return the rejection if that fails.
+
+        Args:
+            pod: the queued pod, possibly with further requirements of its group.
 
         Raises:
             FitError: no node will do.
             CycleError: a plugin answered with an error.
         """
-        state, pod = CycleState(), queued.pod
         chosen = self._algorithm.schedule(framework, state, pod, self._cache.snapshot())
-        assumed = pod.assigned_to(chosen.node)
+        assumed = queued.pod.assigned_to(chosen.node)
         self._cache.assume(assumed)
         self._nominator.withdraw(pod.uid)
         binding = Binding(assumed, queued, framework, state)
@@ -181,9 +185,14 @@ class ScheduleOne:
         self._cache.forget(pod)
 
     def refuse(
-        self, queued: QueuedPod, why: FitError | CycleError | Status, now_ns: int
+        self,
+        queued: QueuedPod,
+        why: FitError | CycleError | Status,
+        now_ns: int,
+        nominated_node: str | None = None,
+        effects: tuple[Effect, ...] = (),
     ) -> SchedulingAttempt:
-        """End the attempt for a pod that is not scheduled now."""
+        """End the attempt for a pod that is not scheduled now, but may have preempted others."""
         match why:
             case FitError():
                 failure = _Failure(
@@ -196,6 +205,7 @@ class ScheduleOne:
                 failure = _Failure(reason="SchedulerError", message=str(why))
             case _:
                 failure = _failure_of(why)
+        failure = attrs.evolve(failure, nominated_node=nominated_node, effects=effects)
         return SchedulingAttempt(queued.pod, effects=self._fail(queued, failure, now_ns))
 
     # -- after the choice ------------------------------------------------------------------
@@ -228,7 +238,7 @@ class ScheduleOne:
             if decision.waits and objection is None:
                 binding.waits_for = {name: now_ns + wait for name, wait in decision.waits}
                 self.waiting.add(binding)
-                return SchedulingAttempt(binding.queued.pod, binding)
+                return SchedulingAttempt(binding.queued.pod, binding, _nominate(binding))
         if objection is None:
             objection = self._prepare(binding)
         if objection is None:
@@ -252,7 +262,7 @@ class ScheduleOne:
             bind = (AskExtender(question),)
         if isinstance(bind, Status):
             return bind
-        binding.effects = (*before, *bind)
+        binding.effects = (*_nominate(binding), *before, *bind) if before else tuple(bind)
         return None
 
     def allow(self, uid: str, plugin: str, now_ns: int) -> SchedulingAttempt | None:
@@ -301,6 +311,8 @@ class ScheduleOne:
         self, binding: Binding, failure: _Failure, now_ns: int
     ) -> SchedulingAttempt:
         self._undo(binding, now_ns)
+        if binding.nominated:
+            failure = attrs.evolve(failure, nominated_node="")
         effects = self._fail(binding.queued, failure, now_ns)
         return SchedulingAttempt(binding.pod, effects=effects)
 
@@ -321,7 +333,7 @@ class ScheduleOne:
     ) -> _Failure:
         """Run the PostFilter plugins for a pod without a feasible node."""
         result = PostFilterResult(None)
-        if _may_preempt(error):
+        if error.may_preempt:
             try:
                 result = framework.run_post_filters(state, pod, error.statuses)
             except CycleError as problem:
@@ -353,12 +365,15 @@ class ScheduleOne:
         )
 
 
-def _may_preempt(error: FitError) -> bool:
-    """Return whether PostFilter plugins may help: not if every node's rejection is final."""
-    # Upstream runs them all the same, and so its message ends in a stray "not found", which is an
-    # error of DynamicResources about its own state.
-    filtered = not error.pre_filter_message or error.statuses.absent.code is Code.UNSCHEDULABLE
-    return filtered and bool(error.node_count)
+def _nominate(binding: Binding) -> tuple[Effect, ...]:
+    """Return the effect that announces a slow binding in the pod's status, unless that is done.
+
+    An autoscaler then leaves the node alone, and a restarted scheduler keeps the room (KEP-5278).
+    """
+    if binding.nominated:
+        return ()
+    binding.nominated = True
+    return (PatchPodStatus(_pod_name_of(binding.pod), "", "", binding.pod.node_name),)
 
 
 def _failure_of_fit_error(error: FitError, result: PostFilterResult) -> _Failure:

@@ -42,7 +42,7 @@ from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effect_runner import EffectRunner, Turn, Turns
 from kactors.scheduler.effects import Effect, EvictPod
-from kactors.scheduler.errors import VolumesNotBound
+from kactors.scheduler.errors import NotReady
 from kactors.scheduler.extenders import ExtenderClient, ExtenderFailed
 from kactors.scheduler.pod_info import volumes_of
 from kactors.scheduler.resources import is_extended
@@ -441,8 +441,10 @@ class Scheduler(Actor):
         binding = attempt.binding
         if binding is not None:
             self._tally.scheduled += 1
-            if not binding.waits_for:
-                turn = self._turns.take(attempt.pod.uid)
+            turn = self._turns.take(attempt.pod.uid)
+            if binding.waits_for:
+                nursery.start_soon(self._tell, attempt.effects, turn, self.core)
+            else:
                 nursery.start_soon(self._bind, binding, turn, slots, self.core)
         elif attempt.effects:
             self._tally.failed += 1
@@ -466,7 +468,7 @@ class Scheduler(Actor):
         async with turn:
             try:
                 await self._runner.bind(binding.effects, slots)
-            except (ApiError, ClientError, ExtenderFailed, VolumesNotBound) as problem:
+            except (ApiError, ClientError, ExtenderFailed, NotReady) as problem:
                 sometimes(_REFUSED)
                 self._tally.binding_errors += 1
                 message = f"binding rejected: {problem}"

@@ -16,6 +16,7 @@ def test_the_default_plugins() -> None:
     (profile,) = config.profiles
     assert profile.multi_point == DEFAULT_PLUGINS
     assert profile.weights() == {
+        "DynamicResources": 2,
         "TaintToleration": 3,
         "NodeAffinity": 2,
         "NodeResourcesFit": 1,

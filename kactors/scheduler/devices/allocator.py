@@ -16,6 +16,7 @@ import attrs
 from kactors.api.meta import key_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import find_untolerated
+from kactors.scheduler.devices.constraints import attribute_values, is_compatible
 from kactors.scheduler.devices.device import Device, DeviceId, Pool, amounts_of, selected
 from kactors.scheduler.devices.inventory import Inventory
 from kactors.scheduler.errors import SchedulerError
@@ -39,6 +40,7 @@ class Chosen:
             any.
         admin: whether the request is for administration: others may use the device, too.
         consumed: the used part of a shared device's capacity.
+        derived: the attributes that the request computes for constraints.
     """
 
     request: str
@@ -46,6 +48,7 @@ class Chosen:
     admin: bool
     consumed: dict[str, int] | None
     tolerations: Sequence[Object]
+    derived: Sequence[Object] = ()
 
 
 @attrs.frozen(eq=False)
@@ -102,7 +105,8 @@ class Allocator:
         in_use = self._inventory.in_use
         self._devices = [
             (pool, device)
-            for pool in self._pools
+            # Devices that are ready at once come before those with binding conditions.
+            for pool in sorted(self._pools, key=lambda pool: pool.has_binding_conditions)
             for device in pool.devices
             if (every or device.capacity is not None or not in_use(device.id))
             and self._reaches(device)
@@ -262,10 +266,13 @@ class Allocator:
         if find_untolerated(device.taints, tolerations) is not None:
             return None
         name = f"{wanted.parent}/{wanted.name}" if wanted.parent else wanted.name
-        chosen = Chosen(name, device, admin, consumed, tolerations)
+        derived = wanted.spec.get("derivedAttributes") or ()
+        chosen = Chosen(name, device, admin, consumed, tolerations, derived)
         if not all(_keeps(rule, chosen, allocation) for rule in rules):
             return None
-        if self._draws_on_counters(device) and not self._count(pool, device, 1):
+        if self._draws_on_counters(device) and not (
+            self._is_compatible(pool, device) and self._count(pool, device, 1)
+        ):
             return None
         if not admin:
             self._taken[device.id] = self._taken.get(device.id, 0) + 1
@@ -292,6 +299,12 @@ class Allocator:
         return bool(device.consumes) and not (
             device.id in self._taken or self._inventory.in_use(device.id)
         )
+
+    def _is_compatible(self, pool: Pool, device: Device) -> bool:
+        if not pool.has_groups:
+            return True
+        others = (other for other in pool.devices if not self._draws_on_counters(other))
+        return is_compatible(device, others)
 
     def _count(self, pool: Pool, device: Device, sign: int) -> bool:
         """Consume or release shared counters; return False if they are insufficient."""
@@ -398,17 +411,12 @@ def _keeps(rule: Object, chosen: Chosen, allocation: Sequence[Chosen]) -> bool:
     name = equal or rule.get("distinctAttribute")
     if not name:
         raise AllocationError("a constraint has neither matchAttribute nor distinctAttribute")
-    value = _attribute_of(chosen.device, name)
-    if value is None:
-        return False
-    others = [_attribute_of(choice.device, name) for choice in allocation if concerned(choice)]
-    return all((other == value) is bool(equal) for other in others)
-
-
-def _attribute_of(device: Device, name: str) -> Object | None:
-    attributes: Object = device.obj.get("attributes") or {}
-    value = attributes.get(name)
-    domain, _, own = name.partition("/")
-    if value is None and domain == device.id[0]:
-        value = attributes.get(own)
-    return value
+    values = attribute_values(chosen.device, name, chosen.derived)
+    others = [
+        attribute_values(choice.device, name, choice.derived)
+        for choice in allocation
+        if concerned(choice)
+    ]
+    if equal:
+        return bool(values.intersection(*others))
+    return bool(values) and all(values.isdisjoint(other) for other in others)

@@ -6,15 +6,16 @@ pkg/scheduler/framework/plugins/dynamicresources/extendeddynamicresources.go.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from hashlib import sha256
-from typing import Final
+from typing import Final, Literal
 
-from kactors.api.meta import finalizers_of, key_of, uid_of
-from kactors.api.objects import Object, field, replaced
+from kactors.api.meta import finalizers_of, key_of, name_of, uid_of
+from kactors.api.objects import Object, field, replaced, without
 from kactors.api.pods import container_requests
 from kactors.api.quantity import Quantity, parse_quantity
 from kactors.scheduler.cluster_view import ClusterView
 from kactors.scheduler.devices.allocator import Chosen
 from kactors.scheduler.devices.device import DeviceLocation
+from kactors.scheduler.pod_groups import group_of
 from kactors.scheduler.pod_info import PodInfo
 
 #: Maximum pods that use one claim.
@@ -37,23 +38,71 @@ def claim_names(pod: PodInfo) -> list[tuple[str, str | None]]:
     ]
 
 
-def is_reserved_for(claim: Object, pod: PodInfo) -> bool:
-    """Return whether a pod may use a claim's devices."""
+def user_of(claim: Object, pod: PodInfo, view: ClusterView) -> Object:
+    """Return the entry for a pod in a claim's ``reservedFor``.
+
+    A claim that the pod's group lists is reserved for the group, so that more than `RESERVED_MAX`
+    pods can share it (KEP-5729).
+    """
+    name = group_of(pod)
+    group = view.get("PodGroup", pod.namespace, name) if name else None
+    if group is not None:
+        shared = (
+            *field(group, "spec", "resourceClaims", default=()),
+            *field(group, "status", "resourceClaimStatuses", default=()),
+        )
+        if any(entry.get("resourceClaimName") == name_of(claim) for entry in shared):
+            identity = {"name": name, "uid": uid_of(group)}
+            return {"apiGroup": "scheduling.k8s.io", "resource": "podgroups", **identity}
+    return {"resource": "pods", "name": pod.name, "uid": pod.uid}
+
+
+def is_reserved_for(claim: Object, user: Object) -> bool:
+    """Return whether a pod or a pod group may use a claim's devices."""
     users = field(claim, "status", "reservedFor", default=())
-    return any(user.get("uid") == pod.uid for user in users)
+    return any(other.get("uid") == user["uid"] for other in users)
 
 
-def reserved(claim: Object, pod: PodInfo) -> Object:
-    """Return a claim that is reserved for a pod."""
-    user = {"resource": "pods", "name": pod.name, "uid": pod.uid}
+def reserved(claim: Object, user: Object) -> Object:
+    """Return a claim that is reserved for a pod or a pod group."""
     users = [*field(claim, "status", "reservedFor", default=()), user]
     return replaced(claim, users, "status", "reservedFor")
 
 
+def deallocated(claim: Object) -> Object:
+    """Return a claim without its devices and their users."""
+    for name in ("allocation", "reservedFor", "devices"):
+        claim = without(claim, "status", name)
+    return claim
+
+
+def binding_state(claim: Object) -> Literal["ready", "waiting", "failed"]:
+    """Return whether drivers have met the binding conditions of a claim's devices (KEP-5007)."""
+    state: Literal["ready", "waiting"] = "ready"
+    for result in field(claim, "status", "allocation", "devices", "results", default=()):
+        if not result.get("bindingConditions"):
+            continue
+        true = {
+            condition["type"]
+            for status in field(claim, "status", "devices", default=())
+            if all(status.get(key) == result[key] for key in ("driver", "pool", "device"))
+            for condition in status.get("conditions") or ()
+            if condition.get("status") == "True"
+        }
+        if true.intersection(result.get("bindingFailureConditions") or ()):
+            return "failed"
+        if not true.issuperset(result["bindingConditions"]):
+            state = "waiting"
+    return state
+
+
 def allocated(
-    claim: Object, chosen: Sequence[Chosen], class_of: Callable[[str], Object | None]
+    claim: Object,
+    chosen: Sequence[Chosen],
+    class_of: Callable[[str], Object | None],
+    node: str = "",
 ) -> Object:
-    """Return a claim with its allocated devices."""
+    """Return a claim with its allocated devices, which were chosen for a node."""
     results = []
     for number, choice in enumerate(chosen):
         driver, pool, device = choice.device.id
@@ -67,6 +116,9 @@ def allocated(
             result["adminAccess"] = True
         if choice.tolerations:
             result["tolerations"] = list(choice.tolerations)
+        for name in ("bindingConditions", "bindingFailureConditions"):
+            if conditions := choice.device.obj.get(name):
+                result[name] = list(conditions)
         if choice.consumed is not None:
             result["shareID"] = _share_id(claim, number)
             capacity = choice.device.obj.get("capacity") or {}
@@ -79,7 +131,7 @@ def allocated(
     if config := list(_config(claim, chosen, class_of)):
         devices["config"] = config
     allocation: Object = {"devices": devices}
-    if (selector := _node_selector(chosen)) is not None:
+    if (selector := _node_selector(chosen, node)) is not None:
         allocation["nodeSelector"] = selector
     finalizers = [*finalizers_of(claim)]
     if _FINALIZER not in finalizers:
@@ -121,13 +173,13 @@ def _config(
             yield config
 
 
-def _node_selector(chosen: Sequence[Chosen]) -> Object | None:
+def _node_selector(chosen: Sequence[Chosen], node: str) -> Object | None:
     """Return the selector of the nodes that can access all devices; None for all nodes."""
     expressions: dict[tuple[str, str, tuple[str, ...]], None] = {}
     for choice in chosen:
         location: DeviceLocation = choice.device.place
-        if location.node:
-            names = {"key": "metadata.name", "operator": "In", "values": [location.node]}
+        if only := location.node or (choice.device.obj.get("bindsToNode") and node):
+            names = {"key": "metadata.name", "operator": "In", "values": [only]}
             return {"nodeSelectorTerms": [{"matchFields": [names]}]}
         if location.selector is not None and location.selector.terms:
             for requirement in location.selector.terms[0].expressions:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping
+from functools import cached_property
 from typing import Any, Final
 
 import attrs
@@ -20,6 +21,10 @@ DeviceId = tuple[str, str, str]
 
 Amounts = Mapping[str, int]
 """Quantities in billionths, by name."""
+
+
+AttributeValues = frozenset[tuple[str, object]]
+"""The values of an attribute, each with its type, such as ``("int", 1)``."""
 
 
 def amounts_of(quantities: Mapping[str, Any]) -> dict[str, int]:
@@ -74,6 +79,7 @@ class Device:
         taints: the taints of the device, and of rules for it.
         consumes: the amounts that it takes from each set of shared counters.
         capacity: the capacity, if several claims can share it; else None.
+        known_values: the attributes that constraints have asked for, by name and expression.
     """
 
     id: DeviceId
@@ -83,6 +89,7 @@ class Device:
     taints: tuple[Object, ...] = ()
     consumes: tuple[tuple[str, Amounts], ...] = ()
     capacity: Amounts | None = None
+    known_values: dict[tuple[str, str], AttributeValues] = attrs.field(factory=dict)
 
     @classmethod
     def of(
@@ -115,7 +122,7 @@ class Device:
         )
 
 
-@attrs.frozen(eq=False)
+@attrs.frozen(eq=False, slots=False)
 class Pool:
     """The devices of one pool, from the ResourceSlices of its latest generation.
 
@@ -130,6 +137,17 @@ class Pool:
     devices: tuple[Device, ...]
     counters: Mapping[str, Amounts]
     complete: bool
+
+    @cached_property
+    def has_groups(self) -> bool:
+        """Whether any device names compatibility groups."""
+        uses = (use for device in self.devices for use in device.obj.get("consumesCounters") or ())
+        return any(use.get("compatibilityGroups") for use in uses)
+
+    @cached_property
+    def has_binding_conditions(self) -> bool:
+        """Whether any device must be prepared before its pod is bound."""
+        return any(device.obj.get("bindingConditions") for device in self.devices)
 
 
 #: By far the commonest expression.
@@ -182,6 +200,24 @@ def _selector_matches(name: str, expression: str, device: Device) -> bool:
     return result
 
 
+def derived_values(device: Device, name: str, expression: str) -> AttributeValues:
+    """Return the values of an attribute that a request computes from the others.
+
+    Raises:
+        SelectorError: the expression has no answer.
+    """
+    try:
+        result = evaluate(expression, {"device": _variable(device)})
+    except ExpressionError as problem:
+        where = f"derived attribute {name} on device {'/'.join(device.id)}"
+        raise SelectorError(f"{where}: CEL runtime error: {problem}") from problem
+    kinds: dict[type, str] = {bool: "bool", int: "int", str: "string"}
+    return frozenset(
+        (kinds[type(item)], item) if type(item) in kinds else ("version", str(item))
+        for item in (result if isinstance(result, list) else (result,))
+    )
+
+
 def _variable(device: Device) -> dict[str, Any]:
     """Return the variable ``device`` for expressions; names without a domain get the driver's."""
     driver = device.id[0]
@@ -189,10 +225,8 @@ def _variable(device: Device) -> dict[str, Any]:
     capacity: dict[str, dict[str, Any]] = {driver: {}}
     for name, value in (device.obj.get("attributes") or {}).items():
         domain, slash, own = name.rpartition("/")
-        ((kind, content),) = value.items()
-        attributes.setdefault(domain if slash else driver, {})[own] = (
-            read_version(content) if kind == "version" else content
-        )
+        for kind, content in value.items():  # one, or none if the API server has dropped it
+            attributes.setdefault(domain if slash else driver, {})[own] = _as_cel(kind, content)
     for name, value in (device.obj.get("capacity") or {}).items():
         domain, slash, own = name.rpartition("/")
         amount = parse_quantity(value["value"])
@@ -203,3 +237,9 @@ def _variable(device: Device) -> dict[str, Any]:
         "capacity": capacity,
         "allowMultipleAllocations": device.capacity is not None,
     }
+
+
+def _as_cel(kind: str, content: Any) -> Any:
+    if kind == "versions":
+        return [read_version(version) for version in content]
+    return read_version(content) if kind == "version" else content

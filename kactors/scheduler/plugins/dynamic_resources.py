@@ -11,13 +11,16 @@ import msgpack
 
 from kactors.api.features import enabled
 from kactors.api.meta import is_being_deleted, name_of, namespace_of
-from kactors.api.objects import Object, field, without
+from kactors.api.objects import Object, field
 from kactors.api.placement import NodeSelector
+from kactors.api.times import duration_or_none
 from kactors.scheduler.devices.allocator import AllocationError, Allocator, Chosen
 from kactors.scheduler.devices.claims import (
     RESERVED_MAX,
     allocated,
+    binding_state,
     claim_names,
+    deallocated,
     extended_claim,
     extended_claim_name,
     extended_claim_status,
@@ -25,10 +28,11 @@ from kactors.scheduler.devices.claims import (
     extended_requests,
     is_reserved_for,
     reserved,
+    user_of,
 )
 from kactors.scheduler.devices.device import SelectorError
 from kactors.scheduler.devices.inventory import Inventory
-from kactors.scheduler.effects import Effect, PatchPodStatus, PodName, WriteObject
+from kactors.scheduler.effects import AwaitDevices, Effect, PatchPodStatus, PodName, WriteObject
 from kactors.scheduler.framework.cluster_event import (
     Action,
     ClusterEvent,
@@ -46,15 +50,20 @@ from kactors.scheduler.framework.plugin import (
     PreBindPlugin,
     PreEnqueuePlugin,
     PreFilterPlugin,
+    PreScorePlugin,
     ReservePlugin,
+    ScorePlugin,
     Status,
 )
 from kactors.scheduler.node_info import NodeInfo
+from kactors.scheduler.plugins.node_affinity import normalised
 from kactors.scheduler.pod_info import PodInfo, not_owner
 
 _SKIP = Status(Code.SKIP)
 _KIND: Final = "ResourceClaim"
 _FINAL: Final = Code.UNSCHEDULABLE_AND_UNRESOLVABLE
+#: The most alternatives of a request; the first one gets this score.
+_ALTERNATIVES_MAX: Final = 8
 _OPTIONAL_FIELDS: Final = (
     ". consider using CEL optional chaining (.? followed by orValue()) or guarding the check with "
     "has() for optional fields"
@@ -97,7 +106,14 @@ class DeviceClaims:
 
 
 class DynamicResources(
-    PreEnqueuePlugin, PreFilterPlugin, FilterPlugin, PostFilterPlugin, ReservePlugin, PreBindPlugin
+    PreEnqueuePlugin,
+    PreFilterPlugin,
+    FilterPlugin,
+    PostFilterPlugin,
+    PreScorePlugin,
+    ScorePlugin,
+    ReservePlugin,
+    PreBindPlugin,
 ):
     """Rejects nodes that lack the requested devices, and allocates devices.
 
@@ -112,7 +128,8 @@ class DynamicResources(
     ELSEWHERE: Final = Status(_FINAL, ("resourceclaim not available on the node",), name)
     NONE_LEFT: Final = Status(_FINAL, ("cannot allocate all claims",), name)
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: Handle, args: Object | None = None) -> None:
+        self._timeout_ns = duration_or_none((args or {}).get("bindingTimeout") or "10m") or 0
         self.inventory = Inventory(handle.view)
         self._handle = handle
         self._newest_messages = enabled("SchedulerDeviceMessages", handle.minor)
@@ -172,7 +189,7 @@ class DynamicResources(
             else:
                 ready.append(claim)
                 users = field(claim, "status", "reservedFor", default=())
-                full = len(users) >= RESERVED_MAX and not is_reserved_for(claim, pod)
+                full = len(users) >= RESERVED_MAX and not self._may_use(pod, claim)
                 text = "resourceclaim in use" if full else ""
             if text:
                 return Status(_FINAL, (text,), self.name)
@@ -189,6 +206,9 @@ class DynamicResources(
         device_claims = DeviceClaims(tuple(ready), places, tuple(waiting), extended, kind)
         state.write(self.name, device_claims)
         return None
+
+    def _may_use(self, pod: PodInfo, claim: Object) -> bool:
+        return is_reserved_for(claim, user_of(claim, pod, self._handle.view))
 
     def _missing_class_message(self, claim: Object) -> str:
         for request in field(claim, "spec", "devices", "requests", default=()):
@@ -272,12 +292,50 @@ class DynamicResources(
                 and name_of(claim) in device_claims.unavailable
                 and not others
             ):
-                freed = without(without(claim, "status", "allocation"), "status", "reservedFor")
-                write = WriteObject("resourceclaims", _KIND, freed, "status")
+                write = WriteObject("resourceclaims", _KIND, deallocated(claim), "status")
                 text = "deallocation of ResourceClaim completed"
                 return PostFilterResult(None, (write,), text)
         reasons = () if self._newest_messages else ("no new claims to deallocate",)
         return Status(Code.UNSCHEDULABLE, reasons, self.name)
+
+    # -- scores ----------------------------------------------------------------------------
+
+    def has_scores(self, state: CycleState) -> bool:
+        """Return whether nodes may differ in which alternative of a request they satisfy."""
+        device_claims = state.find(self.name, DeviceClaims)
+        return device_claims is not None and any(
+            len(request.get("firstAvailable") or ()) > 1
+            for claim in device_claims.waiting
+            for request in field(claim, "spec", "devices", "requests", default=())
+        )
+
+    def pre_score(
+        self, state: CycleState, _pod: PodInfo, _nodes: Sequence[NodeInfo], /
+    ) -> Status | None:
+        """Return Skip unless a request has alternatives."""
+        return None if self.has_scores(state) else _SKIP
+
+    def score(self, state: CycleState, pod: PodInfo, node: NodeInfo, /) -> int:
+        """Return more for a node that satisfies earlier alternatives of ``firstAvailable``."""
+        device_claims = state.find(self.name, DeviceClaims)
+        answer = (
+            self.NONE_LEFT if device_claims is None else self.allocate(device_claims, pod, node)
+        )
+        if isinstance(answer, Status):
+            return 0
+        return sum(
+            _ALTERNATIVES_MAX - place
+            for claim, devices in zip(*answer, strict=True)
+            for request in field(claim, "spec", "devices", "requests", default=())
+            for place, option in enumerate(request.get("firstAvailable") or ())
+            if any(chosen.request == f"{request['name']}/{option['name']}" for chosen in devices)
+        )
+
+    def normalize_scores(
+        self, _state: CycleState, _pod: PodInfo, _nodes: Sequence[NodeInfo], scores: list[int], /
+    ) -> list[int]:
+        """Scale the scores so that the best node has 100."""
+        return normalised(scores)
 
     # -- keeping the devices ---------------------------------------------------------------
 
@@ -292,14 +350,15 @@ class DynamicResources(
             return answer
         writes = []
         for claim, devices in zip(*answer, strict=True):
-            ready = reserved(allocated(claim, devices, self.class_of), pod)
+            user = user_of(claim, pod, self._handle.view)
+            ready = reserved(allocated(claim, devices, self.class_of, node), user)
             self._handle.view.assume(_KIND, ready)
             if "uid" not in claim["metadata"] or _finalizers_differ(claim, ready):
                 writes.append(WriteObject("resourceclaims", _KIND, ready))
             writes.append(WriteObject("resourceclaims", _KIND, ready, "status"))
         for claim in device_claims.ready:
-            if not is_reserved_for(claim, pod):
-                ready = reserved(claim, pod)
+            if not self._may_use(pod, claim):
+                ready = reserved(claim, user_of(claim, pod, self._handle.view))
                 self._handle.view.assume(_KIND, ready)
                 writes.append(WriteObject("resourceclaims", _KIND, ready, "status"))
         device_claims.writes = tuple(writes)
@@ -317,11 +376,19 @@ class DynamicResources(
         for write in () if device_claims is None else device_claims.writes:
             self._handle.view.restore(_KIND, namespace_of(write.obj), name_of(write.obj))
 
-    def pre_bind(self, state: CycleState, _pod: PodInfo, _node: str, /) -> Sequence[Effect]:
-        """Write the allocated claims before the pod is bound."""
+    def pre_bind(self, state: CycleState, pod: PodInfo, _node: str, /) -> Sequence[Effect]:
+        """Write the allocated claims, and wait for their binding conditions."""
         device_claims = state.find(self.name, DeviceClaims)
+        if device_claims is None:
+            return ()
         # The pod's status comes first, so that it is there if a later attempt finds the claim.
-        return () if device_claims is None else (*device_claims.pod_status, *device_claims.writes)
+        effects: list[Effect] = [*device_claims.pod_status, *device_claims.writes]
+        claims = (*device_claims.ready, *(write.obj for write in device_claims.writes))
+        unready = {name_of(claim): None for claim in claims if binding_state(claim) != "ready"}
+        if unready:
+            name = PodName(pod.namespace, pod.name, pod.uid)
+            effects.append(AwaitDevices(name, tuple(unready), self._timeout_ns))
+        return effects
 
     # -- hints -----------------------------------------------------------------------------
 

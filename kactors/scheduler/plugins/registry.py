@@ -31,7 +31,7 @@ def default_registry() -> dict[str, PluginFactory]:
     plugins: dict[str, PluginFactory] = {
         "DefaultBinder": _simple_factory(DefaultBinder),
         "DefaultPreemption": DefaultPreemption,
-        "DynamicResources": lambda _args, handle: DynamicResources(handle),
+        "DynamicResources": lambda args, handle: DynamicResources(handle, args),
         "GangScheduling": lambda _args, handle: GangScheduling(handle),
         "ImageLocality": lambda _args, handle: ImageLocality(handle),
         "InterPodAffinity": InterPodAffinity,

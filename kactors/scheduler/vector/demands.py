@@ -251,10 +251,10 @@ class Demands:
 def _lacks_vector_form(
     plugin: FilterPlugin, view: ClusterView, state: CycleState, pod: PodInfo
 ) -> bool:
-    """Return whether storage capacity is scored for a pod, or its drivers must be on the node."""
+    """Return whether storage or devices are scored for a pod, or it needs drivers on the node."""
     if isinstance(plugin, NodeVolumeLimits):
         return any(requires_driver(view, driver) for driver, _ in attached(pod, view, None))
-    return isinstance(plugin, VolumeBinding) and plugin.has_scores(state)
+    return isinstance(plugin, VolumeBinding | DynamicResources) and plugin.has_scores(state)
 
 
 def _disks(in_use: bool, pod: PodInfo, nodes: Sequence[NodeInfo]) -> RowAnswers:

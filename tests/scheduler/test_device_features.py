@@ -1,0 +1,100 @@
+"""Scores of alternatives, list and derived attributes, compatibility groups, claims of groups."""
+
+import pytest
+
+from kactors.scheduler.core import SchedulerCore
+from kactors.scheduler.effects import WriteObject
+from tests.scheduler.making import node, pod
+from tests.scheduler.plugins.test_dynamic_resources import (
+    DRIVER,
+    SIZE,
+    device,
+    first,
+    offer,
+    request,
+    taken,
+    wish,
+)
+
+
+def binding_of(claim, *slices, others=(), seed=0, vector=True, **spec):
+    """Return the binding of a pod with a claim on the nodes a and b; None if it fits nowhere."""
+    core = SchedulerCore(seed=seed, vector=vector)
+    for name in "ab":
+        core.node_changed(None, node(name), 0)
+    objects = [("ResourceSlice", resource_slice) for resource_slice in slices]
+    objects += [("DeviceClass", {"metadata": {"name": "gpu"}, "spec": {}}), *others]
+    for kind, obj in (*objects, ("ResourceClaim", claim)):
+        core.object_changed(kind, None, obj)
+    uses = [{"name": "c", "resourceClaimName": "c"}]
+    core.pod_changed(None, pod("p", resourceClaims=uses, **spec), 0)
+    return core.schedule_one(0).binding
+
+
+def status_of(binding):
+    return [effect for effect in binding.effects if isinstance(effect, WriteObject)][-1].obj[
+        "status"
+    ]
+
+
+def devices_of(binding):
+    results = status_of(binding)["allocation"]["devices"]["results"] if binding else ()
+    return "".join(result["device"] for result in results)
+
+
+@pytest.mark.parametrize("vector", [False, True])
+@pytest.mark.parametrize("seed", range(4))
+def test_the_node_with_the_earlier_alternative_wins(seed, vector):
+    claim = wish("c", first({"selectors": [{"cel": {"expression": f"{SIZE} == 2"}}]}, {}))
+    slices = offer("a", device("0", size=1)), offer("b", device("0", size=2))
+
+    assert binding_of(claim, *slices, seed=seed, vector=vector).pod.node_name == "b"
+
+
+@pytest.mark.parametrize(
+    ("rule", "count", "chosen"),
+    [("matchAttribute", 2, "01"), ("matchAttribute", 3, ""), ("distinctAttribute", 2, "03")],
+)
+def test_lists_match_if_all_of_them_share_a_value(rule, count, chosen):
+    lists = [[1, 2], [2, 3], [3, 1], [4]]
+    devices = [{"name": str(n), "attributes": {"bus": {"ints": v}}} for n, v in enumerate(lists)]
+    claim = wish("c", request(count=count), constraints=[{rule: f"{DRIVER}/bus"}])
+
+    assert devices_of(binding_of(claim, offer("a", *devices))) == chosen
+
+
+def test_a_constraint_compares_derived_attributes():
+    derived = [{"name": "example.com/odd", "expression": f"{SIZE} % 2"}]
+    rules = [{"matchAttribute": "example.com/odd"}]
+    claim = wish("c", request(count=2, derivedAttributes=derived), constraints=rules)
+    devices = (device(str(size), size=size) for size in (1, 2, 4))
+
+    assert devices_of(binding_of(claim, offer("a", *devices))) == "24"
+
+
+@pytest.mark.parametrize(("in_use", "chosen"), [("0", "2"), ("1", "2"), ("3", "4")])
+def test_users_of_a_counter_set_share_a_compatibility_group(in_use, chosen):
+    def partition(name, *groups):
+        use = {"counterSet": "s", "counters": {"n": {"value": "1"}}, "compatibilityGroups": groups}
+        return {"name": name, "consumesCounters": [use]}
+
+    devices = [partition("0", "x"), partition("1", "y"), partition("2", "x", "y")]
+    counters = [{"name": "s", "counters": {"n": {"value": "9"}}}]
+    offered = offer("a", *devices, partition("3"), partition("4"), sharedCounters=counters)
+    other = ("ResourceClaim", taken(wish("other"), "a", in_use))
+
+    assert devices_of(binding_of(wish(), offered, others=[other])) == chosen
+
+
+def test_a_claim_that_a_group_lists_is_reserved_for_the_group():
+    metadata = {"name": "g", "namespace": "default", "uid": "of-g"}
+    spec = {"resourceClaims": [{"name": "c", "resourceClaimName": "c"}]}
+
+    binding = binding_of(
+        wish(),
+        offer("a", device("0")),
+        others=[("PodGroup", {"metadata": metadata, "spec": spec})],
+        schedulingGroup={"podGroupName": "g"},
+    )
+
+    assert [user["resource"] for user in status_of(binding)["reservedFor"]] == ["podgroups"]

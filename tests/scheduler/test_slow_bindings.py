@@ -1,0 +1,91 @@
+"""Pods that wait for volumes or devices before their binding are nominated to their node."""
+
+import pytest
+
+from kactors.api.objects import field, replaced
+from kactors.cluster.simulated import SimulatedCluster
+from kactors.cluster.topology import Topology
+from tests.cluster.running import run_until
+from tests.scheduler.plugins.test_dynamic_resources import DRIVER, offer, wish
+from tests.scheduler.test_storage import claim, pod, storage_class
+
+LARGE = [{"name": "main", "image": "web:1", "resources": {"requests": {"cpu": "3"}}}]
+
+
+@pytest.fixture
+def cluster():
+    with SimulatedCluster(Topology.of(masters=1, nodes=1, dns_replicas=0), seed=1) as made:
+        made.wait_until_ready()
+        made.world.run_for(5)
+        yield made
+
+
+def place_of(cluster, name):
+    """Return the node of a pod, and the one that it is nominated to."""
+    stored = cluster.observer.object("pods", name, "default")
+    return field(stored, "spec", "nodeName"), field(stored, "status", "nominatedNodeName")
+
+
+def test_a_restarted_scheduler_keeps_the_room_of_a_pod_that_waits_for_its_volume(cluster):
+    slowly = {"behaviour.kactors.dev/provision-seconds": "60"}
+    slow = replaced(storage_class("slow", "disk.example.com"), slowly, "metadata", "annotations")
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+    cluster.apply(slow, claim("data", "slow"), pod("db", containers=LARGE, volumes=volumes))
+    cluster.world.run_for(10)
+    assert place_of(cluster, "db") == (None, "n1")
+
+    cluster.world.hosts["m1"].system.kill("kube-scheduler", "a restart")
+    cluster.apply(pod("another", containers=LARGE))
+    cluster.world.run_for(90)
+
+    assert (place_of(cluster, "db"), place_of(cluster, "another")) == (("n1", None), (None, None))
+
+
+def stored_claim(cluster):
+    return cluster.observer.object("resourceclaims", "c", "default")
+
+
+def wait_for_device(cluster):
+    """Create a pod whose device has binding conditions."""
+    conditions = {"bindingConditions": ["Attached"], "bindingFailureConditions": ["Broken"]}
+    objects = {
+        "DeviceClass": {"metadata": {"name": "gpu"}, "spec": {}},
+        "ResourceSlice": offer("n1", {"name": "gpu-0", **conditions}),
+        "ResourceClaim": {**wish(), "metadata": {"name": "c", "namespace": "default"}},
+    }
+    for kind, obj in objects.items():
+        cluster.apply({"apiVersion": "resource.k8s.io/v1", "kind": kind, **obj})
+    cluster.apply(pod("p", resourceClaims=[{"name": "c", "resourceClaimName": "c"}]))
+    cluster.world.run_for(12)
+
+
+def report(cluster, condition):
+    """Set a condition of the device, as its driver does."""
+    since = "2026-01-01T00:00:00Z"
+    true = {"type": condition, "status": "True", "reason": "Driver", "lastTransitionTime": since}
+    status = {"driver": DRIVER, "pool": "n1", "device": "gpu-0", "conditions": [true]}
+    changed = replaced(stored_claim(cluster), [status], "status", "devices")
+    cluster.call(
+        lambda client: client.resource("resourceclaims").update(changed, subresource="status")
+    )
+
+
+def test_a_pod_is_bound_when_the_binding_conditions_of_its_device_are_true(cluster):
+    wait_for_device(cluster)
+    assert place_of(cluster, "p") == (None, "n1")
+
+    report(cluster, "Attached")
+
+    run_until(cluster, lambda: place_of(cluster, "p") == ("n1", None), 10)
+
+
+def test_a_failure_condition_releases_the_device_for_another_attempt(cluster):
+    wait_for_device(cluster)
+
+    report(cluster, "Broken")
+    cluster.world.run_for(20)
+
+    messages = [event["message"] for event in cluster.observer.objects("events", "default")]
+    assert "binding rejected: device binding failed" in messages
+    assert not stored_claim(cluster)["status"].get("devices")
+    assert place_of(cluster, "p") == (None, "n1")
