@@ -8,8 +8,9 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
-from kactors.api.meta import key_of, name_of, namespace_of
+from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field, replaced
+from kactors.scheduler.pod_groups import group_named_by
 from kactors.whatif.dump import Dump
 
 #: Every cluster has these, with these values.
@@ -23,6 +24,9 @@ class Assumptions:
 
     Args:
         more: further objects that pods may refer to.
+
+    Attributes:
+        schedules_groups: whether the scheduler places the pods of a group together.
     """
 
     def __init__(self, dump: Dump, more: Iterable[Object] = ()) -> None:
@@ -39,9 +43,13 @@ class Assumptions:
             elif obj["kind"] == "ResourceClaim":
                 self._devices.add(key_of(obj))
         self._missing: Counter[str] = Counter()
+        self._groups: dict[str, None] = {}
+        self.schedules_groups = False
 
     def completed(self, pod: Object) -> Object:
         """Return a pod with its priority, and without references to missing objects."""
+        if group := group_named_by(pod["spec"], labels_of(pod)):
+            self._groups[f"{namespace_of(pod)}/{group}"] = None
         name = field(pod, "spec", "priorityClassName")
         if name and "priority" not in pod["spec"] and name not in {*self._classes, *_OWN_CLASSES}:
             self._missing[f"the priority class {name!r}, taken as priority 0"] += 1
@@ -85,7 +93,15 @@ class Assumptions:
         return replaced(pod, [], "spec", "resourceClaims")
 
     def notes(self) -> Iterator[str]:
-        """Yield a sentence for each kind of missing object."""
+        """Yield a sentence for each kind of missing object, and for ignored pod groups."""
+        if self._groups and not self.schedules_groups:
+            first, *others = self._groups
+            more = f" and {len(others):,} more" if others else ""
+            yield (
+                f"the pods of the pod group {first}{more} are placed one by one, as without the "
+                "feature gate GenericWorkload: to place all or none, enable the plugin "
+                "GangScheduling with --config"
+            )
         for description, count in self._missing.items():
             pods = "1 pod uses" if count == 1 else f"{count:,} pods use"
             yield f"not in the dump: {pods} {description}"

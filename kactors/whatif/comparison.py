@@ -226,9 +226,9 @@ def _zone_skew(
     skews = [
         max(count[zone] for zone in names) - min(count[zone] for zone in names)
         for count in counts.values()
-        if count.total() > 1
+        if names and count.total() > 1
     ]
-    return sum(skews) / len(skews) if names and skews else 0.0
+    return sum(skews) / len(skews) if skews else 0.0
 
 
 #: The label and the unit of each figure: nodes, pods, or a percentage.

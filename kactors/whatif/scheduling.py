@@ -76,9 +76,11 @@ def scheduler_of(
         for obj in dump.of(kind):
             core.object_changed(kind, None, obj)
     assumptions = assumptions or Assumptions(dump)
+    assumptions.schedules_groups = any(profile.gangs for profile in core.frameworks.values())
     latest: Object = {}
+    nodes = dump.nodes
     try:
-        for node in dump.nodes:
+        for node in nodes:
             latest = node
             core.node_changed(None, node, 0)
         for pod in dump.of("Pod") if pods is None else pods:

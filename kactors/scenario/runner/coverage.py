@@ -7,6 +7,7 @@ from typing import Final
 
 import attrs
 
+from kactors.api.gated_fields import gated_input
 from kactors.api.objects import field
 from kactors.api.releases import FIELDS_SINCE, later_fields
 from kactors.cluster.pod_query import PodQuery
@@ -22,6 +23,7 @@ from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_you_mean
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
+from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.records import fault_text
 from kactors.wire import registered
 
@@ -250,11 +252,21 @@ def _unused_images(environment: RunEnvironment) -> Untested:
 
 def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
     """Yield warnings about objects that the simulation treats more kindly than a real cluster."""
+    yield from _input_of_closed_gates(environment)
     # A live cluster has real processors, and only some resources of it are observed.
     tcp: object = environment.world.network.tcp
     if tcp is not None:
         yield from _blind_autoscalers(environment)
         yield from _fields_of_later_releases(environment)
+
+
+def _input_of_closed_gates(environment: RunEnvironment) -> Iterator[str]:
+    """Yield a warning for each kind or field of the manifests that the API server drops."""
+    scenario = environment.scenario
+    applied = (obj for step in scenario.script if isinstance(step, Apply) for obj in step.manifests)
+    ignored = (use for obj in (*scenario.workload, *applied) for use in gated_input(obj))
+    for subject, gate in dict.fromkeys(ignored):
+        yield f"{subject} was ignored, because the feature gate {gate} is off, as it is by default"
 
 
 def _fields_of_later_releases(environment: RunEnvironment) -> Iterator[str]:
