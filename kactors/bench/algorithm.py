@@ -6,14 +6,13 @@ advanced to the next timer.
 """
 
 import fnmatch
-from collections import deque
 from collections.abc import Iterable
 from functools import partial
 from typing import Final
 
 import attrs
 
-from kactors.api.labels import LabelSelector
+from kactors.api.gated_fields import without_gated_fields
 from kactors.api.meta import key_of
 from kactors.api.objects import Object, field
 from kactors.bench import making
@@ -21,6 +20,7 @@ from kactors.bench.churning import Paced, Ticks
 from kactors.bench.claim_allocation import allocate_claims
 from kactors.bench.clock import cpu_ns, wall_ns
 from kactors.bench.config import Workload
+from kactors.bench.cpu_profile import CpuProfile
 from kactors.bench.errors import Stuck
 from kactors.bench.model_cluster import ModelCluster
 from kactors.bench.operations import (
@@ -37,7 +37,9 @@ from kactors.bench.operations import (
     Operation,
     Sleep,
     StartCollecting,
+    StartProfile,
     StopCollecting,
+    StopProfile,
     UpdateAny,
 )
 from kactors.bench.pending_pods import PendingPods
@@ -46,7 +48,7 @@ from kactors.bench.progress import Progress
 from kactors.bench.record import Baseline, Record
 from kactors.bench.settings import Settings
 from kactors.bench.throughput import Throughput
-from kactors.scheduler.effects import AwaitVolumes, Effect, EvictPod, WriteObject
+from kactors.scheduler.effects import AwaitVolumes, Effect, EvictPod, PatchPodStatus, WriteObject
 from kactors.scheduler.schedule_one import SchedulingAttempt
 
 #: Unschedulable pods are flushed every five minutes; pods still pending after two stay so.
@@ -95,7 +97,9 @@ class AlgorithmRun:
         self._ticks: list[Ticks] = []
         self._paced: list[Paced] = []
         self._skipped_ns = 0
-        self._progress_ns = 0  # when a pod was bound or evicted at last
+        self._reasons: dict[str, str] = {}  # why each pod was not scheduled
+        self._gates = settings.open_gates(record.workload)
+        self._cpu_profile = CpuProfile()
         self._began_cpu: int | None = None
 
     def run(self) -> None:
@@ -113,33 +117,38 @@ class AlgorithmRun:
             self._record.nodes = list(self._model.nodes.values())
             self._record.pods = list(self._model.pods.values())
             self._record.devices = frozenset(self._model.device_resources())
+            self._cpu_profile.stop()
 
     def _run_operation(self, operation: Operation) -> None:
         match operation:
             case CreateNodes():
-                for node in making.nodes(operation):
-                    self._model.put(node)
-                    storage = making.storage_node(operation, node["metadata"]["name"])
-                    if storage is not None:
-                        self._model.put(storage)
+                self._create_nodes(operation)
             case CreateNamespaces():
                 for namespace in making.namespaces(operation):
                     self._model.put(namespace)
             case CreatePods():
                 self._create_pods(operation)
-            case Barrier(namespaces=namespaces, attempted=attempted, selector=selector):
-                self._work_until(namespaces, attempted=attempted, selector=selector)
+            case Barrier():
+                self._wait(operation)
             case Churn():
                 self._ticks.append(Ticks(operation, self._now_ns()))
             case Sleep(seconds=seconds):
-                self._skipped_ns += int(seconds * 1e9)
-                self._beside()
+                self._sleep(seconds)
             case StartCollecting():
                 self._start_collecting()
             case StopCollecting():
                 self._stop_collecting()
+            case StartProfile() | StopProfile():
+                self._cpu_profile.switch(operation)
             case _:
                 self._do_to_objects(operation)
+
+    def _create_nodes(self, operation: CreateNodes) -> None:
+        for node in making.nodes(operation):
+            self._model.put(node)
+            storage = making.storage_node(operation, node["metadata"]["name"])
+            if storage is not None:
+                self._model.put(storage)
 
     def _do_to_objects(self, operation: Operation) -> None:
         """Create, update or delete objects other than pods and nodes."""
@@ -174,6 +183,15 @@ class AlgorithmRun:
                 )
                 self._pace(paced, goes_on=operation.goes_on)
 
+    def _sleep(self, seconds: float) -> None:
+        """Let the scheduler and the background operations work for a time."""
+        alarm = Paced((), 0, self._now_ns() + int(seconds * 1e9))
+        self._paced.append(alarm)
+        while alarm.next_ns is not None:
+            if not self._schedule_some():
+                self._skip_idle_time()
+            self._beside()
+
     def _pace(self, paced: Paced, *, goes_on: bool) -> None:
         """Start an operation with a limited rate; wait for its end unless it ``goes_on``."""
         self._paced.append(paced)
@@ -185,30 +203,56 @@ class AlgorithmRun:
     # -- pods ------------------------------------------------------------------------------
 
     def _create_pods(self, operation: CreatePods) -> None:
-        pods = [
-            _as_created(pod) for pod in making.pods(operation)
-        ]  # their creation is not measured
+        # Building the objects is not measured.
+        pods = [_as_created(pod) for pod in making.pods(operation)]
         volumes = [making.volume_and_claim(operation, pod) for pod in pods]
+        keys = [pod["metadata"]["uid"] for pod in pods]
         if operation.measured:
             self._start_collecting()
-        until_ns, turn = wall_ns() + int(operation.seconds * 1e9), 0
         try:
-            while True:
-                for pod, storage in zip(pods, volumes, strict=True):
-                    for obj in storage or ():
-                        self._model.put(obj)
-                    self._create_pod(pod)
-                if not operation.goes_on:
-                    self._work_until((operation.namespace,))
-                if wall_ns() >= until_ns:
-                    return
-                for uid in list(self._model.select(operation.namespace, None)):
-                    self._remove_pod(uid)
-                turn += 1
-                pods = [_as_created(pod) for pod in making.pods(operation, turn)]
+            for pod, storage in zip(pods, volumes, strict=True):
+                self._create_pod(pod, storage or ())
+            if operation.seconds:
+                self._keep_steady(operation, keys)
+                return
+            self._wait(operation)
+            if not operation.goes_on:
+                # Upstream looks only once a second, so the scheduler usually gets to these, too.
+                while any(self._pending.is_left(key, attempted=True) for key in reversed(keys)):
+                    if not self._schedule_some():
+                        break
+                self._pending.warn_if_pending(operation, keys)
         finally:
             if operation.measured:
                 self._stop_collecting()
+
+    def _keep_steady(self, operation: CreatePods, keys: list[str]) -> None:
+        """Replace each pod by a new one as soon as it is scheduled, for the operation's duration.
+
+        Raises:
+            Stuck: not a single pod was scheduled.
+        """
+        places = {key: (number, 0) for number, key in enumerate(keys)}
+        until_ns, replaced = self._now_ns() + int(operation.seconds * 1e9), 0
+        while keys and (self._now_ns() < until_ns or not replaced):
+            self._beside()
+            attempt = self._core.schedule_one(self._now_ns())
+            if attempt is not None:
+                self._apply_attempt(attempt)
+                uid = attempt.pod.uid
+                if uid in places and not self._pending.is_left(uid):
+                    number, turn = places.pop(uid)
+                    self._remove_pod(uid)
+                    pod = _as_created(making.pod(operation, number, turn + 1))
+                    self._create_pod(pod, making.volume_and_claim(operation, pod) or ())
+                    places[pod["metadata"]["uid"]] = number, turn + 1
+                    replaced += 1
+                    continue
+            can_go_on = attempt is not None or self._skip_idle_time()
+            if not replaced and (not can_go_on or self._now_ns() >= until_ns):
+                raise self._stuck(keys)
+            if not can_go_on:
+                return
 
     def _start_collecting(self) -> None:
         self._pending.collected = self._record.workload.collected
@@ -218,21 +262,25 @@ class AlgorithmRun:
     def _stop_collecting(self) -> None:
         if self._began_cpu is not None and self._record.throughput is not None:
             self._record.cpu_seconds = (cpu_ns() - self._began_cpu) / 1e9
-            self._began_cpu = None
+            self._began_cpu = self._pending.collected = None
             self._progress(self._record.throughput.count)
 
     def _create_object(self, obj: Object) -> None:
         if obj["kind"] == "Pod":
             self._create_pod(_as_created(obj))
         else:
-            self._model.put(obj)
+            self._model.put(without_gated_fields(obj, self._gates))
 
-    def _create_pod(self, pod: Object) -> None:
-        metadata, now_ns = pod["metadata"], self._now_ns()
-        if not pod["spec"].get("nodeName"):
-            self._pending.created(
-                metadata["uid"], metadata["namespace"], metadata.get("labels"), now_ns
-            )
+    def _create_pod(self, pod: Object, storage: Iterable[Object] = ()) -> None:
+        for obj in storage:
+            self._model.put(obj)
+        metadata, spec, now_ns = pod["metadata"], pod["spec"], self._now_ns()
+        uid, has_node = metadata["uid"], bool(spec.get("nodeName"))
+        self._pending.created(
+            uid, metadata["namespace"], metadata.get("labels"), now_ns, has_node=has_node
+        )
+        if spec.get("schedulingGates"):  # the API server gives it the condition of an attempt
+            self._pending.tried(uid)
         self._model.put_pod(pod, now_ns)
 
     def _delete_pod(self, uid: str) -> None:
@@ -241,6 +289,7 @@ class AlgorithmRun:
 
     def _remove_pod(self, uid: str) -> Object | None:
         self._pending.removed(uid)
+        self._reasons.pop(uid, None)
         return self._model.remove_pod(uid)
 
     def _beside(self) -> None:
@@ -262,41 +311,42 @@ class AlgorithmRun:
     def _now_ns(self) -> int:
         return wall_ns() + self._skipped_ns
 
-    def _work_until(
-        self,
-        namespaces: tuple[str, ...],
-        *,
-        attempted: bool = False,
-        selector: LabelSelector | None = None,
-    ) -> None:
-        """Schedule until all pods that are pending now have a node."""
-        left = deque(self._pending.left(namespaces, attempted=attempted, selector=selector))
-        self._progress_ns = self._now_ns()
-        while True:
-            while left and (
-                not self._pending.is_left(left[0], attempted=attempted)
-                or (attempted and self._is_gated(left[0]))
-            ):
-                left.popleft()
-            if not left:
-                return
-            self._beside()
-            if self._schedule_some():
-                continue
-            now_ns = self._now_ns()
-            wakes = [wake_ns for wake_ns in (self._core.next_wake_ns(),) if wake_ns is not None]
-            others = (*(tick.next_ns for tick in self._ticks), *(p.next_ns for p in self._paced))
-            wakes += [other for other in others if other is not None]
-            if not wakes or now_ns - self._progress_ns > _PATIENCE_NS:
-                raise Stuck(
-                    f"{len(left)} pods fit nowhere, the first of them {left[0]}: make the nodes "
-                    "larger or the pods fewer"
-                )
-            self._skipped_ns += max(min(wakes) - now_ns, 0)
+    def _wait(self, operation: Barrier | CreatePods) -> None:
+        """Schedule until an operation's wait is over.
 
-    def _is_gated(self, uid: str) -> bool:
-        """Return whether a pod has scheduling gates."""
-        return bool(self._model.pods[uid]["spec"].get("schedulingGates"))
+        Raises:
+            Stuck: no further pod that counts was scheduled for a long time.
+        """
+        for goal in self._pending.goals(operation):
+            # Churn is no progress, although it never stops binding pods.
+            most, progress_ns = len(goal.reached), self._now_ns()
+            while not goal.is_met:
+                self._beside()
+                can_go_on = self._schedule_some() or goal.is_met or self._skip_idle_time()
+                if len(goal.reached) > most:
+                    most, progress_ns = len(goal.reached), self._now_ns()
+                if not can_go_on or self._now_ns() - progress_ns > _PATIENCE_NS:
+                    raise self._stuck(list(goal.left))
+
+    def _skip_idle_time(self) -> bool:
+        """Advance the virtual time to the next timer; return False if there is none."""
+        timers = (
+            self._core.next_wake_ns(),
+            *(schedule.next_ns for schedule in self._ticks),
+            *(schedule.next_ns for schedule in self._paced),
+        )
+        wake_ns = min((time for time in timers if time is not None), default=None)
+        if wake_ns is None:
+            return False
+        self._skipped_ns += max(wake_ns - self._now_ns(), 0)
+        return True
+
+    def _stuck(self, keys: list[str]) -> Stuck:
+        reason = self._reasons.get(keys[0], "the scheduler never tried it").rstrip(".")
+        return Stuck(
+            f"{len(keys)} pods fit nowhere, the first of them {keys[0]} ({reason}): make the nodes "
+            "larger or the pods fewer"
+        )
 
     def _schedule_some(self) -> bool:
         """Schedule some pods; return False if none was ready."""
@@ -321,17 +371,17 @@ class AlgorithmRun:
             self._core.cycles.bound(binding)
             pod = self._model.pods[uid]
             bound = {**pod, "spec": {**pod["spec"], "nodeName": binding.pod.node_name}}
-            self._progress_ns = now_ns = self._now_ns()
-            self._model.put_pod(bound, now_ns)
+            self._model.put_pod(bound, self._now_ns())
             self._pending.bound(uid, skipped_ns=self._skipped_ns)
         for effect in attempt.effects:
             if isinstance(effect, EvictPod):
-                self._progress_ns = self._now_ns()
                 victim = self._remove_pod(effect.pod.uid)
                 if victim is not None and field(victim, "spec", "nodeName"):
                     self._record.evicted.append(victim)
             elif isinstance(effect, WriteObject):
                 self._write((effect,))
+            elif isinstance(effect, PatchPodStatus) and effect.reason:
+                self._reasons[uid] = effect.message
 
     def _write(self, effects: Iterable[Effect]) -> None:
         """Apply the changes that the scheduler writes before binding a pod."""
@@ -353,8 +403,9 @@ def _with_model_key(obj: Object) -> Object:
 def _as_created(pod: Object) -> Object:
     """Return a pod as the API server returns it after its creation."""
     metadata = pod["metadata"]
-    uid = f"{metadata['namespace']}/{metadata['name']}"
-    return {**pod, "metadata": {**metadata, "uid": uid}, "status": pod.get("status") or {}}
+    namespace = metadata.get("namespace") or "default"
+    identity = {"namespace": namespace, "uid": f"{namespace}/{metadata['name']}"}
+    return {**pod, "metadata": {**metadata, **identity}, "status": pod.get("status") or {}}
 
 
 def plain_form(

@@ -53,6 +53,6 @@ def allocate_claims(
                 left.pop(0)  # nothing is given back, so it stays full
         if devices is None:
             raise Stuck(f"claim {claim['metadata']['name']} finds no devices: offer more")
-        ready = allocated(claim, devices[0], class_of)
+        ready = allocated(claim, devices[0], class_of, left[0].name)
         view.put("ResourceClaim", ready)
         yield ready

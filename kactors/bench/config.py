@@ -11,9 +11,17 @@ import attrs
 
 from kactors.api.labels import LabelSelector
 from kactors.bench.document import Part, read_document
-from kactors.bench.operations import CreatePods, Operation, StartCollecting
-from kactors.bench.reading import Params, find_template, read_operations
+from kactors.bench.gates import ignored_input, open_gates
+from kactors.bench.operations import CreatePods, Operation, StartCollecting, StopCollecting
+from kactors.bench.params import Params
+from kactors.bench.reading import find_template, read_operations
 from kactors.bench.thresholds import ThresholdSelector
+from kactors.bench.workload_warnings import (
+    CLIENT_LIMITS,
+    sample_objects,
+    warnings_of_case,
+    warnings_of_operations,
+)
 from kactors.scheduler.config import SchedulerConfig
 from kactors.scheduler.errors import SchedulerError
 
@@ -49,6 +57,7 @@ _CASE_FIELDS: Final = frozenset(
         "schedulerConfigPath",
         "workloadTemplate",
         "workloads",
+        *CLIENT_LIMITS,
     }
 )
 _WORKLOAD_FIELDS: Final = frozenset(
@@ -73,6 +82,7 @@ class Workload:
         selector: selects the result that must exceed the threshold.
         gates: the feature gates in the file.
         scheduler: the scheduler's configuration; None for the default one.
+        notes: the fields of the file that have no effect.
     """
 
     case: str
@@ -83,6 +93,15 @@ class Workload:
     selector: ThresholdSelector = attrs.field(factory=ThresholdSelector)
     gates: Mapping[str, bool] = attrs.field(factory=dict)
     scheduler: SchedulerConfig | None = None
+    notes: tuple[str, ...] = ()
+
+    def warnings(self, opened: frozenset[str] | None = None) -> list[str]:
+        """Return a sentence for each part that has no effect, with the given or its own gates."""
+        opened = open_gates(self.gates) if opened is None else opened
+        objects = ignored_input(sample_objects(self.operations), opened)
+        return list(
+            dict.fromkeys((*self.notes, *warnings_of_operations(self.operations), *objects))
+        )
 
     @property
     def title(self) -> str:
@@ -185,7 +204,12 @@ class WorkloadEntry:
             raise params_part.broken(f"params are {params_part.value!r}: write a mapping")
         params = Params({} if params_part is None else params_part.value)
         gates = {**_feature_gates(case), **_feature_gates(workload)}
-        operations = _read_operations(case, params)
+        notes = list(warnings_of_case(case))
+        operations = _read_operations(case, params, notes)
+        notes += [
+            f"the parameter {name} is ignored: only Go code in upstream's tests reads it"
+            for name in params.unused
+        ]
         unused = [name for name in params.unused if name not in _OF_HOOKS]
         if unused:
             raise (params_part or workload).broken(
@@ -200,6 +224,7 @@ class WorkloadEntry:
             selector=ThresholdSelector.of(workload, case),
             gates=gates,
             scheduler=_scheduler_config(case),
+            notes=tuple(notes),
         )
 
 
@@ -311,11 +336,11 @@ def _workload_with_params(case: Part, name: str, params: Mapping[str, int]) -> W
         ),
         None,
     )
-    operations = _read_operations(case, Params(known))
+    operations = _read_operations(case, Params(known), [])
     return Workload(case=name, name=title, operations=operations, threshold=threshold)
 
 
-def _read_operations(case: Part, params: Params) -> tuple[Operation, ...]:
+def _read_operations(case: Part, params: Params, notes: list[str]) -> tuple[Operation, ...]:
     steps = case.parts("workloadTemplate")
     default_pod = find_template(case, "defaultPodTemplatePath")
     operations = tuple(
@@ -323,18 +348,40 @@ def _read_operations(case: Part, params: Params) -> tuple[Operation, ...]:
         for index, step in enumerate(steps)
         for operation in read_operations(step, index, params, default_pod)
     )
-    measured = [
-        operation
-        for operation in operations
-        if isinstance(operation, CreatePods) and operation.measured
-    ]
-    collected = [operation for operation in operations if isinstance(operation, StartCollecting)]
-    if len(measured) + len(collected) != 1:
+    measurements = _measurements(case, operations)
+    if len(measurements) > 1:
+        notes.append(f"of its {len(measurements)} measurements only the last is taken")
+    return tuple(
+        attrs.evolve(operation, measured=False)
+        if isinstance(operation, CreatePods) and number < measurements[-1]
+        else operation
+        for number, operation in enumerate(operations)
+        if number >= measurements[-1] or not isinstance(operation, StartCollecting | StopCollecting)
+    )
+
+
+def _measurements(case: Part, operations: Iterable[Operation]) -> list[int]:
+    """Return the positions of the operations that begin a measurement.
+
+    Raises:
+        BrokenConfig: there is none, or measurements overlap.
+    """
+    positions, is_open = [], False
+    for number, operation in enumerate(operations):
+        starts = isinstance(operation, StartCollecting)
+        if starts or (isinstance(operation, CreatePods) and operation.measured):
+            if is_open:
+                raise case.broken("two measurements overlap: put a stopCollectingMetrics between")
+            positions.append(number)
+            is_open = starts
+        elif isinstance(operation, StopCollecting):
+            is_open = False
+    if not positions:
         raise case.broken(
-            f"{len(measured) + len(collected)} steps of its workloadTemplate measure: exactly one "
-            "must, a createPods with collectMetrics or a startCollectingMetrics"
+            "0 steps of its workloadTemplate measure: add a createPods with collectMetrics, or a "
+            "startCollectingMetrics"
         )
-    return operations
+    return positions
 
 
 def _feature_gates(owner: Part) -> dict[str, bool]:
@@ -353,8 +400,9 @@ def _read_threshold(workload: Part) -> float | None:
         return None
     value = threshold.value
     if isinstance(value, dict):  # by topic, which is the folder of the file
-        folder = threshold.file.absolute().parent
-        value = value.get(folder.name, value.get(f"{folder.parent.name}/{folder.name}", 0))
+        folders = threshold.file.resolve().parent.parts
+        topics = (mark.join(folders[-depth:]) for depth in (3, 2, 1) for mark in "_/")
+        value = next((value[topic] for topic in topics if topic in value), 0)
     if isinstance(value, bool) or not isinstance(value, int | float):
         raise threshold.broken(f"the threshold is {value!r}: write pods per second, as a number")
     return float(value) or None

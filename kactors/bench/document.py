@@ -44,18 +44,20 @@ class Part:
     def check_fields(self, subject: str, known: Collection[str]) -> None:
         """Check that this is a mapping without unknown fields.
 
+        As in Go, the case of a name does not matter; it is changed to the known one.
+
         Raises:
             BrokenConfig: the value is not a mapping, or has an unknown field.
         """
         if not isinstance(self.value, dict):
             raise self.broken(f"{subject} is {self.value!r}: write a mapping of fields")
-        for name in self.value:
-            if name not in known:
-                part = self.part(name)
-                assert part is not None, "it was just seen"
-                raise part.broken(
+        for name in [name for name in self.value if name not in known]:
+            meant = next((other for other in known if other.lower() == str(name).lower()), None)
+            if meant is None:
+                raise self._child(name).broken(
                     f"{subject} has the unknown field {name!r}: use {', '.join(sorted(known))}"
                 )
+            self.value[meant] = self.value.pop(name)
 
     def part(self, name: str) -> Self | None:
         """Return a field; None if it is missing or null."""

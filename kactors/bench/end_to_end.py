@@ -13,16 +13,18 @@ from typing import Final
 
 from kactors.actors import System
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
-from kactors.api.labels import LabelSelector
+from kactors.api.gated_fields import gated_input
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
-from kactors.api.objects import Object
+from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.bench import making
 from kactors.bench.churning import Ticks
 from kactors.bench.clock import cpu_ns, wall_ns
 from kactors.bench.cluster import CLIENT, BenchCluster, bench_world
 from kactors.bench.config import Workload
+from kactors.bench.cpu_profile import CpuProfile
 from kactors.bench.errors import BenchError, Stuck, WorkloadRefused
+from kactors.bench.gates import open_gates
 from kactors.bench.operations import (
     AllocateClaims,
     Barrier,
@@ -37,7 +39,9 @@ from kactors.bench.operations import (
     Operation,
     Sleep,
     StartCollecting,
+    StartProfile,
     StopCollecting,
+    StopProfile,
     UpdateAny,
 )
 from kactors.bench.pending_pods import PodWatcher
@@ -46,6 +50,7 @@ from kactors.bench.progress import Progress
 from kactors.bench.record import Baseline, Record
 from kactors.bench.settings import Settings
 from kactors.bench.throughput import Throughput
+from kactors.bench.workload_warnings import sample_objects
 from kactors.client.errors import ClientError
 from kactors.client.informer import SharedInformerFactory
 from kactors.client.resource_client import ResourceClient
@@ -61,6 +66,8 @@ _PATIENCE: Final = 600.0
 _BASELINE_PUTS: Final = 2000
 _BASELINE_BYTES: Final = 900
 _SETTLE: Final = 1.0
+#: Upstream counts the scheduled pods this often, in seconds.
+_POLL: Final = 1.0
 
 
 class EndToEndRun:
@@ -90,6 +97,7 @@ class EndToEndRun:
         self._began_cpu: int | None = None
         self._watcher = PodWatcher(record, progress, wall_ns)
         self._namespaces: set[str] = set()
+        self._cpu_profile = CpuProfile()
 
     def run(self) -> None:
         """Execute all operations of the workload.
@@ -100,12 +108,15 @@ class EndToEndRun:
             BenchError: the workload requires a controller that is not available.
         """
         _check_controllers(self._record.workload)
+        _check_objects(self._record.workload)
         with bench_world(self._seed) as world:
             cluster = BenchCluster(world, self._masters, self._seed, self._new_core)
             try:
                 world.call(CLIENT, partial(self._main, cluster))
             except ExceptionGroup as group:
                 raise _first_problem(group) from group
+            finally:
+                self._cpu_profile.stop()
 
     def _new_core(self, config: SchedulerConfig, seed: int) -> MeasuredCore:
         settings, record = self._settings, self._record
@@ -132,6 +143,8 @@ class EndToEndRun:
                     if isinstance(operation, Churn):
                         await self._ensure_namespace(client, operation.namespace)
                         nursery.start_soon(self._churn, client, operation)
+                    elif isinstance(operation, DeletePods) and operation.goes_on:
+                        nursery.start_soon(self._delete_pods, client, operation)
                     else:
                         await self._run_operation(client, operation)
                 await sleep(_SETTLE)  # until what was deleted last is seen to be gone
@@ -153,11 +166,7 @@ class EndToEndRun:
             case CreatePods():
                 await self._create_pods(client, operation)
             case Barrier():
-                await self._wait_for_pods(
-                    operation.namespaces,
-                    attempted=operation.attempted,
-                    selector=operation.selector,
-                )
+                await self._wait(operation)
             case Sleep(seconds=seconds):
                 await sleep(seconds)
             case CreateObjects(objects=objects):
@@ -172,13 +181,15 @@ class EndToEndRun:
                 self._start_collecting()
             case StopCollecting():
                 await self._stop()
+            case StartProfile() | StopProfile():
+                self._cpu_profile.switch(operation)
 
     async def _delete_pods(self, client: Client, operation: DeletePods) -> None:
         selector = operation.selector
         for pod in list(self._pods.list(operation.namespace)):
             if selector is None or selector.matches(labels_of(pod)):
-                await _delete_if_present(client, pod)
                 self._record.deleted += 1
+                await _delete_if_present(client, pod)
                 if operation.per_second:
                     await sleep(1 / operation.per_second)
 
@@ -199,17 +210,20 @@ class EndToEndRun:
     def _record_cpu_time(self) -> None:
         if self._began_cpu is not None:
             self._record.cpu_seconds = (cpu_ns() - self._began_cpu) / 1e9
-            self._began_cpu = None
+            self._began_cpu = self._watcher.collected = None
 
     async def _create_pods(self, client: Client, operation: CreatePods) -> None:
         await self._ensure_namespace(client, operation.namespace)
-        pods = making.pods(operation)
+        pods = list(making.pods(operation))
         if operation.measured:
             self._start_collecting()
         try:
             await _all(pods, partial(self._create_pod, client))
+            await self._wait(operation)
             if not operation.goes_on:
-                await self._wait_for_pods((operation.namespace,))
+                with move_on_after(_POLL):
+                    await self._watcher.wait((operation.namespace,))
+                self._watcher.warn_if_pending(operation, [key_of(pod) for pod in pods])
             if operation.measured:
                 await self._stop()
         finally:
@@ -233,21 +247,16 @@ class EndToEndRun:
             self._namespaces.add(name)
             await _create(client, making.namespace(name))
 
-    async def _wait_for_pods(
-        self,
-        namespaces: tuple[str, ...],
-        *,
-        attempted: bool = False,
-        selector: LabelSelector | None = None,
-    ) -> None:
-        with move_on_after(_PATIENCE) as scope:
-            await self._watcher.wait(namespaces, attempted=attempted, selector=selector)
-        if scope.cancelled_caught:
-            left = self._watcher.left(namespaces, attempted=attempted, selector=selector)
-            raise Stuck(
-                f"{len(left)} pods are not scheduled after {_PATIENCE:g} s of virtual time, the "
-                f"first of them {left[0]}: make the nodes larger or the pods fewer"
-            )
+    async def _wait(self, operation: Barrier | CreatePods) -> None:
+        for goal in self._watcher.goals(operation):
+            with move_on_after(_PATIENCE):
+                await self._watcher.reach(goal)
+            if not goal.is_met:
+                raise Stuck(
+                    f"{len(goal.left)} pods are not scheduled after {_PATIENCE:g} s of virtual "
+                    f"time, the first of them {next(iter(goal.left))}: make the nodes larger or "
+                    "the pods fewer"
+                )
 
     async def _churn(self, client: Client, churn: Churn) -> None:
         """Create and delete the churn's objects at every tick."""
@@ -280,6 +289,30 @@ def _check_controllers(workload: Workload) -> None:
                 f"{workload.title}: {type(operation).__name__} needs claims, devices or changes, "
                 "for which there are no controllers end to end: measure it with --meter algorithm"
             )
+
+
+def _check_objects(workload: Workload) -> None:
+    """Check that the API server takes a workload's objects as they are meant.
+
+    Raises:
+        BenchError: it does not; the message contains an alternative.
+    """
+    gates = open_gates(workload.gates)
+    for obj in sample_objects(workload.operations):
+        claims = field(obj, "spec", "resourceClaims", default=()) if obj["kind"] == "Pod" else ()
+        if REGISTRY.find_kind(obj.get("apiVersion") or "v1", obj["kind"]) is None:
+            problem = f"does not serve the kind {obj['kind']} in {obj.get('apiVersion')}"
+        elif gate := next((gate for _, gate in gated_input(obj) if gate in gates), ""):
+            problem = f"cannot turn on the feature gate {gate}"
+        elif not obj.get("status") and any(
+            "resourceClaimTemplateName" in claim for claim in claims
+        ):
+            problem = "has no controller that creates claims from templates"
+        else:
+            continue
+        raise BenchError(
+            f"{workload.title}: the control plane {problem}: measure it with --meter algorithm"
+        )
 
 
 def _first_problem(group: ExceptionGroup[Exception]) -> Exception:

@@ -3,6 +3,7 @@
 Each function only reads objects, and returns a description of each violation.
 """
 
+import math
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Sequence
 
@@ -10,7 +11,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.placement import RequiredNodeAffinity
-from kactors.bench.operations import CreatePods
+from kactors.bench.operations import Churn, CreatePods, Operation
 from kactors.bench.record import Record
 from kactors.scheduler.resources import Resources, pod_requests, resources_of
 
@@ -34,14 +35,29 @@ def violations(record: Record) -> list[str]:
         ]
         namespaces = dict.fromkeys(operation.namespace for operation in operations)
         there = [pod for pod in pods if namespace_of(pod) in namespaces]
-        gone_on = dict.fromkeys(
-            operation.namespace for operation in operations if operation.goes_on
-        )
-        problems += unscheduled(pod for pod in there if namespace_of(pod) not in gone_on)
+        unwaited = _unwaited_namespaces(record.workload.operations)
+        problems += unscheduled(pod for pod in there if namespace_of(pod) not in unwaited)
         evicted = [pod for pod in record.evicted if namespace_of(pod) in namespaces]
         created = sum(operation.count for operation in operations) - record.deleted
         problems += lost(created, there, evicted)
     return problems
+
+
+def _unwaited_namespaces(operations: Sequence[Operation]) -> set[str]:
+    """Return the namespaces in which pods may still be pending at the end of a run.
+
+    An operation waits for a number of pods, which those of other operations help to reach.
+    """
+    seen: set[str] = set()
+    unwaited: set[str] = set()
+    for operation in operations:
+        if isinstance(operation, Churn):
+            unwaited.add(operation.namespace)
+        elif isinstance(operation, CreatePods):
+            if operation.goes_on or operation.seconds or operation.namespace in seen:
+                unwaited.add(operation.namespace)
+            seen.add(operation.namespace)
+    return unwaited
 
 
 def unscheduled(waited_for: Iterable[Object]) -> Iterator[str]:
@@ -67,7 +83,7 @@ def over_committed(
             if amount > has[resource] and resource not in devices:
                 yield f"node {name} has {has[resource]} of {resource}, its pods ask for {amount}"
     for name in sorted(used):
-        yield f"{sum(1 for _ in used[name])} pods are on the node {name}, which does not exist"
+        yield f"{used[name]['pods']} pods are on the node {name}, which does not exist"
 
 
 def misplaced(nodes: Iterable[Object], pods: Iterable[Object]) -> Iterator[str]:
@@ -129,8 +145,11 @@ def needless_evictions(
     """Yield the nodes with evictions although all of their pods would have fitted."""
     if not evicted:
         return
+    pods = list(pods)
     used = _requests_by_node((*pods, *evicted))
-    gone = dict.fromkeys(_node_of(pod) for pod in evicted)
+    # A run may end between an eviction and the binding of the pod that needed the room.
+    waiting = max((_priority(pod) for pod in pods if not _node_of(pod)), default=-math.inf)
+    gone = dict.fromkeys(_node_of(pod) for pod in evicted if _priority(pod) >= waiting)
     for node in nodes:
         name = name_of(node)
         has = _allocatable_amounts(node)
@@ -149,6 +168,10 @@ def lost(created: int, pods: Sequence[Object], evicted: Sequence[Object]) -> Ite
             f"{created} pods were created, {len(pods)} are there and {len(evicted)} were evicted: "
             "the others are lost"
         )
+
+
+def _priority(pod: Object) -> int:
+    return int(field(pod, "spec", "priority") or 0)
 
 
 def _node_of(pod: Object) -> str:

@@ -52,10 +52,9 @@ _POD: Final[Object] = {
 
 def nodes(operation: CreateNodes) -> Iterator[Object]:
     """Yield the nodes, each with its name as a label."""
-    prefix = f"node-{operation.index}-"
     for number in range(operation.count):
         node = _object_or_default(operation.template, _NODE, number, operation.count)
-        node = named(node, f"{number:05}", prefix=prefix)
+        node = named(node, f"{operation.index}-{number:05}", prefix="node-")
         metadata = node["metadata"]
         labels = {**(metadata.get("labels") or {}), _HOSTNAME: metadata["name"]}
         if operation.label is not None:
@@ -106,17 +105,22 @@ def storage_node(operation: CreateNodes, name: str) -> Object | None:
 
 def pods(operation: CreatePods, turn: int = 0) -> Iterator[Object]:
     """Yield the pods; those of later ``turn`` values have other names."""
+    return (pod(operation, number, turn) for number in range(operation.count))
+
+
+def pod(operation: CreatePods, number: int, turn: int = 0) -> Object:
+    """Return one of the pods; see `pods`."""
     again = f"-{turn}" if turn else ""
-    for number in range(operation.count):
-        pod = _object_or_default(operation.template, _POD, number, operation.count)
-        named_pod = named(
-            pod, f"{operation.index}{again}-{number:06}", namespace=operation.namespace
-        )
-        if operation.claim is not None:
-            uses = {"claimName": f"pvc{again}-{number}"}
-            volumes = [{"name": "vol", "persistentVolumeClaim": uses}]
-            named_pod = {**named_pod, "spec": {**named_pod["spec"], "volumes": volumes}}
-        yield named_pod
+    new = _object_or_default(operation.template, _POD, number, operation.count)
+    new = named(new, f"{operation.index}{again}-{number:06}", namespace=operation.namespace)
+    if operation.batch_size:
+        metadata, signature = new["metadata"], f"signature-label-{number // operation.batch_size}"
+        metadata["labels"] = {**(metadata.get("labels") or {}), "signature": signature}
+    if operation.claim is not None:
+        uses = {"claimName": f"pvc{again}-{number}"}
+        volumes = [{"name": "vol", "persistentVolumeClaim": uses}]
+        new["spec"] = {**new["spec"], "volumes": volumes}
+    return new
 
 
 def volume_and_claim(operation: CreatePods, pod: Object) -> tuple[Object, Object] | None:

@@ -58,6 +58,8 @@ class ModelCluster:
         elif kind == "Pod":
             self.put_pod(obj)
         else:
+            if kind == "PodGroup" and field(obj, "spec", "resourceClaims"):
+                obj = self._with_claims(obj)
             of_kind = self._others.setdefault(kind, {})
             before = of_kind.get(key)
             if "uid" not in obj["metadata"]:
@@ -148,6 +150,10 @@ class ModelCluster:
         self._core.pod_changed(pod, None, self._now_ns())
         namespace = pod["metadata"].get("namespace", "")
         for claim_status in field(pod, "status", "resourceClaimStatuses", default=()):
+            if claim_status in field(
+                self._group_of(pod), "status", "resourceClaimStatuses", default=()
+            ):
+                continue
             claim = self.find("ResourceClaim", f"{namespace}/{claim_status['resourceClaimName']}")
             if claim is not None:
                 self.delete(claim)
@@ -161,11 +167,23 @@ class ModelCluster:
             ):
                 yield uid
 
+    def _group_of(self, pod: Object) -> Object:
+        """Return a pod's PodGroup; empty if it has none."""
+        name = field(pod, "spec", "schedulingGroup", "podGroupName")
+        return self.find("PodGroup", f"{pod['metadata']['namespace']}/{name}") or {}
+
     def _with_claims(self, pod: Object) -> Object:
-        """Create ResourceClaims from a pod's templates, as their controller does."""
-        metadata = pod["metadata"]
+        """Create ResourceClaims from the templates of a pod or a PodGroup, as a controller does.
+
+        A pod shares the claims that its group lists in the same words.
+        """
+        metadata, group = pod["metadata"], self._group_of(pod)
         statuses = []
         for pod_claim in pod["spec"]["resourceClaims"]:
+            if pod_claim in field(group, "spec", "resourceClaims", default=()):
+                shared = field(group, "status", "resourceClaimStatuses", default=())
+                statuses += [status for status in shared if status["name"] == pod_claim["name"]]
+                continue
             name = pod_claim.get("resourceClaimTemplateName")
             template = self.find("ResourceClaimTemplate", f"{metadata['namespace']}/{name}")
             if template is None:

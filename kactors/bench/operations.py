@@ -4,6 +4,7 @@ Source: kubernetes test/integration/scheduler_perf/operations.go.
 """
 
 from collections.abc import Mapping
+from pathlib import Path
 
 import attrs
 
@@ -57,7 +58,7 @@ class CreateNamespaces:
 
 @attrs.frozen(kw_only=True)
 class CreatePods:
-    """Create pods, and wait until all are scheduled.
+    """Create pods, and wait until as many pods of their namespace are scheduled.
 
     Attributes:
         index: the index of the operation, which is part of the pods' names.
@@ -66,8 +67,9 @@ class CreatePods:
         goes_on: whether to continue without waiting.
         volume, claim: templates for a volume and a claim of each pod, which are bound to each
             other.
-        seconds: for this duration, delete the pods when all are scheduled, and create them again;
-            0 to create them once.
+        seconds: for this duration, replace each pod by a new one as soon as it is scheduled; 0 to
+            create them once.
+        batch_size: the number of consecutive pods with the same label ``signature``; 0 for none.
     """
 
     index: int
@@ -79,11 +81,12 @@ class CreatePods:
     volume: Template | None = None
     claim: Template | None = None
     seconds: float = 0.0
+    batch_size: int = 0
 
 
 @attrs.frozen(kw_only=True)
 class Barrier:
-    """Wait until all pods are scheduled.
+    """Wait for as many scheduled pods as earlier operations have created without waiting.
 
     Attributes:
         index: the index of the operation in its workload.
@@ -198,6 +201,21 @@ class StopCollecting:
 
 
 @attrs.frozen(kw_only=True)
+class StartProfile:
+    """Start a CPU profile, which is written to a file."""
+
+    index: int
+    file: Path
+
+
+@attrs.frozen(kw_only=True)
+class StopProfile:
+    """Write the CPU profile."""
+
+    index: int
+
+
+@attrs.frozen(kw_only=True)
 class CreateDriver:
     """Publish devices on nodes, as a DRA driver does.
 
@@ -241,6 +259,8 @@ Operation = (
     | DeletePods
     | Sleep
     | StartCollecting
+    | StartProfile
     | StopCollecting
+    | StopProfile
     | UpdateAny
 )

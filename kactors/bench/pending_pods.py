@@ -1,15 +1,47 @@
-"""The pods that wait to be scheduled, and the waiting times of the measured ones."""
+"""The pods that wait to be scheduled, and the waiting times of the measured ones.
 
-from collections.abc import Mapping
+Source: kubernetes test/integration/scheduler_perf/executor.go (``runBarrierOp``,
+``waitUntilPodsScheduledInNamespace``).
+"""
+
+from collections.abc import Iterator, Mapping
+
+import attrs
 
 from kactors.api.labels import LabelSelector
 from kactors.api.meta import get_condition, key_of
 from kactors.api.objects import Object, field
 from kactors.bench.clock import Clock
 from kactors.bench.config import Collected
+from kactors.bench.operations import Barrier, CreatePods
 from kactors.bench.progress import Progress
 from kactors.bench.record import Record
 from kactors.runtime import Event
+
+
+@attrs.define(eq=False)
+class Goal:
+    """What an operation waits for: a number of scheduled, or attempted, pods in a namespace.
+
+    Any pods count, so those that fit nowhere do not hold up others in their namespace. The wait
+    also ends when none of the pods that were pending is left, as after their preemption.
+
+    Attributes:
+        reached: the keys of the pods that count.
+        left: the keys of the pods that were pending at the beginning, and still are.
+    """
+
+    namespace: str
+    count: int
+    attempted: bool = False
+    selector: LabelSelector | None = None
+    reached: set[str] = attrs.field(factory=set)
+    left: dict[str, None] = attrs.field(factory=dict)
+
+    @property
+    def is_met(self) -> bool:
+        """Whether the wait is over."""
+        return len(self.reached) >= self.count or not self.left
 
 
 class PendingPods:
@@ -31,6 +63,10 @@ class PendingPods:
         self._untried: dict[str, str] = {}
         self._created_ns: dict[str, int] = {}
         self._labels: dict[str, Mapping[str, str]] = {}
+        self._existing: dict[str, dict[str, None]] = {}  # by namespace
+        self._namespace_of: dict[str, str] = {}
+        self._unwaited: dict[str, int] = {}  # pods for the next barrier, by namespace
+        self._goal: Goal | None = None
 
     @property
     def measured(self) -> str:
@@ -48,16 +84,24 @@ class PendingPods:
         namespace: str,
         labels: Mapping[str, str] | None = None,
         now_ns: int | None = None,
+        *,
+        has_node: bool = False,
     ) -> None:
         """Add a pod that is about to be created, by default at the clock's time."""
-        self._unbound[key] = self._untried[key] = namespace
+        self._namespace_of[key] = namespace
+        self._existing.setdefault(namespace, {})[key] = None
+        if not has_node:
+            self._unbound[key] = self._untried[key] = namespace
         if labels:
             self._labels[key] = labels
         self._created_ns[key] = self._clock() if now_ns is None else now_ns
 
     def tried(self, key: str) -> bool:
         """Record a scheduling attempt; return whether it is the pod's first."""
-        return self._untried.pop(key, None) is not None
+        namespace = self._untried.pop(key, None)
+        if namespace is not None and self._goal is not None and self._goal.attempted:
+            self._count(self._goal, key, namespace)
+        return namespace is not None
 
     def bound(self, key: str, *, skipped_ns: int = 0) -> bool:
         """Record that a pod has a node; return whether this was unknown.
@@ -66,6 +110,8 @@ class PendingPods:
             skipped_ns: the offset of the clock from that of the machine, because of skipped delays.
         """
         namespace = self._unbound.pop(key, None)
+        if namespace is not None and self._goal is not None:
+            self._count(self._goal, key, namespace)
         wanted = self.collected
         if (
             namespace is not None
@@ -83,6 +129,52 @@ class PendingPods:
         """Remove a deleted pod."""
         self._untried.pop(key, None)
         self._unbound.pop(key, None)
+        self._labels.pop(key, None)
+        self._created_ns.pop(key, None)
+        if (namespace := self._namespace_of.pop(key, None)) is not None:
+            del self._existing[namespace][key]
+        if self._goal is not None:
+            self._goal.reached.discard(key)
+            self._goal.left.pop(key, None)
+
+    def goals(self, operation: Barrier | CreatePods) -> Iterator[Goal]:
+        """Yield what an operation waits for; each goal is kept up to date until the next one."""
+        if isinstance(operation, Barrier):
+            namespaces = operation.namespaces or tuple(self._unwaited)
+            count_of = self._unwaited.get if operation.attempted else self._unwaited.pop
+            for name in namespaces:
+                count = count_of(name, 0)
+                yield self._track(Goal(name, count, operation.attempted, operation.selector))
+        elif operation.goes_on:
+            before = self._unwaited.get(operation.namespace, 0)
+            self._unwaited[operation.namespace] = before + operation.count
+        else:
+            yield self._track(Goal(operation.namespace, operation.count))
+        self._goal = None
+
+    def _track(self, goal: Goal) -> Goal:
+        pending = self.left((goal.namespace,), attempted=goal.attempted, selector=goal.selector)
+        goal.left = dict.fromkeys(pending)
+        for key in self._existing.get(goal.namespace, ()):
+            if key not in goal.left:
+                self._count(goal, key, goal.namespace)
+        self._goal = goal
+        return goal
+
+    def _count(self, goal: Goal, key: str, namespace: str) -> None:
+        if namespace == goal.namespace and (
+            goal.selector is None or goal.selector.matches(self._labels.get(key) or {})
+        ):
+            goal.reached.add(key)
+            goal.left.pop(key, None)
+
+    def warn_if_pending(self, operation: CreatePods, keys: list[str]) -> None:
+        """Warn if other pods have ended an operation's wait before its own were scheduled."""
+        if pending := sum(key in self._unbound for key in keys):
+            self._record.warnings.append(
+                f"step {operation.index} ended with {pending} of its {len(keys)} pods pending: as "
+                f"upstream, it waits for any {len(keys)} pods of namespace {operation.namespace}"
+            )
 
     def is_left(self, key: str, *, attempted: bool = False) -> bool:
         """Return whether a pod has no node, or, if ``attempted``, no scheduling attempt."""
@@ -135,6 +227,12 @@ class PodWatcher(PendingPods):
             while self.is_left(key, attempted=attempted):  # one by one: later pods wait no more
                 changed = self._changed = Event()
                 await changed.wait()
+
+    async def reach(self, goal: Goal) -> None:
+        """Wait until the latest of the `goals` is met."""
+        while not goal.is_met:
+            changed = self._changed = Event()
+            await changed.wait()
 
     # -- called by the informer ------------------------------------------------------------
 

@@ -8,12 +8,12 @@ Source: kubernetes test/integration/scheduler_perf/operations.go and ``scheduler
 
 from collections.abc import Callable, Mapping
 from functools import lru_cache
+from pathlib import Path
 from typing import Any, Final
 
 import attrs
 
 from kactors.api.labels import LabelSelector
-from kactors.api.times import duration_or_none
 from kactors.bench.document import Part
 from kactors.bench.operations import (
     AllocateClaims,
@@ -29,91 +29,15 @@ from kactors.bench.operations import (
     Operation,
     Sleep,
     StartCollecting,
+    StartProfile,
     StopCollecting,
+    StopProfile,
     UpdateAny,
 )
+from kactors.bench.params import Params
 from kactors.bench.template import Template, read_template
 
 _read_template = lru_cache(maxsize=256)(read_template)
-
-
-class Params:
-    """The parameters of a workload; records which of them were used."""
-
-    def __init__(self, values: Mapping[str, object]) -> None:
-        self._values = values
-        self._unused = dict.fromkeys(values)
-
-    @property
-    def unused(self) -> tuple[str, ...]:
-        """The names of unused parameters."""
-        return tuple(self._unused)
-
-    def integer(self, op: Part, name: str, default: int | None = None) -> int:
-        """Return an integer field, given directly or as the name of a parameter.
-
-        Raises:
-            BrokenConfig: the value is not an integer, or is missing without a default.
-        """
-        parameter = op.part(f"{name}Param")
-        if parameter is None:
-            return op.integer(name) if default is None else op.integer(name, default)
-        value = self._substitute_parameter(parameter)
-        if not isinstance(value, int) or isinstance(value, bool) or value < 0:
-            raise parameter.broken(
-                f"the parameter {parameter.value!r} is {value!r}: give an integer from 0"
-            )
-        return value
-
-    def truth(self, op: Part, name: str) -> bool:
-        """Return a boolean field, given directly or as the name of a parameter."""
-        parameter = op.part(f"{name}Param")
-        if parameter is None:
-            return op.truth(name)
-        value = self._substitute_parameter(parameter)
-        if not isinstance(value, bool):
-            raise parameter.broken(
-                f"the parameter {parameter.value!r} is {value!r}: give true or false"
-            )
-        return value
-
-    def values(self, op: Part) -> dict[str, Any]:
-        """Return ``templateParams``, in which names of parameters are replaced by their values."""
-        parameters = op.part("templateParams")
-        if parameters is None:
-            return {}
-        parameters.check_fields("templateParams", parameters.value)
-        values = {}
-        for name in parameters.value:
-            part = parameters.part(name)
-            assert part is not None, "a value for a template is null"
-            is_name = isinstance(part.value, str) and part.value.startswith("$")
-            values[name] = self._substitute_parameter(part) if is_name else part.value
-        return values
-
-    def seconds(self, op: Part, name: str) -> float:
-        """Return a duration in seconds, given directly or as the name of a parameter."""
-        parameter = op.part(f"{name}Param")
-        value = op.text(name) if parameter is None else self._substitute_parameter(parameter)
-        source = parameter or op.part(name) or op
-        text = str(value)
-        nanoseconds = duration_or_none(text)
-        if nanoseconds is None or nanoseconds < 0:
-            raise source.broken(f"{name} is {text!r}: write a duration such as 500ms, 10s or 1m30s")
-        return nanoseconds / 1e9
-
-    def _substitute_parameter(self, parameter: Part) -> object:
-        text = parameter.value
-        if not isinstance(text, str) or not text.startswith("$"):
-            raise parameter.broken(f"a parameter is written {text!r}: write $ and its name")
-        name = text[1:]
-        if name not in self._values:
-            raise parameter.broken(
-                f"the parameter {name!r} is not among the workload's params "
-                f"({', '.join(self._values) or 'none'}): add it there"
-            )
-        self._unused.pop(name, None)
-        return self._values[name]
 
 
 def read_operations(
@@ -126,6 +50,7 @@ def read_operations(
     """
     if not isinstance(op.value, dict):
         raise op.broken(f"a step is {op.value!r}: write a mapping with an opcode")
+    op.check_fields("a step", {"opcode", *(n for n in op.value if str(n).lower() != "opcode")})
     code = op.text("opcode")
     if code not in _READERS:
         raise op.broken(f"the opcode {code!r} is not known here: use {', '.join(sorted(_READERS))}")
@@ -136,30 +61,33 @@ def read_operations(
 
 
 def find_template(owner: Part, field: str) -> Template | None:
-    """Return the template that a field refers to, or None if the field is missing."""
+    """Return the template that a field refers to, or None if the field is missing.
+
+    Its actions have not been tried yet; see `Template.with_values`.
+    """
     part = owner.part(field)
-    if part is None:
-        return None
-    return _load_template(part)
+    return None if part is None else _load_template(part)
 
 
-def _template_with_params(op: Part, field: str, params: Params) -> Template:
-    """Return the template that a field refers to, with its additional parameters."""
-    values = params.values(op)
-    part = op.part(field)
-    if part is None:
-        raise op.broken(f"the field {field!r} is missing: write the path of a template")
-    template = _load_template(part, check=not values)
-    return template.with_values(values) if values else template
+def _ready(template: Template | None, values: Mapping[str, object], count: int) -> Template | None:
+    return template and template.with_values(values, count)
 
 
-def _load_template(part: Part, *, check: bool = True) -> Template:
+def _required_template(op: Part, params: Params) -> Template:
+    """Return the template of an operation that creates or updates objects of any kind."""
+    template = find_template(op, "templatePath")
+    if template is None:
+        raise op.broken("the field 'templatePath' is missing: write the path of a template")
+    return template.with_values(params.values(op), params.integer(op, "count", 1))
+
+
+def _load_template(part: Part) -> Template:
     if not isinstance(part.value, str):
         raise part.broken(f"found {part.value!r}: write the path of a template")
     folder = part.file.parent
     for base in (folder, folder.parent):
         if (base / part.value).is_file():
-            return _read_template(base / part.value, check=check)
+            return _read_template(base / part.value, check=False)
     raise part.broken(
         f"there is no template {part.value!r}: it was looked for in {folder} and {folder.parent}"
     )
@@ -172,19 +100,32 @@ def _read_create_nodes(op: Part, index: int, params: Params, _: Template | None)
         storage.check_fields(
             "nodeAllocatableStrategy", {"nodeAllocatable", "csiNodeAllocatable", "migratedPlugins"}
         )
-        drivers = storage.value.get("csiNodeAllocatable") or {}
         more = {
             "allocatable": storage.value.get("nodeAllocatable") or {},
-            "volumes": {name: driver["count"] for name, driver in drivers.items()},
+            "volumes": _volume_limits(storage),
             "migrated": storage.texts("migratedPlugins"),
         }
+    count = params.integer(op, "count")
     return CreateNodes(
         **more,
         index=index,
-        count=params.integer(op, "count"),
-        template=find_template(op, "nodeTemplatePath"),
+        count=count,
+        template=_ready(find_template(op, "nodeTemplatePath"), params.values(op), count),
         label=_read_node_label(op),
     )
+
+
+def _volume_limits(storage: Part) -> dict[str, int]:
+    drivers = storage.part("csiNodeAllocatable")
+    if drivers is None:
+        return {}
+    drivers.check_fields("csiNodeAllocatable", drivers.value)
+    limits = {}
+    for name in drivers.value:
+        if (driver := drivers.part(name)) is not None:
+            driver.check_fields(f"the driver {name}", {"count"})
+            limits[name] = driver.integer("count")
+    return limits
 
 
 def _read_node_label(op: Part) -> NodeLabel | None:
@@ -210,7 +151,9 @@ def _read_create_namespaces(
         index=index,
         prefix=op.text("prefix"),
         count=params.integer(op, "count"),
-        template=find_template(op, "namespaceTemplatePath"),
+        template=_ready(
+            find_template(op, "namespaceTemplatePath"), {}, params.integer(op, "count")
+        ),
     )
 
 
@@ -218,29 +161,30 @@ def _create_pods(op: Part, index: int, params: Params, default: Template | None)
     steady = params.truth(op, "steadyState")
     timed = op.part("duration") is not None or op.part("durationParam") is not None
     seconds = params.seconds(op, "duration") if timed else 0.0
-    template = (
-        _template_with_params(op, "podTemplatePath", params)
-        if op.part("podTemplatePath")
-        else default
-    )
-    factor = params.integer(op, "countMultiplier", 1)
-    batch = params.integer(op, "signatureBatchSize", 0)
-    del batch  # equal pods are recognised here
+    count = params.integer(op, "count") * params.integer(op, "countMultiplier", 1)
+    template = find_template(op, "podTemplatePath") or default
     operation = CreatePods(
         index=index,
-        count=params.integer(op, "count") * factor,
+        count=count,
         namespace=op.text("namespace", f"namespace-{index}"),
-        template=template,
+        template=_ready(template, params.values(op), count),
         measured=op.truth("collectMetrics"),
         goes_on=op.truth("skipWaitToCompletion"),
         volume=find_template(op, "persistentVolumeTemplatePath"),
         claim=find_template(op, "persistentVolumeClaimTemplatePath"),
         seconds=seconds if steady else 0.0,
+        batch_size=params.integer(op, "signatureBatchSize", 0),
     )
     if operation.measured and operation.goes_on:
         raise op.broken(
             "collectMetrics and skipWaitToCompletion exclude each other: leave one of them out"
         )
+    if operation.seconds and operation.goes_on:
+        raise op.broken(
+            "steadyState and skipWaitToCompletion exclude each other: leave one of them out"
+        )
+    if operation.claim is not None and operation.volume is None:
+        raise op.broken("persistentVolumeTemplatePath is missing: each claim needs a volume")
     return operation
 
 
@@ -272,7 +216,7 @@ def _selector(op: Part) -> LabelSelector | None:
 def _read_create_any(op: Part, index: int, params: Params, _: Template | None) -> CreateAny:
     return CreateAny(
         index=index,
-        template=_template_with_params(op, "templatePath", params),
+        template=_required_template(op, params),
         namespace=op.text("namespace", ""),
         count=params.integer(op, "count", 1),
     )
@@ -281,7 +225,7 @@ def _read_create_any(op: Part, index: int, params: Params, _: Template | None) -
 def _read_update_any(op: Part, index: int, params: Params, _: Template | None) -> UpdateAny:
     return UpdateAny(
         index=index,
-        template=_template_with_params(op, "templatePath", params),
+        template=_required_template(op, params),
         namespace=op.text("namespace", ""),
         count=params.integer(op, "count", 1),
         per_second=op.integer("updatePerSecond", 0),
@@ -309,6 +253,16 @@ def _read_start(op: Part, index: int, _: Params, __: Template | None) -> StartCo
 
 def _read_stop(_op: Part, index: int, _: Params, __: Template | None) -> StopCollecting:
     return StopCollecting(index=index)
+
+
+def _read_profile(
+    op: Part, index: int, _: Params, __: Template | None
+) -> StartProfile | StopProfile:
+    if op.text("type").upper() != "CPU":
+        raise op.broken(f"type is {op.text('type')!r}: write CPU")
+    if op.text("opcode") == "stopCollectingProfile":
+        return StopProfile(index=index)
+    return StartProfile(index=index, file=Path(op.text("filePath")))
 
 
 def _read_create_driver(op: Part, index: int, params: Params, _: Template | None) -> CreateDriver:
@@ -407,6 +361,7 @@ _READERS: Final[Mapping[str, tuple[_Reader, frozenset[str]]]] = {
                 "nodeAllocatableStrategy",
                 "nodeTemplatePath",
                 "labelNodePrepareStrategy",
+                "templateParams",
                 "uniqueNodeLabelStrategy",
             }
         ),
@@ -428,6 +383,8 @@ _READERS: Final[Mapping[str, tuple[_Reader, frozenset[str]]]] = {
     ),
     "sleep": (_read_sleep, frozenset({"duration", "durationParam"})),
     "startCollectingMetrics": (_read_start, frozenset({"name", "namespaces", "labelSelector"})),
+    "startCollectingProfile": (_read_profile, frozenset({"type", "filePath"})),
     "stopCollectingMetrics": (_read_stop, frozenset()),
+    "stopCollectingProfile": (_read_profile, frozenset({"type"})),
     "updateAny": (_read_update_any, _ANY | {"updatePerSecond", "subresources"}),
 }

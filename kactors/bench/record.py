@@ -48,6 +48,7 @@ class Record:
         complete: whether the run was completed.
         devices: extended resources that DeviceClasses provide.
         profile: the time of each plugin, if it was measured.
+        warnings: the input that was ignored, and the parts that were not measured.
     """
 
     workload: Workload
@@ -64,6 +65,7 @@ class Record:
     complete: bool = False
     profile: PluginTimes | None = None
     devices: frozenset[str] = frozenset()
+    warnings: list[str] = attrs.field(factory=list)
 
     @property
     def measured_namespace(self) -> str:

@@ -74,12 +74,18 @@ def run_workload(
         masters: the number of control plane nodes, in the mode ``end-to-end``.
         settings: the scheduler's configuration and plugins; by default those of the workload.
     """
-    problems = []
+    problems, workload, settings = [], record.workload, settings or Settings()
     try:
+        record.warnings += workload.warnings(settings.open_gates(workload))
         with frozen_heap():
-            METERS[record.meter](record, progress, seed, masters, settings or Settings())
+            METERS[record.meter](record, progress, seed, masters, settings)
     except BenchError as problem:
         problems.append(str(problem))
-    workload = record.workload
+    if record.complete and not (record.throughput and record.throughput.count):
+        record.warnings.append("no pod was scheduled during the measurement, so it has no result")
+    if workload.threshold and not any(map(workload.selector.matches, record.items())):
+        record.warnings.append(
+            f"the threshold was not checked: there is no result for {workload.selector.metric}"
+        )
     missed = missed_thresholds(record.items(), workload.threshold, workload.selector)
     return [*problems, *violations(record), *missed]

@@ -8,10 +8,12 @@ import attrs
 
 from kactors.bench.config import Workload
 from kactors.bench.errors import BenchError
+from kactors.bench.gates import open_gates
 from kactors.scheduler.config import PluginChoice, SchedulerConfig
 from kactors.scheduler.framework.cycle_state import Handle
 from kactors.scheduler.framework.framework import PluginFactory, Registry
 from kactors.scheduler.framework.plugin import Plugin
+from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.registry import default_registry
 
 
@@ -50,15 +52,22 @@ class Settings:
     def config_for(self, workload: Workload) -> SchedulerConfig | None:
         """Return the configuration for a workload, or None for the default one."""
         config = self.config or workload.scheduler
-        if not self.plugins:
+        more = tuple(PluginChoice(plugin.name) for plugin in self.plugins)
+        if workload.gates.get("GenericWorkload") and not _has_gangs(config):
+            more = (PluginChoice(GangScheduling.name), *more)
+        if not more:
             return config
         config = config or SchedulerConfig()
-        more = tuple(PluginChoice(plugin.name) for plugin in self.plugins)
         profiles = tuple(
             attrs.evolve(profile, multi_point=(*profile.multi_point, *more))
             for profile in config.profiles
         )
         return attrs.evolve(config, profiles=profiles)
+
+    def open_gates(self, workload: Workload) -> frozenset[str]:
+        """Return the optional features that are on; a profile can turn on pod groups, too."""
+        has_gangs = _has_gangs(self.config_for(workload))
+        return open_gates({**workload.gates, "GenericWorkload": has_gangs})
 
     def registry(self) -> Registry | None:
         """Return the available plugins, or None for the default ones."""
@@ -68,6 +77,14 @@ class Settings:
             plugin.name: _plugin_factory(plugin) for plugin in self.plugins
         }
         return {**default_registry(), **known}
+
+
+def _has_gangs(config: SchedulerConfig | None) -> bool:
+    return config is not None and any(
+        plugin.name == GangScheduling.name
+        for profile in config.profiles
+        for plugin in profile.multi_point
+    )
 
 
 def _plugin_factory(plugin: Any) -> PluginFactory:

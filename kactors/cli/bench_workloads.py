@@ -244,6 +244,9 @@ def _run(
                         record, tell, seed=seed, masters=masters, settings=settings
                     )
                     session.problems += [f"{workload.title}: {problem}" for problem in problems]
+            warnings = (warning for record in result.records for warning in record.warnings)
+            for warning in dict.fromkeys(warnings):
+                click.echo(f"warning: {workload.title}: {warning}", err=True)
             if keep is not None:
                 keep(session)
     except KeyboardInterrupt:
