@@ -322,7 +322,8 @@ class AlgorithmRun:
             most, progress_ns = len(goal.reached), self._now_ns()
             while not goal.is_met:
                 self._beside()
-                can_go_on = self._schedule_some() or goal.is_met or self._skip_idle_time()
+                is_idle = not any((self._schedule_some(), goal.is_met))
+                can_go_on = not is_idle or self._skip_idle_time()
                 if len(goal.reached) > most:
                     most, progress_ns = len(goal.reached), self._now_ns()
                 if not can_go_on or self._now_ns() - progress_ns > _PATIENCE_NS:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kactors.scheduler.config import Profile, SchedulerConfig
 from kactors.scheduler.core import SchedulerCore
 from kactors.scheduler.effects import WriteObject
 from tests.scheduler.making import node, pod
@@ -98,3 +99,21 @@ def test_a_claim_that_a_group_lists_is_reserved_for_the_group():
     )
 
     assert [user["resource"] for user in status_of(binding)["reservedFor"]] == ["podgroups"]
+
+
+@pytest.mark.parametrize("vector", [False, True])
+@pytest.mark.parametrize(("strategy", "best"), [("LeastAllocated", "b"), ("MostAllocated", "a")])
+def test_devices_count_in_the_score_of_their_extended_resource(strategy, best, vector):
+    gpu = "example.com/gpu"
+    scoring = {"scoringStrategy": {"type": strategy, "resources": [{"name": gpu}]}}
+    config = SchedulerConfig(profiles=(Profile(plugin_args={"NodeResourcesFit": scoring}),))
+    core = SchedulerCore(config, vector=vector)
+    device_class = {"metadata": {"name": "gpu"}, "spec": {"extendedResourceName": gpu}}
+    core.object_changed("DeviceClass", None, device_class)
+    for name in "ab":
+        core.node_changed(None, node(name), 0)
+        core.object_changed("ResourceSlice", None, offer(name, device("0"), device("1")))
+    core.object_changed("ResourceClaim", None, taken(wish(), "a", "0"))
+    core.pod_changed(None, pod("p", requests={gpu: "1"}), 0)
+
+    assert core.schedule_one(0).binding.pod.node_name == best

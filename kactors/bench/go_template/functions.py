@@ -124,11 +124,19 @@ def _truncated(function: Callable[..., float]) -> Callable[..., int]:
     return lambda *numbers: int(function(*numbers))
 
 
+def _quotient(left: object, right: object) -> float:
+    return _float(left) / _float(right)
+
+
+def _difference(left: object, right: object) -> float:
+    return _float(left) - _float(right)
+
+
 _ARITHMETIC: Final[Mapping[str, Callable[..., float]]] = {
     "Add": lambda *numbers: sum(map(_float, numbers), 0.0),
-    "Divide": lambda left, right: _float(left) / _float(right),
+    "Divide": _quotient,
     "Multiply": lambda *numbers: math.prod(map(_float, numbers), start=1.0),
-    "Subtract": lambda left, right: _float(left) - _float(right),
+    "Subtract": _difference,
 }
 
 

@@ -37,7 +37,10 @@ class NodeResourcesFit(FilterPlugin, ScorePlugin):
     name = "NodeResourcesFit"
 
     def __init__(
-        self, args: Object | None = None, class_of: Callable[[str], str] | None = None
+        self,
+        args: Object | None = None,
+        class_of: Callable[[str], str] | None = None,
+        count_devices: Callable[[str, NodeInfo], tuple[int, int]] | None = None,
     ) -> None:
         """Create the plugin with its arguments.
 
@@ -45,7 +48,10 @@ class NodeResourcesFit(FilterPlugin, ScorePlugin):
             args: the plugin arguments in the configuration.
             class_of: a mapping from extended resources to the device classes that provide them.
                 DynamicResources then handles nodes that lack the resource.
+            count_devices: returns how many devices of such a resource a node has, and how many of
+                them are in use.
         """
+        self._count_devices = count_devices
         self._class_of = class_of
         args = args or {}
         scoring = args.get("scoringStrategy") or {}
@@ -108,7 +114,17 @@ class NodeResourcesFit(FilterPlugin, ScorePlugin):
 
     def score(self, _state: CycleState, pod: PodInfo, node: NodeInfo, /) -> int:
         """Return the score of a node, from 0 to 100."""
-        return weighted(pod, node, self.resources, self.strategy)
+        count, allocatable = self._count_devices, node.known.allocatable.scalars
+        names = [name for name in self.scored_devices(pod) if not allocatable.get(name)]
+        devices = {name: count(name, node) for name in names} if count else None
+        return weighted(pod, node, self.resources, self.strategy, devices)
+
+    def scored_devices(self, pod: PodInfo) -> list[str]:
+        """Return the scored resources that the pod requests and that device classes provide."""
+        devices = self.devices(pod)
+        return (
+            [scored.name for scored in self.resources if scored.name in devices] if devices else []
+        )
 
     def events_to_register(self) -> Sequence[PluginEvent]:
         """Subscribe to deleted and shrinking pods, and to new and growing nodes."""

@@ -1,10 +1,13 @@
 """The default plugins by name."""
 
+from functools import partial
+
 from kactors.api.objects import Object
 from kactors.scheduler.config_validation import check_arguments
 from kactors.scheduler.framework.cycle_state import Handle
 from kactors.scheduler.framework.framework import PluginFactory
 from kactors.scheduler.framework.plugin import Plugin
+from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.plugins.balanced_allocation import NodeResourcesBalancedAllocation
 from kactors.scheduler.plugins.default_preemption import DefaultPreemption
 from kactors.scheduler.plugins.dynamic_resources import DynamicResources
@@ -41,7 +44,7 @@ def default_registry() -> dict[str, PluginFactory]:
         "NodePorts": _simple_factory(NodePorts),
         "NodeResourcesBalancedAllocation": lambda args, _: NodeResourcesBalancedAllocation(args),
         "NodeResourcesFit": lambda args, handle: NodeResourcesFit(
-            args, handle.view.class_of_resource
+            args, handle.view.class_of_resource, partial(_count_devices, handle)
         ),
         "NodeUnschedulable": _simple_factory(NodeUnschedulable),
         "NodeVolumeLimits": lambda _args, handle: NodeVolumeLimits(handle),
@@ -54,6 +57,12 @@ def default_registry() -> dict[str, PluginFactory]:
         "VolumeZone": lambda _args, handle: VolumeZone(handle),
     }
     return {name: _checked(name, factory) for name, factory in plugins.items()}
+
+
+def _count_devices(handle: Handle, resource: str, node: NodeInfo) -> tuple[int, int]:
+    """Ask the profile's DynamicResources, which does not exist yet when plugins are created."""
+    plugin = handle.profile.plugins.get(DynamicResources.name)
+    return plugin.count_devices(resource, node) if isinstance(plugin, DynamicResources) else (0, 0)
 
 
 def _checked(name: str, factory: PluginFactory) -> PluginFactory:

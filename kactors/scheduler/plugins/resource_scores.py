@@ -6,7 +6,7 @@ Sources: kubernetes pkg/scheduler/framework/plugins/noderesources (``least_alloc
 """
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import attrs
 
@@ -118,12 +118,20 @@ def _interpolate(points: Sequence[tuple[int, int]], at: int) -> int:
 
 
 def weighted(
-    pod: PodInfo, node: NodeInfo, resources: Sequence[ScoredResource], strategy: Strategy
+    pod: PodInfo,
+    node: NodeInfo,
+    resources: Sequence[ScoredResource],
+    strategy: Strategy,
+    devices: Mapping[str, tuple[int, int]] | None = None,
 ) -> int:
     """Return the weighted mean of the resources' scores.
 
     Containers without requests for CPU and memory count with defaults. Resources that the node does
     not have are ignored, and so are scalar resources that the pod does not request.
+
+    Args:
+        devices: for extended resources that are devices on this node, how many it has and how many
+            of them are in use.
     """
     total = weights = 0
     rounds = isinstance(strategy, RequestedToCapacityRatio)
@@ -136,6 +144,9 @@ def weighted(
         elif name == "memory":
             capacity = allocatable.memory_bytes
             requested = node.scored_memory_bytes + needs.alone.memory_bytes
+        elif devices and name in devices:
+            capacity, in_use = devices[name]
+            requested = in_use + needs.requests.scalars[name]
         else:
             capacity, requested = _allocatable_and_requested(pod, node, name)
         if capacity:

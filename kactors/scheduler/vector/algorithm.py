@@ -174,6 +174,8 @@ class VectorAlgorithm:
             return None
         if not (profile.demanding and has_demands(pod)):
             return ()
+        if profile.fit_score and profile.fit_score[0].scored_devices(pod):
+            return None
         return engine.demands.of(
             profile.demanding, framework, state, pod, engine.topology, engine.columns
         )
