@@ -5,7 +5,12 @@ import pytest
 from kactors.api.objects import field, replaced
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.cluster.topology import Topology
+from kactors.scheduler.config import DEFAULT_PLUGINS, PluginChoice, Profile, SchedulerConfig
+from kactors.scheduler.core import SchedulerCore
+from kactors.scheduler.framework.plugin import PermitPlugin, Wait
+from kactors.scheduler.plugins.registry import default_registry
 from tests.cluster.running import run_until
+from tests.scheduler.making import node
 from tests.scheduler.plugins.test_dynamic_resources import DRIVER, offer, wish
 from tests.scheduler.test_storage import claim, pod, storage_class
 
@@ -89,3 +94,20 @@ def test_a_failure_condition_releases_the_device_for_another_attempt(cluster):
     assert "binding rejected: device binding failed" in messages
     assert not stored_claim(cluster)["status"].get("devices")
     assert place_of(cluster, "p") == (None, "n1")
+
+
+def test_a_pod_is_nominated_while_a_permit_plugin_delays_it():
+    class Delay(PermitPlugin):
+        name = "Delay"
+
+        def permit(self, _state, _pod, _node, /):
+            return Wait(10)
+
+    profile = Profile(multi_point=(*DEFAULT_PLUGINS, PluginChoice("Delay")))
+    registry = default_registry() | {"Delay": lambda _args, _handle: Delay()}
+    core = SchedulerCore(SchedulerConfig(profiles=(profile,)), registry=registry)
+    core.node_changed(None, node("n1"), 0)
+    core.pod_changed(None, pod("p"), 0)
+
+    assert [effect.nominated_node for effect in core.schedule_one(0).effects] == ["n1"]
+    assert core.cycles.expire(10)[0].effects[-1].nominated_node == ""
