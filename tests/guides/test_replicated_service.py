@@ -91,7 +91,7 @@ def test_three_processes_lose_no_event_when_each_is_killed_in_turn(tmp_path: Pat
                 return
 
     async def receive(request: web.BaseRequest) -> web.Response:
-        received[request.headers["Event-Id"]] = await request.text()
+        received[request.headers["Id"]] = await request.text()
         if accepted.keys() <= received.keys():
             all_received.set()
         return web.Response()
