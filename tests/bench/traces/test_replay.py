@@ -67,6 +67,14 @@ def test_a_gang_starts_when_all_its_pods_have_arrived_and_fit(tmp_path):
     assert result["makespan_s"] == 60
 
 
+def test_a_gang_preempts_pods_of_lower_priority(tmp_path):
+    trace = "arrival,duration,cpu,replicas,gang,priority\n0,100,2,2,,0\n30,20,2,2,g,5\n"
+
+    result = replayed(tmp_path, trace)
+
+    assert (result["preemptions"], result["makespan_s"]) == (2, 150)
+
+
 def test_an_evicted_pod_does_not_wait_for_members_of_its_gang_that_have_finished(tmp_path):
     trace = "arrival,duration,cpu,gang,priority\n0,5,2,g,0\n0,50,2,g,0\n10,10,4,,9\n"
 
