@@ -96,6 +96,7 @@ class Clients:
         self._members = tuple(store.members)
         self._start_ns = self._now_ns()
         self._acknowledger = self._members[0]
+        #: For each stopped member, the reads that wait for it to wake.
         self._late: Counter[str] = Counter()
         self._leader: str | None = None
         self._joined = [member for member in self._members if member not in store.spares]
@@ -135,7 +136,7 @@ class Clients:
         chance = stream(schedule.seed, "store", name)
         choice = stream(schedule.seed, "connections", name) if schedule.open_loop else None
         connections = _Connections(self._store.client, choice)
-        seen: dict[str, str | None] = dict.fromkeys(_KEYS)
+        seen: dict[str | bytes, Any] = dict.fromkeys(_KEYS)
 
         def request(first: str, action: Action) -> None:
             for member in self._beginning_with(first):  # those that only follow may refuse
@@ -150,7 +151,7 @@ class Clients:
                 self._late[member] -= is_late
                 if done.error is None:
                     if done.return_ns is not None and isinstance(action, Get):
-                        seen[action.key] = done.result  # type: ignore[assignment]  # it was checked
+                        seen[action.key] = done.result
                     return
 
         for number in count():

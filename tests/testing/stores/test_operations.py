@@ -8,6 +8,7 @@ import pytest
 
 from kactors.faults import At, DiskWriteError, FaultPlan, For, Stop
 from kactors.faults.vocabulary import damaged_hosts
+from kactors.testing.engine.subject import shrink
 from kactors.testing.stores import Refused, Store, StoreError
 from kactors.testing.stores.run import Schedule, StoreSubject
 from kactors.testing.stores.schedule import Step
@@ -79,6 +80,19 @@ def test_a_store_that_only_reads_after_the_faults_fails():
 
     assert outcome.kind == "writes"
     assert "transfer in progress from m2" in outcome.violation
+
+
+def test_shrinking_leaves_the_operation_that_matters():
+    class Fresh(StoreSubject):
+        def run(self, schedule):
+            return in_memory()[0].run(schedule)
+
+    subject = Fresh(in_memory()[0].store)
+    failure = subject.run(schedule(("snapshot", "m1"), ("transfer", "m1"), ("remove", "m3")))
+
+    smallest, _ = shrink(subject, failure)
+
+    assert list(map(str, smallest.steps)) == ["at 1 s: transfer('m1'), asking m3 first"]
 
 
 @pytest.mark.parametrize(
@@ -158,3 +172,19 @@ def test_each_example_has_a_store_file_with_operations(library, monkeypatch):
     assert {"snapshot", "transfer", "add_voter", "remove"} <= set(store.operations)
     assert f"build/{library}" in store.members["m1"][0]
     assert (EXAMPLES / library).is_dir()
+
+
+@pytest.mark.parametrize(
+    ("store_file", "replay"),
+    [("openraft", "openraft_purged"), ("sofa_jraft_alone", "jraft_restart")],
+)
+def test_the_replay_files_of_published_bugs_fit_their_stores(store_file, replay, monkeypatch):
+    monkeypatch.syspath_prepend(os.devnull)
+    store = load_store(EXAMPLES / f"{store_file}.py")
+
+    stored = Schedule.from_json(
+        (EXAMPLES.parents[1] / "docs" / "found" / f"{replay}.json").read_text()
+    )
+
+    assert set(stored.plan.hosts()) <= set(store.members)
+    assert {step.operation for step in stored.steps} <= set(store.operations)
