@@ -1,6 +1,8 @@
 """Type checkers know the results of calls; a wrong reply is noticed when its class is defined."""
 
 import re
+import subprocess
+import sys
 from collections.abc import Awaitable
 from pathlib import Path
 from typing import Any, NoReturn
@@ -48,14 +50,16 @@ async def use(world: World, real: LiveWorld, guest: live.GuestRun, system: Syste
 
 @pytest.mark.slow
 def test_mypy_knows_the_results_and_the_arguments_of_calls(tmp_path: Path) -> None:
-    api = pytest.importorskip("mypy.api")
+    pytest.importorskip("mypy")
     (tmp_path / "program.py").write_text(PROGRAM)
     root = Path(__file__).parents[2]
     settings = tmp_path / "mypy.ini"
     settings.write_text(f"[mypy]\nstrict = True\nmypy_path = {root}\nfollow_imports = silent\n")
 
     cache = ["--cache-dir", str(root / ".mypy_cache" / "users")]
-    report, _, _ = api.run([str(tmp_path / "program.py"), "--config-file", str(settings), *cache])
+    # In a process of its own, because mypy raises the recursion limit for all later tests.
+    command = [sys.executable, "-m", "mypy", tmp_path / "program.py", "--config-file", settings]
+    report = subprocess.run([*command, *cache], capture_output=True, text=True, check=False).stdout
 
     wrong = {str(n) for n, line in enumerate(PROGRAM.splitlines(), 1) if line.endswith("# wrong")}
     assert set(re.findall(r":(\d+): error", report)) == wrong

@@ -16,6 +16,7 @@ from kactors.cli.hunting import Hunting
 from kactors.cli.mutants import as_json as mutants_json
 from kactors.cli.perturb import as_json as perturb_json
 from kactors.cli.raft import as_json as raft_json
+from kactors.cli.raft import states_json
 from kactors.cli.shrinking import Smaller
 from kactors.cli.store import as_json as store_json
 from kactors.cli.up_display import EVENT_NAMES
@@ -47,7 +48,8 @@ def written() -> dict[str, dict[str, Any]]:
         "`kactors perturb`": perturb_json("", 0, Perturbation("", {}, ()), ()),
         "`kactors shrink`": {**attrs.fields_dict(Smaller), "file": ""},
         "`kactors check`": outcome_json(check(()), 0.0),
-        "`kactors raft hunt`": raft_json(Campaign(), Hunting(jobs=1), 1, "", tests_all=True),
+        "`kactors raft hunt`": raft_json(Campaign(), Hunting(jobs=1), 1, "", tests_all=True)
+        | states_json(Campaign(), frozenset()),
         "`kactors store`": store_json(Campaign(), None, 0.0),
         "`kactors mutants`": mutants_json((), 0),
         "`kactors corpus`": corpus_json((), 0),

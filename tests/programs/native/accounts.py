@@ -1,5 +1,6 @@
 """Runs a function in a child process that is another kind of user, or has no namespaces."""
 
+import codecs
 import ctypes
 import os
 import pickle
@@ -81,6 +82,7 @@ def _outcome(
         if account.as_in_docker and not _mount_as_docker(folder):
             return "skip", "this user cannot mount here"
         if account.ordinary:
+            codecs.lookup("ascii")  # tarfile needs it, and that user may be unable to import it
             os.chown(folder, NOBODY, NOBODY)
             os.setgroups([])
             os.setgid(NOBODY)

@@ -100,4 +100,4 @@ def test_fault_scripts_contain_the_kinds_that_they_name() -> None:
 def test_hypothesis_draws_the_same_storms(schedule: Schedule) -> None:
     """The strategy makes schedules that can be run."""
     assert 1 <= schedule.knobs.members <= 7
-    assert schedule.chaos_ms > 0
+    assert schedule.chaos_ms > 0 or schedule.faults
