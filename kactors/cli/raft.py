@@ -177,11 +177,25 @@ def hunt_command(
         options=Path(source).read_text(encoding="utf-8", errors="replace") if source else "",
         preload=["kactors.testing.raft", *filter(None, [implementation.partition(":")[0]])],
     )
-    body = as_json(campaign, hunting, schedules, explanation, tests_all=not implementation)
+    tests_all = not (implementation or specification)  # these leave kinds of faults out
+    body = as_json(campaign, hunting, schedules, explanation, tests_all=tests_all)
     body |= states_json(campaign, load_implementation(implementation).capabilities)
-    judgement = hunting.judge(campaign, untested_faults(campaign, body["never_felt"]))
+    judgement = hunting.judge(
+        campaign, untested_faults(campaign, _possible(body["never_felt"], implementation))
+    )
     hunting.write(campaign, body, lambda: echo(as_text(body, explanation, judgement)), judgement)
     context.exit(judgement.exit_status)
+
+
+def _possible(kinds: list[str], implementation: str) -> list[str]:
+    """Return the kinds of faults that can affect an implementation at all."""
+    from kactors.testing.raft.class_adapter import ClassRaft
+    from kactors.testing.raft.load import load_implementation
+    from kactors.testing.raft.schedule import Kind
+
+    # A plain class saves its whole state as one record, so none of its writes can be torn.
+    is_plain = isinstance(load_implementation(implementation), ClassRaft)
+    return [kind for kind in kinds if not (is_plain and kind == Kind.TORN_WRITE.value)]
 
 
 def _replay_command(implementation: str, seed: int, number: int, scope: Scope) -> str:

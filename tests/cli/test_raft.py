@@ -94,6 +94,19 @@ def test_faults_that_were_never_felt_are_named() -> None:
     assert "never had an effect, so they were not tested: " in result.stdout.splitlines()[1]
 
 
+@pytest.mark.usefixtures("jobs_here")
+def test_a_plain_class_is_not_warned_of_torn_writes_that_it_cannot_have(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(sys, "path", [*sys.path, str(GUIDES)])
+
+    result = run("hunt", "--implementation", "plain_raft:Raft", "--schedules", "30", "--json", "-")
+
+    body = json.loads(result.stdout)
+    assert "torn write" in body["never_felt"]
+    assert "torn write" not in " ".join(body["warnings"])
+
+
 def test_another_raft_is_hunted_and_replayed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

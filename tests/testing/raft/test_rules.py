@@ -210,3 +210,7 @@ def test_a_trait_that_cannot_be_checked_is_an_error(traits, problem):
 
     with pytest.raises(HarnessError, match=problem):
         run(Schedule(), Declaring())
+
+
+def test_a_leader_whose_quorum_a_change_takes_away_has_time_to_notice():
+    assert broken_rule(nth_schedule(0, 7785, scope=AIMED)) is None

@@ -42,7 +42,7 @@ class LeaderRules:
         self._view = view
         self._timeout = book.knobs.election_ticks
         self._opening_index = before.last_index + 1
-        self._ticks = self._durable_index = self._change_index = 0
+        self._ticks = self._durable_index = self._change_index = self._changed_at = 0
         self._drained_index = view.last_index
         self._has_ticked = self._has_sent_round = False
         self._has_news = True
@@ -60,6 +60,7 @@ class LeaderRules:
         self._book.report(rule, self._member, f", leader of term {self._view.term}, {text}")
 
     def _track_members(self, view: MemberView) -> None:
+        self._changed_at = self._ticks
         members = sorted({*view.voters, *view.outgoing, *view.learners} - {self._member})
         for member in [member for member in self.peers if member not in members]:
             del self.peers[member]
@@ -312,7 +313,9 @@ class LeaderRules:
                 self._report(Rule.HEARTBEATS, f"{text}; heartbeats are due every {interval}")
             if ticks - peer.seen_at > 2 * self._timeout:
                 is_anyone_silent = True
-        if is_anyone_silent and self._book.check_quorum:
+        # If a change takes its quorum away, a leader notices that only at its next check.
+        is_settled = ticks - self._changed_at > self._timeout
+        if is_anyone_silent and is_settled and self._book.check_quorum:
             active = [self._member] + [
                 member
                 for member, peer in self.peers.items()
