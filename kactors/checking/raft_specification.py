@@ -188,7 +188,12 @@ class Specification:
         if member.made_follower:  # by a message, which is being handled
             member.made_follower = False
             return
-        member.follow(member.term)
+        # The parts of a snapshot and their replies are not traced, but they can carry a newer term.
+        term = event["state"]["term"]
+        is_learned = term > member.term and any(
+            other.term >= term for other in self._members.values()
+        )
+        member.follow(term if is_learned else member.term)
         self._compare(member, event)
 
     def _BecomeCandidate(self, member: SpecMember, event: Fields) -> None:
@@ -323,7 +328,8 @@ class Specification:
         need(key in self._messages, "nobody has sent this message, or it left before it was due")
         entries, written = self._messages[key]
         source = self._members[message["from"]]
-        if source is not member and message["type"] in _PROMISES:
+        # A refusal promises nothing, so it may leave before its term is on the disk.
+        if source is not member and message["type"] in _PROMISES and not message.get("reject"):
             source.relied_on = max(source.relied_on, written)
         was_candidate = member.role == CANDIDATE
         member.made_follower = message["term"] > member.term

@@ -1,6 +1,7 @@
 """Runs that are compared with the TLA+ specification, step by step."""
 
 from kactors.testing.mutants import Edit, edited
+from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, nth_schedule, run
 from kactors.testing.raft.specification import DEVIATION
 from kactors.testing.raft.subject import Scope, hunt
 
@@ -25,3 +26,21 @@ def test_a_step_that_is_not_in_it_ends_the_run() -> None:
     assert found.violation is not None
     assert found.violation.invariant == DEVIATION
     assert "Commit of member" in found.violation.text
+
+
+def test_a_refusal_that_leaves_before_its_term_is_durable_is_no_deviation():
+    faults = (
+        Fault(Kind.RUSH, Target.ANY, pick=21),
+        Fault(Kind.PAUSE, Target.ANY, after_ms=8020, span_ms=2000, pick=2),
+        Fault(Kind.STALL_DISK, Target.ANY, after_ms=2000, span_ms=23),
+        Fault(Kind.BURST),
+        Fault(Kind.CRASH, after_ms=11),
+    )
+    knobs = Knobs(members=4, pre_vote=False, check_quorum=False)
+    times = {"warm_up_ms": 1000, "wind_down_ms": 0}
+    schedule = Schedule(knobs=knobs, faults=faults, seed=1901683861, specification=True, **times)
+    assert run(schedule).violation is None
+
+
+def test_a_term_from_the_reply_to_a_snapshot_is_no_deviation():
+    assert run(nth_schedule(0, 806, scope=Scope(specification=True))).violation is None
