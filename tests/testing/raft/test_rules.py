@@ -214,3 +214,7 @@ def test_a_trait_that_cannot_be_checked_is_an_error(traits, problem):
 
 def test_a_leader_whose_quorum_a_change_takes_away_has_time_to_notice():
     assert broken_rule(nth_schedule(0, 7785, scope=AIMED)) is None
+
+
+def test_a_leader_that_was_stopped_need_not_send_a_snapshot_to_a_member_that_seems_silent():
+    assert broken_rule(nth_schedule(0, 11241, scope=AIMED)) is None

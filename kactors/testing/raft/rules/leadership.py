@@ -291,7 +291,7 @@ class LeaderRules:
             return
         self._has_news, self._drained_index = False, view.last_index
         for peer in self.peers.values():
-            peer.drained(view)
+            peer.drained(view, self._ticks)
         if view.commit_index < view.last_index:
             self._check_commit_is_made(view)
         if self._heir is not None:

@@ -167,8 +167,8 @@ class Peer:
                 f"acknowledged entry {self._known}",
             )
 
-    def drained(self, view: MemberView) -> None:
-        """Check that the outputs so far have all that was due."""
+    def drained(self, view: MemberView, ticks: int) -> None:
+        """Check that the outputs up to the leader's tick ``ticks`` have all that was due."""
         known = self._known = self.acknowledged
         if self._has_heartbeat_reply:
             self._has_heartbeat_reply = False
@@ -180,8 +180,10 @@ class Peer:
                     f"acknowledged entry {known} of {view.last_index} and has since answered "
                     f"{self._idle_heartbeats} heartbeats",
                 )
-        # Without the entry before the next one, a leader may have stopped probing.
-        if self._is_probe_rejected and max(known, 1) >= view.first_index - 1:
+        # Without the entry before the next one, a leader may have stopped probing. And after a
+        # stop the member seems silent, so that it gets no snapshot until it answers again.
+        is_heard = ticks - self.seen_at < self._book.knobs.election_ticks
+        if self._is_probe_rejected and is_heard and max(known, 1) >= view.first_index - 1:
             text = f"did not try again when member {self._member} had rejected its latest append"
             self._report(Rule.SENDS, text)
         self._is_probe_rejected = False
