@@ -1,0 +1,28 @@
+"""The driver answers the proposers of entries that a leader's snapshot replaces."""
+
+from types import SimpleNamespace
+
+from kactors.raft.messages import SnapshotMetadata
+from kactors.replication.applier import PendingProposal
+from kactors.replication.errors import LeadershipLost
+from kactors.replication.state import SavedState
+from kactors.replication.storage import Installed
+from kactors.wire import decode
+from tests.replication.group import Group
+
+
+def test_the_outcome_of_an_entry_that_a_snapshot_covers_is_unknown() -> None:
+    group = Group()
+    driver = group.replicas[group.leader()]._driver
+    state, raft = driver.applier.store, driver.raft
+    outcomes = []
+    proposer = SimpleNamespace(wake=outcomes.append)
+    driver.applier.pending |= {
+        index: PendingProposal(raft.term, None, proposer) for index in (100, 101)
+    }
+    snapshot = SnapshotMetadata(100, raft.term + 1, raft.membership.active, 0, 0)
+
+    driver._install(Installed(snapshot, decode(b"".join(state.dump()), SavedState)))
+
+    assert [type(outcome) for outcome in outcomes] == [LeadershipLost]
+    assert list(driver.applier.pending) == [101]
