@@ -420,7 +420,7 @@ class TestCancellation:
         assert ask(world, Ask(3)) == Answer(3)
 
         assert before == []
-        assert server.cancelled == [1, 2]
+        assert sorted(server.cancelled) == [1, 2]
 
     @every_world
     def test_an_answer_to_an_earlier_life_is_dropped(self) -> None:

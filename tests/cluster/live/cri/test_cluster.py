@@ -66,7 +66,10 @@ def test_a_node_serves_its_kubelets_pages_to_whom_an_apiserver_lets(whole: Facts
     assert "default_web-" in logs[1]
     pods = {pod["podRef"]["name"]: pod for pod in json.loads(summary[1])["pods"]}
     assert any(
-        name.startswith("web-") and pod["memory"]["workingSetBytes"] and pod["network"]["rxBytes"]
+        name.startswith("web-")
+        and "network" in pod  # a pod that is starting or ending has none
+        and pod["memory"]["workingSetBytes"]
+        and pod["network"]["rxBytes"]
         for name, pod in pods.items()
     )
     assert json.loads(summary[1])["node"]["network"]["name"] == "eth0"
