@@ -43,7 +43,7 @@ _IMPORT_NAME: Final = dis.opmap["IMPORT_NAME"]
 
 
 class Use(Flag):
-    """What was found in some code."""
+    """The event loops that some code uses."""
 
     NOTHING = 0
     ASYNCIO = auto()

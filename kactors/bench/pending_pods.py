@@ -21,7 +21,7 @@ from kactors.runtime import Event
 
 @attrs.define(eq=False)
 class Goal:
-    """What an operation waits for: a number of scheduled, or attempted, pods in a namespace.
+    """The number of scheduled, or attempted, pods in a namespace for which an operation waits.
 
     Any pods count, so those that fit nowhere do not hold up others in their namespace. The wait
     also ends when none of the pods that were pending is left, as after their preemption.

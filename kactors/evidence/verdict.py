@@ -17,7 +17,7 @@ EXIT_STATUS: Final[Mapping[Verdict, int]] = {"held": 0, "violated": 1, "inconclu
 
 @attrs.frozen(kw_only=True)
 class Coverage:
-    """What one or more runs of the same scenario or program have tested.
+    """The test coverage of one or more runs of the same scenario or program.
 
     Attributes:
         runs: the number of runs that finished.

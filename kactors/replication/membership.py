@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from kactors.raft import snapshot
 from kactors.raft.configuration import Action, MemberChange
 from kactors.raft.core import Raft
 
@@ -11,10 +12,7 @@ _CAUGHT_UP: Final = (9, 10)
 
 def is_active(raft: Raft, member: int) -> bool:
     """Return whether the leader has heard from a member within an election timeout."""
-    return (
-        member == raft.member
-        or raft.now - raft.progress[member].active_tick < raft.config.election_ticks
-    )
+    return member == raft.member or snapshot.is_active(raft, raft.progress[member])
 
 
 def has_caught_up(raft: Raft, learner: int) -> bool:

@@ -86,7 +86,7 @@ class Trace:
 
 
 class Notes:
-    """What a reader has ignored or assumed in one file, with the first line of each kind."""
+    """Notes on ignored or assumed input in one file, with the first line of each kind."""
 
     def __init__(self, file: str) -> None:
         self._file = file

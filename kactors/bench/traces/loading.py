@@ -70,7 +70,7 @@ def read_events(file: Path, notes: Notes, priorities: Mapping[str, int]) -> Iter
 
 @attrs.define
 class Census:
-    """What the events of a trace contain.
+    """A summary of the events of a trace.
 
     Attributes:
         first_ns, last_ns: the arrival of the first pod, and the time of the last event.

@@ -17,7 +17,7 @@ from kactors.scheduler.requirements import requirements_of
 
 
 class Cluster(Protocol):
-    """Where a player creates and deletes Nodes, Pods and PodGroups."""
+    """The cluster in which a player creates and deletes Nodes, Pods and PodGroups."""
 
     def put(self, obj: Object) -> None:
         """Create an object, or replace a Node or a PodGroup."""
