@@ -198,6 +198,16 @@ class StreamWriter(Generic[EventT]):
             self._cutting = False
             self._wake_senders()
 
+    def try_send(self, event: EventT) -> bool:
+        """Send the next event if that needs no waiting; return whether it was sent.
+
+        Unlike `send`, this can be called outside of tasks.
+        """
+        if self._full or self._cutting:
+            return False
+        payload = self._streams.encode(event, LARGE_LIMITS)
+        return len(payload) <= ENVELOPE_BYTES_MAX and self._put(payload)
+
     @property
     def _full(self) -> bool:
         """True if the reader's window is full."""

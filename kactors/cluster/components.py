@@ -61,6 +61,7 @@ from kactors.controllers.node_lifecycle.controller import NodeLifecycleControlle
 from kactors.controllers.node_lifecycle.decisions import EvictionRates, Grace
 from kactors.controllers.root_ca_publisher import RootCACertPublisher, TrustBundlePublisher
 from kactors.controllers.service_account_tokens import TokensController
+from kactors.etcd.fast.member import FastMember
 from kactors.etcd.grpc.config import FRONT, ClientUrl, FrontConfig
 from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.member import MEMBER_POLICY, EtcdMember
@@ -132,15 +133,22 @@ def masters(blueprint: Blueprint) -> Iterator[HostPlan]:
 
 def etcd_member(blueprint: Blueprint, host: str) -> ActorPlan:
     """Return the plan of the etcd member on ``host``."""
+    config, shared = etcd_config(blueprint, host), blueprint.shared_store
+    if shared is not None:
+        return ActorPlan(ETCD, lambda: FastMember(config, shared), MEMBER_POLICY)
+    return ActorPlan(ETCD, lambda: EtcdMember(config), MEMBER_POLICY)
+
+
+def etcd_config(blueprint: Blueprint, host: str) -> MemberConfig:
+    """Return the settings of the etcd member on ``host``."""
     members = etcd_members(blueprint.topology)
     initial = tuple((member.host, f"actor://{member}") for member in members)
     topology = blueprint.topology
     urls = dict(zip(topology.master_names, topology.etcd_client_urls, strict=False))
     client_urls = (urls[host],) if host in urls else ()
-    config = blueprint.configured(
+    return blueprint.configured(
         "etcd", MemberConfig, name=host, initial=initial, client_urls=client_urls
     )
-    return ActorPlan(ETCD, lambda: EtcdMember(config), MEMBER_POLICY)
 
 
 def etcd_front(blueprint: Blueprint, number: int) -> Iterator[ActorPlan]:

@@ -20,7 +20,7 @@ from kactors.cluster.plan import ActorPlan
 from kactors.cluster.pod_query import PodQuery
 from kactors.etcd.errors import EtcdError
 from kactors.etcd.key_range import KeyRange, prefix_end
-from kactors.etcd.server.member import EtcdMember
+from kactors.etcd.server.member_base import MemberBase
 from kactors.etcd.server.store import Store
 from kactors.node.machine import Life, NodeMachine
 from kactors.node.proxy.dataplane import Connection
@@ -116,7 +116,7 @@ class Observer:
         """Return the host of the etcd leader in the latest term."""
         led = [
             (status.term, host)
-            for host, member in self.of_kind(EtcdMember)
+            for host, member in self.of_kind(MemberBase)
             if (status := member.raft_status) is not None and member.leads
         ]
         return max(led)[1] if led else None
@@ -156,7 +156,7 @@ class Observer:
             NotReady: no member of etcd is up and has opened its disk.
         """
         stores = []
-        for _, member in self.of_kind(EtcdMember):
+        for _, member in self.of_kind(MemberBase):
             try:
                 stores.append(member.store)
             except EtcdError:

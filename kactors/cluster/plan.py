@@ -19,6 +19,7 @@ from kactors.cluster.errors import InvalidTopology
 from kactors.cluster.knobs import COMPONENTS, ConfigT, configured
 from kactors.cluster.topology import Machine, Topology
 from kactors.controllers.certificates.authority import SigningAuthority
+from kactors.etcd.fast.shared_store import SharedStore
 from kactors.node.claimed_volumes import VolumeStore
 from kactors.node.machine import MakeRuntime, NodeMachine, simulated
 from kactors.node.proxy.dataplane import Underlay
@@ -90,6 +91,7 @@ class Blueprint:
         addons: further objects that are to be there.
         tokens: the tokens of programs on simulated hosts, by host, for those whose clients send
             none.
+        shared_store: the store of all members of etcd, if they are not to replicate their own.
     """
 
     topology: Topology
@@ -107,6 +109,7 @@ class Blueprint:
     store: VolumeStore = attrs.field(factory=VolumeStore, eq=False)
     runtime_of: Callable[[str], MakeRuntime] = attrs.field(default=lambda _: simulated, eq=False)
     tokens: dict[str, str] = attrs.field(factory=dict, eq=False, kw_only=True)
+    shared_store: SharedStore | None = attrs.field(default=None, eq=False, kw_only=True)
 
     @underlay.default
     def _underlying_network(self) -> Underlay:

@@ -5,7 +5,7 @@ from contextlib import suppress
 
 import attrs
 
-from kactors.actors import RequestError, System
+from kactors.actors import RequestError, System, World
 from kactors.api.meta import is_true, name_of
 from kactors.api.objects import field
 from kactors.apiserver.messages import Health
@@ -69,3 +69,13 @@ class Readiness:
         available = next(status, None) or {}
         missing = wanted - available.get("availableReplicas", 0)
         return [f"{missing} of {wanted} DNS servers"] if missing > 0 else []
+
+
+def crash_loop_reasons(world: World) -> list[str]:
+    """Return the reasons for stopped hosts whose components have failed too often."""
+    reasons = dict(world.given_up)  # the latest of each
+    return [
+        f"{host} has given up: {reason}"
+        for host, reason in reasons.items()
+        if not world.hosts[host].machine.up
+    ]

@@ -20,6 +20,10 @@ ETCD_MEMBERS_MAX: Final = 7
 FAMILIES: Final = ("IPv4", "IPv6")
 #: Components that a control plane can do without, where the API alone is wanted.
 OPTIONAL: Final = ("kube-controller-manager", "kube-scheduler")
+#: The levels of detail of a simulated cluster.
+EXACT: Final = "exact"
+FAST: Final = "fast"
+DETAILS: Final = (EXACT, FAST)
 #: The number of /24 pod ranges in 10.0.0.0/8, without those of Services.
 NODES_MAX: Final = 50_000
 
@@ -158,6 +162,9 @@ class Topology:
         master_machine: the cores and the memory of each master in the simulated world.
         stands_for: how many objects each object of a resource stands for in the cost of lists and
             caches. With ``{"pods": 500}``, ten pods load the API servers like 5,000.
+        detail: the level of detail in the simulated world. ``exact`` sends every message. ``fast``
+            replaces the members of etcd by one store, and takes shortcuts over healthy links; the
+            objects, Events and failures are the same.
 
     Raises:
         InvalidTopology: the topology is contradictory.
@@ -177,6 +184,12 @@ class Topology:
     kubernetes: str = attrs.Factory(_newest_release)
     master_machine: Machine = attrs.field(default=Machine())
     stands_for: tuple[tuple[str, int], ...] = attrs.field(factory=dict, converter=_as_sorted_pairs)
+    detail: str = attrs.field(default=EXACT)
+
+    @detail.validator
+    def _check_detail(self, _: object, detail: object) -> None:
+        if detail not in DETAILS:
+            raise InvalidTopology(f"detail is {detail!r}: give {' or '.join(DETAILS)}")
 
     @master_machine.validator
     def _check_machine(self, _: object, machine: object) -> None:
@@ -194,9 +207,9 @@ class Topology:
                 )
 
     def __repr__(self) -> str:
-        usual = {"master_machine": Machine(), "stands_for": ()}
+        usual = {"master_machine": Machine(), "stands_for": (), "detail": EXACT}
         values = {field.name: getattr(self, field.name) for field in attrs.fields(Topology)}
-        # These two are left out if possible: replay tokens contain a hash of the printed topology.
+        # These are left out if possible: replay tokens contain a hash of the printed topology.
         shown = (name for name in values if name not in usual or values[name] != usual[name])
         return f"Topology({', '.join(f'{name}={values[name]!r}' for name in shown)})"
 

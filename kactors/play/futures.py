@@ -21,7 +21,7 @@ from kactors.cluster.http_front import HTTP_FRONT
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
 from kactors.etcd.errors import EtcdError
 from kactors.etcd.messages.maintenance import AdvanceRevision
-from kactors.etcd.server.member import EtcdMember
+from kactors.etcd.server.member_base import MemberBase
 from kactors.runtime import sleep
 from kactors.transport.envelope import Address
 from kactors.transport.http.messages import Response
@@ -62,7 +62,7 @@ class Futures:
         """Make etcd skip revisions, as soon as it has a leader."""
         observer = self._cluster.observer
         while True:
-            for host, member in observer.of_kind(EtcdMember):
+            for host, member in observer.of_kind(MemberBase):
                 if member.leads and host == observer.etcd_leader():
                     try:
                         await member.write(AdvanceRevision(last))

@@ -9,7 +9,7 @@ import attrs
 
 from kactors.apiserver.server import ApiServer
 from kactors.cluster.simulated import ADMIN_HOST, SimulatedCluster
-from kactors.etcd.server.member import EtcdMember
+from kactors.etcd.server.member_base import MemberBase
 from kactors.play.conversation import Conversation
 from kactors.play.futures import PLAYED_PORT
 from kactors.runtime import Waiter, current_host, open_nursery, waiter
@@ -79,7 +79,7 @@ class Outside:
         observer = self._cluster.observer
         with_leader = {
             host
-            for host, member in observer.of_kind(EtcdMember)
+            for host, member in observer.of_kind(MemberBase)
             if (status := member.raft_status) is not None and status.leader
         }
         serving = [host for host, replica in observer.of_kind(ApiServer) if replica.ready]

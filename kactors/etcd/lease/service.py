@@ -55,19 +55,23 @@ class LeaseService(MemberBase):
     @serves
     async def lease_leases(self, _request: LeaseLeases) -> LeaseLeasesResponse:
         """Return all leases."""
-        await self.parts.driver.read_barrier()
+        await self.driver.read_barrier()
         store = self.store
         ids = tuple([lease.id for lease in store.lessor])
         return LeaseLeasesResponse(store.header(store.mvcc.revision), ids)
 
     def _free_lease(self) -> int:
         """Choose an unused ID, derived from the log's position to be repeatable."""
-        raft = self.parts.driver.raft
-        chance = self.random("lease", raft.term, raft.log.last_index, self._next_grant_number())
+        chance = self.random("lease", *self.lease_chance_key(), self._next_grant_number())
         while True:
             name = 1 + chance.below(1 << _LEASE_BITS)
             if name not in self.store.lessor:
                 return name
+
+    def lease_chance_key(self) -> tuple[int, int]:
+        """Return the term and the position of the log."""
+        raft = self.parts.driver.raft
+        return raft.term, raft.log.last_index
 
     _grants = 0
 

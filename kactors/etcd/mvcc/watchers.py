@@ -80,10 +80,13 @@ class Watcher:
             and self.next_revision > self.buffer.last_revision
         )
 
-    def poll(self) -> WatchResponse | None:
+    def poll(self, last_revision: int = 0) -> WatchResponse | None:
         """Return the next events, or None if this step has found none.
 
         Call this until the watch is `synced`, and again whenever its buffer has received events.
+
+        Args:
+            last_revision: leaves later events for later calls; 0 for no limit.
         """
         mvcc = self._watchers.mvcc
         if self.canceled:
@@ -98,6 +101,9 @@ class Watcher:
             )
         else:
             return self._compacted(mvcc.compacted)
+        if 0 < last_revision < upto:
+            upto = last_revision
+            batches = [batch for batch in batches if batch.revision <= upto]
         taken = self._fitting(batches)
         if len(taken) < len(batches):
             upto = batches[len(taken)].revision - 1

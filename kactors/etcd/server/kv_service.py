@@ -11,7 +11,6 @@ from kactors.actors.handlers import serves, serves_later, streams
 from kactors.actors.pending_reply import PendingReply
 from kactors.actors.stream_writer import StreamWriter
 from kactors.api import costs
-from kactors.etcd.auth.service import AuthService
 from kactors.etcd.errors import EtcdError, NoLeader
 from kactors.etcd.key_range import has_pages
 from kactors.etcd.messages.kv import (
@@ -31,6 +30,7 @@ from kactors.etcd.messages.kv import (
 )
 from kactors.etcd.messages.watch import Watch, WatchProgress, WatchResponse
 from kactors.etcd.mvcc.watch_stream import NO_WATCH_ID
+from kactors.etcd.server.member_base import MemberBase
 from kactors.etcd.server.txn import is_read_only, is_serializable
 from kactors.etcd.server.validation import validate
 from kactors.transport.envelope import Address
@@ -54,7 +54,7 @@ def _response_cost(answer: RangeResponse) -> int:
     return sum([_KEY_COST + len(kv.key) + len(kv.value) for kv in answer.kvs])
 
 
-class KvService(AuthService):
+class KvService(MemberBase):
     """Handles ranges, puts, deletions, transactions, compaction and watches.
 
     Every handler may raise an `EtcdError`.
@@ -67,7 +67,7 @@ class KvService(AuthService):
         if request.serializable:
             self.answer_read(reply, self.read_range(request))
         else:
-            self.parts.driver.read_when_current(_Reader(reply, request, self))
+            self.driver.read_when_current(_Reader(reply, request, self))
 
     def read_range(self, request: Range) -> RangeResponse:
         """Read keys from the member's own state.
@@ -103,7 +103,7 @@ class KvService(AuthService):
         elif is_serializable(request):
             reply.answer(self.store.read_txn(request))
         else:
-            self.parts.driver.read_when_current(_Reader(reply, request, self))
+            self.driver.read_when_current(_Reader(reply, request, self))
 
     @serves_later
     def txns(self, request: Txns, reply: PendingReply[TxnsResponse]) -> None:
@@ -138,18 +138,18 @@ class KvService(AuthService):
         answer = await self.write(request)
         assert isinstance(answer, CompactResponse), f"{answer} answers a compaction"
         if request.physical:
-            await self.parts.upkeep.wait_scrubbed()
+            await self.wait_scrubbed()
         return answer
 
     @streams
     async def on_watch(self, request: Watch, out: StreamWriter[WatchResponse]) -> None:
         """Serve a watch."""
-        await self.parts.watches.serve(request, out)
+        await self.watches.serve(request, out)
 
     @serves
     def watch_progress(self, _request: WatchProgress, sender: Address) -> WatchResponse:
         """Send a progress response on each watch of the client."""
-        self.parts.watches.want_progress(sender)
+        self.watches.want_progress(sender)
         store = self.store
         return WatchResponse(store.header(store.mvcc.revision), NO_WATCH_ID)
 

@@ -20,6 +20,7 @@ from kactors.actors.errors import RequestError
 from kactors.actors.handlers import handles, serves
 from kactors.actors.supervision import RestartPolicy
 from kactors.api import costs
+from kactors.etcd.auth.service import AuthService
 from kactors.etcd.client_errors import MemberRemoved
 from kactors.etcd.driver.driver import Driver, MemberStorage
 from kactors.etcd.errors import EtcdError
@@ -46,8 +47,6 @@ from kactors.etcd.server.watch_server import WatchServer
 from kactors.raft.config import Config, Rng
 from kactors.raft.core import Raft
 from kactors.raft.messages import Message
-from kactors.raft.status import Status as RaftStatus
-from kactors.raft.status import status_of
 from kactors.replication.peer_batcher import batches
 from kactors.replication.snapshots import SnapshotPolicy
 from kactors.runtime import open_nursery, sleep
@@ -64,7 +63,7 @@ _PUBLISH_SECONDS: Final = 2.0
 _make_mail: Final = maker(PeerMessages)
 
 
-class EtcdMember(KvService, LeaseService, MaintenanceService):
+class EtcdMember(KvService, AuthService, LeaseService, MaintenanceService):
     """One etcd member: serves clients, and replicates the log with other members.
 
     Deploy it with `MEMBER_POLICY`.
@@ -345,15 +344,3 @@ class EtcdMember(KvService, LeaseService, MaintenanceService):
 
     async def _ask_hash(self, peer: int, request: HashKV) -> HashKVResponse:
         return await self.request(self._addresses[peer], request, timeout=_PUBLISH_SECONDS)
-
-    # What tests and scenarios look at ---------------------------------------------------------
-
-    @property
-    def raft_status(self) -> RaftStatus | None:
-        """The status of this member's Raft core; None before it has started."""
-        return None if self._parts is None else status_of(self._parts.driver.raft)
-
-    @property
-    def leads(self) -> bool:
-        """True if this member believes that it is the leader."""
-        return self._parts is not None and self._parts.driver.leads()

@@ -1,18 +1,20 @@
 """The base class of a member's services: access to its parts, and writes to the log."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, ClassVar, Final
+from typing import Any, ClassVar, Final, Protocol
 
 import attrs
 
 from kactors.actors.actor import Actor
 from kactors.actors.mailbox import MailboxPolicy
 from kactors.actors.pending_reply import PendingReply
+from kactors.actors.stream_writer import StreamWriter
 from kactors.etcd.driver.driver import Driver
 from kactors.etcd.errors import EtcdError, NoLeader, NoSpace, RequestTooLarge
 from kactors.etcd.lease.keeper import LeaseKeeper
 from kactors.etcd.member_url import MemberUrl
 from kactors.etcd.messages.maintenance import Alarm, AlarmAction, AlarmType
+from kactors.etcd.messages.watch import Watch, WatchResponse
 from kactors.etcd.server.alarms import Quota
 from kactors.etcd.server.applier import EntryResult, MemberUpdated
 from kactors.etcd.server.config import MemberConfig
@@ -21,6 +23,10 @@ from kactors.etcd.server.store import Command, Store
 from kactors.etcd.server.upkeep import Upkeep
 from kactors.etcd.server.validation import TxnsReply
 from kactors.etcd.server.watch_server import WatchServer
+from kactors.raft.status import Status as RaftStatus
+from kactors.raft.status import status_of
+from kactors.replication.applier import Proposer
+from kactors.replication.reads import Reader
 from kactors.runtime.hardware import UNLIMITED_PROCESS
 from kactors.transport.envelope import Address
 from kactors.wire import encode, maker
@@ -30,6 +36,38 @@ Log = Callable[[str], None]
 
 Learn = Callable[[MemberUrl], None]
 """Receives a member's address; in the live world, enters it into the transport's address book."""
+
+
+class MemberLog(Protocol):
+    """What the services need of a `Driver`, which documents the methods."""
+
+    def leads(self) -> bool:
+        """Return whether this member believes that it is the leader."""
+
+    def not_leader(self) -> EtcdError:
+        """Return the error for a request that requires the leader."""
+
+    def submit(self, data: bytes, entered: object, proposer: Proposer) -> None:
+        """Propose a log entry, and pass its result to ``proposer``."""
+
+    async def propose(self, data: bytes, entered: object) -> EntryResult:
+        """Propose a log entry, and return its result after it is applied."""
+
+    def read_when_current(self, reader: Reader) -> None:
+        """Wake ``reader`` once this member has applied everything committed before the call."""
+
+    async def read_barrier(self) -> None:
+        """Wait until this member has applied everything committed before the call."""
+
+
+class MemberWatches(Protocol):
+    """What the services need of a `WatchServer`, which documents the methods."""
+
+    async def serve(self, request: Watch, out: StreamWriter[WatchResponse]) -> None:
+        """Serve one watch."""
+
+    def want_progress(self, reader: Address) -> None:
+        """Send a progress response on every watch of ``reader``."""
 
 
 @attrs.frozen
@@ -62,7 +100,7 @@ class Written:
     """
 
     reply: PendingReply[Any]
-    driver: Driver
+    driver: MemberLog
 
     def wake(self, outcome: EntryResult | None) -> None:
         """Send the result of the write."""
@@ -121,6 +159,33 @@ class MemberBase(Actor):
         """The replicated state; raises as `parts`."""
         return self.parts.store
 
+    @property
+    def driver(self) -> MemberLog:
+        """The way into the log; raises as `parts`."""
+        return self.parts.driver
+
+    @property
+    def watches(self) -> MemberWatches:
+        """The server of watches; raises as `parts`."""
+        return self.parts.watches
+
+    @property
+    def raft_status(self) -> RaftStatus | None:
+        """The status of this member's Raft core; None before it has started."""
+        return None if self._parts is None else status_of(self._parts.driver.raft)
+
+    @property
+    def leads(self) -> bool:
+        """True if this member believes that it is the leader."""
+        return self._parts is not None and self._parts.driver.leads()
+
+    async def wait_scrubbed(self) -> None:
+        """Wait until all compacted data is removed."""
+        await self.parts.upkeep.wait_scrubbed()
+
+    def check_rights(self, request: object, sender: Address) -> None:
+        """Check a client's permissions; without the service for authentication, all have all."""
+
     async def write(self, command: Command) -> EntryResult:
         """Write a command to the log; return its result after it is applied.
 
@@ -131,7 +196,7 @@ class MemberBase(Actor):
         if not self._has_room_for(command):
             await self._raise_alarm()
             raise NoSpace
-        return await self.parts.driver.propose(self._encode_within_limit(command), command)
+        return await self.driver.propose(self._encode_within_limit(command), command)
 
     def write_for(self, reply: PendingReply[Any], command: Command) -> None:
         """Write a command to the log; its result is sent to ``reply``.
@@ -140,7 +205,7 @@ class MemberBase(Actor):
             EtcdError: as `write`, if the error is known immediately.
         """
         if self._has_room_for(command):
-            driver = self.parts.driver
+            driver = self.driver
             entered = self.entered_for(reply.source, command)
             # What came as bytes enters the log as these bytes.
             data = reply.payload if entered is command else None
@@ -161,7 +226,7 @@ class MemberBase(Actor):
         if not all(map(self._has_room_for, commands)):
             self.start_soon(self._refuse_for_space, reply, name="no space")
             return
-        driver = self.parts.driver
+        driver = self.driver
         entries = []
         for data, command in zip(encoded, commands, strict=True):
             entered = self.entered_for(reply.source, command)
@@ -189,14 +254,14 @@ class MemberBase(Actor):
 
     def _has_room_for(self, command: Command) -> bool:
         """Return whether the quota allows a command; raise `EtcdError` if not the leader."""
-        driver, store = self.parts.driver, self.parts.store
+        driver, store = self.driver, self.store
         if not driver.leads():
             raise driver.not_leader()
         return self._quota.allows(command, store.mvcc.file_bytes)
 
     async def enter(self, update: MemberUpdated) -> EntryResult:
         """Write an update of a member to the log; return its result. Raises as `write`."""
-        return await self.parts.driver.propose(self._encode_within_limit(update), update)
+        return await self.driver.propose(self._encode_within_limit(update), update)
 
     def _encode_within_limit(self, entered: Command | MemberUpdated) -> bytes:
         data = encode(entered)
@@ -210,7 +275,7 @@ class MemberBase(Actor):
             self._log(f"the store is full: more than {self.config.quota_bytes} bytes")
             member = self.store.member_id
             alarm = Alarm(AlarmAction.ACTIVATE, member, AlarmType.NOSPACE)
-            await self.parts.driver.propose(encode(alarm), alarm)
+            await self.driver.propose(encode(alarm), alarm)
 
 
 def _ignore(_: object) -> None:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from kactors.apiserver.server import ApiServer
-from kactors.etcd.server.member import EtcdMember
+from kactors.etcd.server.member_base import MemberBase
 from kactors.scenario.runner.run_environment import RunEnvironment
 
 __all__ = ["Feature", "features_of"]
@@ -33,7 +33,7 @@ def _state_features(environment: RunEnvironment) -> Iterator[Feature]:
 
 def _member_features(environment: RunEnvironment) -> Iterator[Feature]:
     """Yield how members of etcd lag, and whether a write is under way."""
-    members = environment.cluster.observer.of_kind(EtcdMember)
+    members = environment.cluster.observer.of_kind(MemberBase)
     statuses = [status for _, member in members if (status := member.raft_status) is not None]
     yield "members", len(statuses), len({status.term for status in statuses})
     latest = max((status.commit_index for status in statuses), default=0)

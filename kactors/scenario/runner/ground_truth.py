@@ -24,7 +24,7 @@ from kactors.api.resource import Resource
 from kactors.apiserver.storage import name_in, prefix_of
 from kactors.cluster.simulated import SimulatedCluster
 from kactors.etcd.messages.kv import KeyValue
-from kactors.etcd.server.member import EtcdMember
+from kactors.etcd.server.member_base import MemberBase
 from kactors.etcd.server.store import Store
 
 #: Changes kept for comparing members; more than they ever lag behind each other.
@@ -145,7 +145,7 @@ class GroundTruth:
     # -- following -----------------------------------------------------------------------
 
     def _on_actor_created(self, host: str, actor: Actor) -> None:
-        if isinstance(actor, EtcdMember):
+        if isinstance(actor, MemberBase):
             actor.on_applied.append(partial(self.follow, host))
 
     def follow(self, host: str, store: Store) -> None:

@@ -14,7 +14,7 @@ from kactors.actors import World
 from kactors.api.meta import is_true
 from kactors.api.objects import field
 from kactors.checking.availability import Availability
-from kactors.etcd.server.member import EtcdMember
+from kactors.etcd.server.member_base import MemberBase
 from kactors.faults.injector import Injector
 from kactors.scenario.oracle import Finding
 from kactors.scenario.runner.view import ScenarioClock, View
@@ -221,7 +221,7 @@ class Sampler:
             self._workloads_changed, self._workloads = workloads_changed, _ready_by_workload(view)
         terms = {
             host: status.term
-            for host, member in view.cluster.observer.of_kind(EtcdMember)
+            for host, member in view.cluster.observer.of_kind(MemberBase)
             if (status := member.raft_status) is not None
         }
         return Sample(
