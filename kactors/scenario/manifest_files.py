@@ -1,28 +1,142 @@
-"""Reads the objects of YAML and JSON files, for workloads and steps."""
+"""Reads the objects of files, folders, charts and kustomizations, for workloads and steps."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final
 
+import attrs
+
 from kactors.api.objects import Object, deep_copy
 from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.manifest_rendering import (
+    ChartOptions,
+    is_chart,
+    is_kustomization,
+    render_chart,
+    render_kustomization,
+)
 from kactors.wire.documents import MalformedDocument, read_documents
 
 _SUFFIXES: Final = (".yaml", ".yml", ".json")
+_NAMED_MAX: Final = 5
 
 
-def manifests(*paths: str | Path) -> tuple[Object, ...]:
-    """Return the objects of YAML or JSON files, such as the output of ``helm template``.
+def manifests(
+    *paths: str | Path, values: str | Path | Sequence[str | Path] = (), namespace: str = ""
+) -> tuple[Object, ...]:
+    """Return the objects of YAML or JSON files, of Helm charts, or of kustomizations.
 
     Args:
-        paths: files, or folders whose files are read in the order of their names.
+        paths: files, charts, kustomizations, or folders whose files are read in the order of their
+            names. Charts are rendered by ``helm``, and kustomizations by ``kubectl``.
+        values: files with values for the charts.
+        namespace: the namespace for which the charts are rendered.
 
     Raises:
-        InvalidScenario: a file is missing or malformed.
+        InvalidScenario: a file is missing or malformed, or cannot be rendered.
     """
-    files = [file for path in paths for file in files_in(Path(path))]
-    return tuple(deep_copy(obj) for file in files for obj in objects_in(file))
+    files = (values,) if isinstance(values, str | Path) else values
+    if files and not any(is_chart(Path(path)) for path in paths):
+        raise InvalidScenario("values are given, but none of the paths is a Helm chart")
+    options = ChartOptions(values=files, namespace=namespace)
+    objects: list[Object] = []
+    for path in map(Path, paths):
+        if is_chart(path) or is_kustomization(path):
+            objects += read_source(path, options).objects
+        else:
+            objects += (deep_copy(obj) for file in files_in(path) for obj in objects_in(file))
+    return tuple(objects)
+
+
+@attrs.frozen
+class Source:
+    """The objects that a path stands for.
+
+    Attributes:
+        ignored: a sentence for each part of a folder that was not read.
+    """
+
+    objects: tuple[Object, ...]
+    ignored: tuple[str, ...] = ()
+
+
+def read_source(path: Path, options: ChartOptions | None = None) -> Source:
+    """Read a chart, a kustomization, a file, or a folder as people keep it in a repository.
+
+    Unlike `manifests`, this tolerates a folder with other things in it, such as workflows, values
+    or charts, and reports them.
+
+    Raises:
+        InvalidScenario: a file is missing or malformed, or cannot be rendered.
+    """
+    chart = path.parent if path.name == "Chart.yaml" and path.is_file() else path
+    if is_chart(chart):
+        return _rendered(render_chart(chart, options or ChartOptions()), f"helm template {chart}")
+    if is_kustomization(path):
+        return _rendered(render_kustomization(path), f"kubectl kustomize {path}")
+    if not path.is_dir():
+        return Source(tuple(map(deep_copy, objects_in(*files_in(path)))))
+    objects: list[Object] = []
+    others: list[Path] = []
+    packages: list[Path] = []
+    for entry in _entries_of(path):
+        if entry.is_dir():
+            packages.append(entry)
+        elif _mentions_a_kind(entry):
+            objects += map(deep_copy, objects_in(entry))
+        else:
+            others.append(entry)
+    if packages and not objects:
+        raise InvalidScenario(
+            f"{path} contains only charts or kustomizations: give one of {_listed(packages)}"
+        )
+    ignored = [f"not read, as they are no manifests: {_listed(others)}"] if others else []
+    if packages:
+        ignored.append(f"not read, as charts and kustomizations must be named: {_listed(packages)}")
+    return Source(tuple(objects), tuple(ignored))
+
+
+def _rendered(output: bytes, command: str) -> Source:
+    try:
+        return Source(tuple(map(deep_copy, _parse_manifests(output, strict=False))))
+    except MalformedDocument as problem:
+        raise InvalidScenario(
+            f"line {problem.line} of the output of `{command}`: {problem.problem}"
+        ) from problem
+
+
+def _entries_of(folder: Path) -> Iterator[Path]:
+    """Yield the YAML and JSON files below a folder, and the folders that have to be rendered."""
+    try:
+        entries = sorted(folder.iterdir())
+    except OSError as problem:
+        raise InvalidScenario(f"{folder}: {problem.strerror}") from problem
+    for entry in entries:
+        if not entry.is_dir():
+            if entry.suffix.lower() in _SUFFIXES:
+                yield entry
+        elif is_chart(entry) or is_kustomization(entry):
+            yield entry
+        elif entry.name != ".git" and not folder.resolve().is_relative_to(entry.resolve()):
+            yield from _entries_of(entry)
+
+
+def _mentions_a_kind(file: Path) -> bool:
+    """Return whether a file is meant as a manifest; a malformed one counts, so that it is shown."""
+    try:
+        documents = read_documents(file.read_bytes(), repeated=[])
+        return any(
+            isinstance(document.value, dict) and document.value.keys() & {"apiVersion", "kind"}
+            for document in documents
+        )
+    except (OSError, MalformedDocument):
+        return True
+
+
+def _listed(paths: Sequence[Path]) -> str:
+    more = f" and {len(paths) - _NAMED_MAX} more" if len(paths) > _NAMED_MAX else ""
+    return ", ".join(map(str, paths[:_NAMED_MAX])) + more
 
 
 def files_in(path: Path) -> list[Path]:
@@ -78,7 +192,8 @@ def _objects_in_document(value: Any, line: int) -> Iterator[Object]:
         value = {**value, "metadata": {"name": f"{metadata['generateName']}{line}", **metadata}}
         del value["metadata"]["generateName"]
     if isinstance(value, dict) and value.get("kind") == "List":
-        for item in value.get("items") or ():
+        items = value.get("items") or []
+        for item in items if isinstance(items, list) else [None]:
             yield from _objects_in_document(item, line)
     elif (
         isinstance(value, dict)

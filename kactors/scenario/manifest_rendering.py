@@ -1,0 +1,110 @@
+"""Renders Helm charts and kustomizations with the user's own ``helm`` and ``kubectl``.
+
+Neither command contacts a cluster. Both have template functions and transformers that change with
+every release, so only the programs themselves render what the user will deploy.
+"""
+
+import shutil
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+import attrs
+
+from kactors.api.releases import DEFAULT_RELEASE
+from kactors.scenario.errors import InvalidScenario
+
+_KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+_TIMEOUT_S: Final = 300
+_ERROR_LINES: Final = 12
+
+
+@attrs.frozen(kw_only=True)
+class ChartOptions:
+    """The arguments of ``helm template``.
+
+    Attributes:
+        values: files with values; later ones override earlier ones.
+        settings: single values, each as ``KEY=VALUE``.
+        namespace: the namespace of the release; ``default`` if empty.
+        release: the name of the release.
+        kubernetes: the release of Kubernetes that the templates see.
+    """
+
+    values: Sequence[str | Path] = ()
+    settings: Sequence[str] = ()
+    namespace: str = ""
+    release: str = "release"
+    kubernetes: str = DEFAULT_RELEASE
+
+
+def is_chart(path: Path) -> bool:
+    """Return whether a path is the folder of a chart, or a packaged one."""
+    return (path / "Chart.yaml").is_file() or (path.suffix == ".tgz" and path.is_file())
+
+
+def is_kustomization(path: Path) -> bool:
+    """Return whether a path is the file of a kustomization, or its folder."""
+    if path.is_file():
+        return path.name in _KUSTOMIZATIONS
+    return any((path / name).is_file() for name in _KUSTOMIZATIONS)
+
+
+def render_chart(chart: Path, options: ChartOptions) -> bytes:
+    """Return the manifests of a chart with its CRDs, but without its tests.
+
+    Raises:
+        InvalidScenario: ``helm`` is missing, or refuses the chart or the values.
+    """
+    helm = _program(("helm",), chart, "a Helm chart", "https://helm.sh/docs/intro/install/")
+    # Absolute paths, because helm takes other words for options or for names in repositories.
+    command = [helm, "template", "--include-crds", "--skip-tests"]
+    command += [f"--kube-version={options.kubernetes}.0"]
+    command += [f"--namespace={options.namespace or 'default'}"]
+    command += [f"--values={Path(file).resolve()}" for file in options.values]
+    command += [f"--set={setting}" for setting in options.settings]
+    try:
+        return _output_of([*command, "--", options.release, str(chart.resolve())], chart)
+    except InvalidScenario as problem:
+        if "missing in charts/" not in str(problem):
+            raise
+        remedy = f"Download the dependencies with `helm dependency build {chart}`."
+        raise InvalidScenario(f"{problem}\n{remedy}") from None
+
+
+def render_kustomization(path: Path) -> bytes:
+    """Return the manifests of a kustomization.
+
+    Raises:
+        InvalidScenario: ``kubectl`` is missing, or refuses the kustomization.
+    """
+    names = ("kubectl", "kustomize")
+    program = _program(names, path, "a kustomization", "https://kubernetes.io/docs/tasks/tools/")
+    folder = path if path.is_dir() else path.parent
+    verb = "kustomize" if Path(program).stem == "kubectl" else "build"
+    return _output_of([program, verb, str(folder.resolve())], path)
+
+
+def _program(names: Sequence[str], path: Path, subject: str, address: str) -> str:
+    program = next(filter(None, map(shutil.which, names)), None)
+    if program is None:
+        raise InvalidScenario(
+            f"{path} is {subject}, which needs `{names[0]}` to be rendered, but there is none on "
+            f"the PATH. Install it ({address}), or give a file with the rendered manifests."
+        )
+    return program
+
+
+def _output_of(command: Sequence[str], path: Path) -> bytes:
+    name = f"{Path(command[0]).name} {command[1]}"
+    try:
+        result = subprocess.run(  # noqa: S603 - the user's own program, without a shell
+            command, capture_output=True, stdin=subprocess.DEVNULL, timeout=_TIMEOUT_S, check=False
+        )
+    except (OSError, subprocess.TimeoutExpired) as problem:
+        raise InvalidScenario(f"`{name}` did not render {path}: {problem}") from None
+    if result.returncode:
+        lines = result.stderr.decode(errors="replace").strip().splitlines()[-_ERROR_LINES:]
+        raise InvalidScenario("\n".join((f"`{name}` did not render {path}:", *lines)))
+    return result.stdout
