@@ -50,6 +50,24 @@ def dns_manifests(replicas: int, address: str = DNS_IP) -> tuple[Object, ...]:
     )
 
 
+def node_local_dns_manifests() -> tuple[Object, ...]:
+    """Return the manifests for a DNS server on every node, which answers that node only.
+
+    As with NodeLocal DNSCache, no drain or loss of one node makes lookups on another one fail. The
+    topology must have ``dns_replicas=0``.
+    """
+    account, config, service, deployment = dns_manifests(1)
+    service["spec"]["internalTrafficPolicy"] = "Local"
+    template = deployment["spec"]["template"]
+    del template["spec"]["affinity"], template["spec"]["nodeSelector"]
+    template["spec"]["tolerations"] = [{"operator": "Exists"}]
+    # It requests nothing and has no probes, so that it takes no room and little time to simulate.
+    for key in ("resources", "livenessProbe", "readinessProbe"):
+        del template["spec"]["containers"][0][key]
+    spec = {"selector": deployment["spec"]["selector"], "template": template}
+    return account, config, service, {**deployment, "kind": "DaemonSet", "spec": spec}
+
+
 def _coredns_metadata(name: str, **more: Object) -> Object:
     return {"name": name, "namespace": _NAMESPACE, **more}
 

@@ -334,6 +334,25 @@ def default_storage_class(name: str) -> Object:
     }
 
 
+def zonal_disks(name: str = "zonal", *, default: bool = True) -> Object:
+    """Return a StorageClass like that of a cloud, to be added to a scenario's workload.
+
+    Each volume is a disk in the zone of its first pod, and can be attached to one node at a time.
+
+    Args:
+        default: whether PVCs without a class use it.
+    """
+    annotations = {"storageclass.kubernetes.io/is-default-class": "true"} if default else {}
+    return {
+        "apiVersion": "storage.k8s.io/v1",
+        "kind": "StorageClass",
+        "metadata": {"name": name, "annotations": annotations},
+        "provisioner": "disk.csi.kactors.dev",
+        "reclaimPolicy": "Delete",
+        "volumeBindingMode": "WaitForFirstConsumer",
+    }
+
+
 @attrs.frozen(kw_only=True)
 class AddonManagerConfig:
     """The configuration of an addon manager.

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.api.errors import ApiError, NotFound
+from kactors.api.errors import ApiError, Forbidden, NotFound
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.quantity import value
@@ -242,7 +242,7 @@ class ClaimedVolumes:
         name = attachment_name(source["volumeHandle"], source["driver"], self._node)
         try:
             attachment = await self._client.resource("volumeattachments").get(name)
-        except NotFound:
+        except (NotFound, Forbidden):  # a node may read only the attachments that exist for it
             attachment = {}
         if not field(attachment, "status", "attached", default=False):
             raise VolumeNotAttached(f"{name_of(volume)} is not attached to {self._node} yet")

@@ -188,7 +188,8 @@ class PlayedCluster:
         environment.part(scenario, self.seed)
         environment.timeline.phases["chaos"] = 0.0
         for calls in scenario.calls:
-            traffic = self.cluster.add_traffic(calls.target, calls.hosts or None)
+            target = calls.fitted_to(environment.truth.get("services", *calls.service_key)).target
+            traffic = self.cluster.add_traffic(target, calls.hosts or None)
             environment.traffic[calls.service] = traffic
         self._load = ApiLoad(
             self.cluster, scenario.api_clients, self.seed, environment.scene.operations

@@ -44,11 +44,13 @@ class Calls:
     Attributes:
         service: the name of the Service as programs use it, such as ``web`` or ``web.default``.
         hosts: the nodes on which they are; one on each unless given.
-        port: the port of the Service.
+        port: the port of the Service. If that is 80, and the Service has only another one, that
+            one is called.
         period_s: between two calls of each, drawn from half to one and a half of it.
         timeout_s: the timeout of a call.
         path: the path of an HTTP GET, such as ``/health``: a call is then served only with a status
             below 400. Without it, a call only connects.
+        protocol: ``TCP``, ``UDP`` or ``SCTP``.
     """
 
     service: str
@@ -57,8 +59,11 @@ class Calls:
     period_s: float = attrs.field(default=1.0, kw_only=True, validator=above(0))
     timeout_s: float = attrs.field(default=2.0, kw_only=True, validator=above(0))
     path: str = attrs.field(default="", kw_only=True)
+    protocol: str = attrs.field(default="TCP", kw_only=True)
 
     def __attrs_post_init__(self) -> None:
+        if self.protocol not in {"TCP", "UDP", "SCTP"}:
+            raise InvalidScenario(f"protocol is {self.protocol!r}: give TCP, UDP or SCTP")
         if self.path and not re.fullmatch("/[!-~]*", str(self.path)):
             raise InvalidScenario(f"path is {self.path!r}: give that of a URL, such as '/health'")
 
@@ -70,8 +75,21 @@ class Calls:
         """The `TrafficTarget` of these calls."""
         return Target(
             name=self.service, port=self.port, period_seconds=self.period_s,
-            timeout_seconds=self.timeout_s, page=self.path,
+            timeout_seconds=self.timeout_s, page=self.path, protocol=self.protocol,
         )  # fmt: skip
+
+    @property
+    def service_key(self) -> tuple[str, str]:
+        """The namespace and the name of the Service."""
+        name, _, rest = self.service.partition(".")
+        return rest.partition(".")[0] or _NAMESPACE, name
+
+    def fitted_to(self, service: Object | None) -> "Calls":
+        """Return the calls with the only port of their Service in place of the default port."""
+        ports = field(service or {}, "spec", "ports", default=())
+        if self.port != 80 or len(ports) != 1 or ports[0]["port"] == 80:
+            return self
+        return attrs.evolve(self, port=ports[0]["port"], protocol=ports[0].get("protocol", "TCP"))
 
 
 @attrs.frozen(repr=False)

@@ -21,6 +21,7 @@ from kactors.faults.when import At
 from kactors.scenario.manifest_files import texts_in
 from kactors.scenario.runner.goal_checker import GoalChecker
 from kactors.scenario.runner.known_objects import WORKLOADS, KnownObjects, did_you_mean
+from kactors.scenario.runner.lenient_volumes import lenient_volumes
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import POD
 from kactors.scenario.script.steps import Apply
@@ -207,12 +208,11 @@ def _untested_clients(environment: RunEnvironment) -> Untested:
         traffic = environment.traffic.get(calls.service)
         if traffic is None or traffic.served_by:
             continue
-        name, _, rest = calls.service.partition(".")
-        namespace = rest.partition(".")[0] or "default"
-        missing = environment.known.never_existed("services", namespace, name)
+        missing = environment.known.never_existed("services", *calls.service_key)
         if not missing or _is_address(calls.service):
             was_called = any(traffic.counts.values())
-            missing = f"no pod answered on port {calls.port}" if was_called else "none was made"
+            port = traffic.target.port
+            missing = f"no pod answered on port {port}" if was_called else "none was made"
         yield f"calls {calls.service}", f"no call of `{calls.service}` was served: {missing}"
     for name, histories in environment.histories.items():
         if not any(history.operations for history in histories):
@@ -257,6 +257,7 @@ def _limits_of_objects(environment: RunEnvironment) -> Iterator[str]:
     tcp: object = environment.world.network.tcp
     if tcp is not None:
         yield from _blind_autoscalers(environment)
+        yield from lenient_volumes(environment)
         yield from _fields_of_later_releases(environment)
 
 

@@ -342,7 +342,9 @@ class Course:
 
     def _start_clients(self) -> None:
         for calls in self.scenario.calls:
-            traffic = self.environment.cluster.add_traffic(calls.target, calls.hosts or None)
+            service = self.environment.truth.get("services", *calls.service_key)
+            target = calls.fitted_to(service).target
+            traffic = self.environment.cluster.add_traffic(target, calls.hosts or None)
             self.environment.traffic[calls.service] = traffic
         self.api_load.start()
         self.clients.start()

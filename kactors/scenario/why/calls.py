@@ -47,7 +47,7 @@ def call_problem(records: Records, call: Call) -> str:
             return ""
     if not attempt.addresses and attempt.destination is not None:
         return f"the name {call.name} was not resolved: {way.problem(attempt, call.outcome)}"
-    return way.problem(attempt, call.outcome)
+    return _no_such_port(records, call.name, attempt) or way.problem(attempt, call.outcome)
 
 
 def api_problem(records: Records, begin_s: float, end_s: float) -> str:
@@ -100,6 +100,21 @@ def _no_such_name(records: Records, called: str) -> str:
     if records.history("services", namespace, name):
         return f"no such name: the DNS servers did not know Service {name} yet"
     return f"no such name: there is no Service {name} in namespace {namespace}"
+
+
+def _no_such_port(records: Records, called: str, attempt: Attempt) -> str:
+    """Describe a call to the address of a Service at a port that the Service does not have."""
+    name, _, rest = called.partition(".")
+    history = records.history("services", rest.partition(".")[0] or "default", name)
+    spec = field(history[-1].after or {}, "spec", default={}) if history else {}
+    ports = [port["port"] for port in spec.get("ports") or ()]
+    destination = attempt.destination
+    if destination is None or destination.ip != spec.get("clusterIP") or destination.port in ports:
+        return ""
+    return (
+        f"Service {name} has no port {destination.port}, only {', '.join(map(str, ports))}: "
+        "give Calls one of these as its port"
+    )
 
 
 class _CallRoute:

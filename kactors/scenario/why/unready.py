@@ -32,6 +32,7 @@ _REMEDIES: Final = (
     ("pod affinity", "run the pods that it wants to be near, or loosen the affinity"),
     ("topology spread", "add nodes in the zones that lack them, or loosen the constraint"),
     ("scheduling gates", "remove the gates in spec.schedulingGates"),
+    ("Multi-Attach", "use the strategy Recreate, or a ReadWriteMany volume"),
     ("configmap ", "create the ConfigMap that the pod names"),
     ("secret ", "create the Secret that the pod names"),
     ("pull image", "push the image to its registry, or correct its name or tag"),
@@ -120,7 +121,11 @@ def reason_of(records: Records, pod: Object) -> tuple[str, str]:
             if ended and (again or (part.startswith("init") and "exit code 0" not in ended)):
                 remedy = remedy_for(ended) or "see the last lines of its log"
                 return f"CrashLoopBackOff: {ended}" if again else ended, remedy
-    for event in reversed(records.events("Pod", namespace_of(pod), name_of(pod))):
+    events = records.events("Pod", namespace_of(pod), name_of(pod))
+    attaching = [event for event in events if event.reason.endswith("AttachVolume")]
+    if attaching and attaching[-1].reason == "FailedAttachVolume":
+        events = attaching[-1:]  # the kubelet's FailedMount only says that it is still waiting
+    for event in reversed(events):
         # What the kubelet repeats after that says less: "Error: ImagePullBackOff".
         if event.reason in _STARTING and not event.message.endswith(_REPEATED):
             return f"{event.reason}: {event.message}", remedy_for(event.message)
