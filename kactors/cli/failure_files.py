@@ -77,7 +77,9 @@ class FailureFiles:
 
         Return the replay file; None if it cannot be written.
         """
-        path = self.write_text(f"{file_name(scenario, seed, signature)}.py", source)
+        from kactors.scenario.loader import suffix_for
+
+        path = self.write_text(file_name(scenario, seed, signature) + suffix_for(source), source)
         if path is not None and page:
             self.write_text(path.with_suffix(".html").name, page)
         self.found[scenario, signature] = (seed, path)

@@ -12,7 +12,7 @@ from typing import IO, TYPE_CHECKING, Final
 import click
 
 from kactors.cli.options import json_option
-from kactors.cli.output import is_stdout, write_json
+from kactors.cli.output import is_stdout, write_json, write_text
 from kactors.cli.scenarios import ScenarioFile, broken_files_end
 
 if TYPE_CHECKING:
@@ -26,13 +26,13 @@ TOPICS: Final = (
 
 
 @click.command("list")
-@click.argument("topic", required=False, type=click.Choice(TOPICS), metavar="[TOPIC]")
+@click.argument("topic", required=False, type=click.Choice((*TOPICS, "schema")), metavar="[TOPIC]")
 @click.argument("names", nargs=-1, metavar="[NAME]...")
 @click.option(
     "--scenarios",
     "folder",
-    type=click.Path(file_okay=False, path_type=Path),
-    help="Directory with scenario files.  [default: ./scenarios if it exists, or those of kactors]",
+    type=click.Path(path_type=Path),
+    help="Directory or file with scenarios.  [default: ./scenarios, or those of kactors]",
 )
 @click.option(
     "--copy",
@@ -66,6 +66,7 @@ def show_list(
       knobs       settings of components
       oracles     checks of every run
       words       the words of this project
+      schema      the JSON Schema of scenarios in YAML, for editors
 
     Examples:
       kactors list
@@ -75,6 +76,10 @@ def show_list(
     """
     if copy is not None:
         _copy_to_working_directory(copy)
+    elif topic == "schema":
+        from kactors.scenario.yaml_format import json_schema
+
+        write_text(json_schema(), json_file or click.get_text_stream("stdout"))
     elif topic is not None:
         _show_topic(topic, names, json_file)
     else:

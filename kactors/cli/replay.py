@@ -83,9 +83,10 @@ def replay(
     from kactors.scenario.loader import load, located
     from kactors.scenario.runner.run import Options, run
     from kactors.scenario.token import Token
+    from kactors.testing.engine.job_files import split_selector
 
     with broken_files_end(context):
-        if Path(source).is_file():
+        if split_selector(Path(source))[0].is_file():
             loaded, seed, expected = load(Path(source), images), 0, None
             warn_of_other_images(loaded)
             _warn_of_other_build(loaded.build)
@@ -127,10 +128,13 @@ def replay(
 
 def _load_by_name(folder: Path, name: str, images: tuple[str, ...]) -> LoadedScenario:
     from kactors.scenario.errors import UnknownToken
-    from kactors.scenario.loader import load
+    from kactors.scenario.loader import find_files, load
     from kactors.scenario.shipped import named_in
+    from kactors.testing.engine.job_files import split_selector
 
-    path = folder if folder.is_file() else named_in(folder, name)
+    path = folder if split_selector(folder)[0].is_file() else named_in(folder, name)
+    if path is not None and len(find_files([path])) > 1:
+        path = Path(f"{path}:{name}")
     if path is None:
         raise UnknownToken(
             f"the token is of the scenario {name!r}, and there is no such file in {folder}: "

@@ -73,9 +73,12 @@ def shrink(
     """
     from kactors.cli.shrinking import shrink_file
     from kactors.scenario.shipped import shipped_scenarios
+    from kactors.testing.engine.job_files import YAML_SUFFIXES, split_selector
 
     folder = Path() if scenario in shipped_scenarios().values() else scenario.parent
-    path = out or folder / f"{scenario.stem}_shrunk.py"
+    file, name = split_selector(scenario)
+    suffix = ".yaml" if file.suffix.lower() in YAML_SUFFIXES else ".py"
+    path = out or folder / f"{name or file.stem}_shrunk{suffix}"
     with broken_files_end(context), StatusLine() as line:
 
         def save_smaller(smaller: Smaller) -> None:

@@ -16,6 +16,7 @@ from kactors.scenario.script.steps import Apply, Patch, Step
 from kactors.scenario.shipped import find_scenario
 from kactors.scenario.storms.storm import Storm
 from kactors.scenario.workload import deployment, service
+from kactors.scenario.yaml_format import is_scenario_file
 from kactors.whatif.dump import read_dump
 from kactors.whatif.stand_ins import stand_ins_of
 
@@ -74,7 +75,7 @@ def opened(source: str) -> Opening:
         BrokenFile, BadDump: the file does not exist, or is invalid.
         OSError: the file cannot be read.
     """
-    if source.endswith(_DUMPS):
+    if source.endswith(_DUMPS) and not is_scenario_file(Path(source)):
         return _of_dump(Path(source))
     loaded = load(find_scenario(Path(source)))
     return Opening(loaded.scenario, loaded)

@@ -2,7 +2,8 @@
 
 A file is a Python module with a docstring and ``SCENARIO = Scenario(...)``; a replay file also has
 ``SEED``, and ``REFERENCE = True`` if its end is to be compared with that without faults. It may
-define its own predicates, steps and manifests.
+define its own predicates, steps and manifests. Files in YAML are read by
+`kactors.scenario.yaml_format`, which is imported only when one is met.
 """
 
 import ast
@@ -15,6 +16,7 @@ from difflib import get_close_matches
 from importlib.util import decode_source
 from pathlib import Path
 from types import ModuleType
+from typing import Final
 
 import attrs
 
@@ -22,10 +24,13 @@ from kactors.errors import KactorsError
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import find_scenario
+from kactors.testing.engine.job_files import YAML_SUFFIXES, split_selector
+from kactors.wire.documents import MalformedDocument, decoded
 
 _UNEXPECTED = re.compile(r"(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")
 #: Older replay files have no REFERENCE, but name their failure in a comment.
 _DIFFERS = re.compile(r"\n# (the end differs from that|The cluster did not end as it does) ")
+_YAML_BEGINS: Final = re.compile(r"(?:[ \t]*(?:#.*)?\r?\n)*apiVersion: kactors\.dev/")
 
 
 @attrs.frozen
@@ -33,12 +38,14 @@ class LoadedScenario:
     """A scenario with its file.
 
     Attributes:
+        path: the file, followed by ``:NAME`` if it has several scenarios.
         source: the text of the file.
         seed: the seed in a replay file; None for other files.
         build: the build that wrote a replay file; empty for other files.
         images_digest: the digest of the images with which a replay file was written, if any.
         reference: whether runs are compared with those without faults, as the failure in a replay
             file was.
+        description: the description in a YAML file; None for a Python file.
     """
 
     path: Path
@@ -48,15 +55,34 @@ class LoadedScenario:
     build: str
     images_digest: str = ""
     reference: bool = False
+    description: str | None = None
+
+    @property
+    def about(self) -> str:
+        """The docstring of a Python file, or the description in a YAML file."""
+        if self.description is not None:
+            return self.description
+        return ast.get_docstring(ast.parse(self.source)) or ""
 
     @property
     def summary(self) -> str:
-        """The first line of the docstring."""
-        return (ast.get_docstring(ast.parse(self.source)) or "").partition("\n")[0]
+        """The first line of `about`."""
+        return self.about.partition("\n")[0]
+
+
+def suffix_for(source: str) -> str:
+    """Return the suffix of a file for a scenario that kactors has written: YAML or Python."""
+    return ".yaml" if _YAML_BEGINS.match(source) else ".py"
+
+
+def _is_yaml(path: Path, source: str = "") -> bool:
+    return split_selector(path)[0].suffix.lower() in YAML_SUFFIXES or suffix_for(source) != ".py"
 
 
 def find_files(paths: Iterable[Path]) -> list[Path]:
     """Return the scenario files in a list of paths; directories are searched.
+
+    A YAML file with several scenarios gives one path for each, as ``FILE:NAME``.
 
     Raises:
         BrokenFile: a path does not exist, or a folder contains no scenarios.
@@ -64,15 +90,57 @@ def find_files(paths: Iterable[Path]) -> list[Path]:
     files: list[Path] = []
     for path in paths:
         if path.is_dir():
-            inside = sorted(file for file in path.glob("*.py") if not file.name.startswith("_"))
+            inside = sorted(filter(_holds_scenarios, path.iterdir()))
             if not inside:
-                raise BrokenFile(path, 0, "this folder has no scenarios: give one with .py files")
+                raise BrokenFile(
+                    path,
+                    0,
+                    "this folder has no scenarios: give one with .py files, or with YAML files "
+                    "of 'kind: Scenario'",
+                )
             files += inside
         elif path.is_file():
             files.append(path)
         else:
             files.append(find_scenario(path))
-    return files
+    return [selected for file in files for selected in _each_scenario(file)]
+
+
+def _holds_scenarios(file: Path) -> bool:
+    if file.name.startswith("_") or not _is_yaml(file):
+        return file.suffix == ".py" and not file.name.startswith("_")
+    from kactors.scenario.yaml_format import is_scenario_file
+
+    return is_scenario_file(file)
+
+
+def _each_scenario(file: Path) -> list[Path]:
+    if not _is_yaml(file) or not file.is_file():
+        return [file]
+    from kactors.scenario.yaml_format.files import scenario_names
+
+    names = scenario_names(file, _yaml_text(file))
+    return [Path(f"{file}:{name}") for name in names] if names[1:] else [file]
+
+
+def _yaml_text(file: Path) -> str:
+    try:
+        return decoded(file.read_bytes())
+    except OSError as problem:
+        raise BrokenFile(file, 0, f"{problem.strerror}: give a scenario file") from problem
+    except MalformedDocument as problem:
+        raise BrokenFile(file, problem.line, problem.problem) from problem
+
+
+def _load_yaml(path: Path, images: Sequence[str], text: str | None) -> LoadedScenario:
+    from kactors.scenario.yaml_format.files import read_scenario
+
+    file, name = split_selector(path)
+    source = _yaml_text(file) if text is None else text
+    document = read_scenario(file, source, name)
+    scenario = attrs.evolve(document.scenario, images=images) if images else document.scenario
+    loaded = LoadedScenario(path, source, scenario, None, "", description=document.description)
+    return attrs.evolve(loaded, **attrs.asdict(document.replay)) if document.replay else loaded
 
 
 def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> LoadedScenario:
@@ -85,8 +153,12 @@ def load(path: Path, images: Sequence[str] = (), text: str | None = None) -> Loa
     Raises:
         BrokenFile: the file cannot be read, or contains no valid scenario.
     """
+    if _is_yaml(path):
+        return _load_yaml(path, images, text)
     try:
         data = path.read_bytes() if text is None else text.encode()
+        if _is_yaml(path, data.decode(errors="replace")):  # written with --out small.py
+            return _load_yaml(path, images, text)
         code = compile(data, str(path), "exec")  # Python finds out the encoding
         source = decode_source(data)
     except OSError as problem:
@@ -163,6 +235,12 @@ def located(path: Path, source: str) -> Iterator[None]:
     except Exception as problem:
         line = _line_in(problem, path)
         literal = getattr(problem, "literal", "")
+        if _is_yaml(path, source):
+            from kactors.scenario.yaml_format.files import line_of
+
+            knob = re.match(r"the knob (\S+)", str(problem))
+            line = line_of(source, knob[1] if knob else literal) if literal or knob else 0
+            raise BrokenFile(split_selector(path)[0], line, _remedy(problem)) from problem
         if literal:
             line = _line_of(source, literal, after=line) or line
         raise BrokenFile(path, line, _remedy(problem)) from problem

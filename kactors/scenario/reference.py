@@ -91,7 +91,8 @@ def _public(test: Callable[[Any], bool]) -> Iterator[tuple[str, Any]]:
             yield name, value
 
 
-def _public_subclasses(*bases: type) -> Iterator[tuple[str, Any]]:
+def public_subclasses(*bases: type) -> Iterator[tuple[str, Any]]:
+    """Yield the concrete subclasses that scenarios can import, with their names."""
     return _public(lambda value: isinstance(value, type) and issubclass(value, bases))
 
 
@@ -102,12 +103,12 @@ def _public_by_name(*wanted: str) -> Iterator[tuple[str, Any]]:
 def _entries_for(definitions: Iterator[tuple[str, Any]]) -> tuple[ReferenceEntry, ...]:
     """Return the entries for classes and functions."""
     return tuple(
-        ReferenceEntry(name, _summary(value), tuple(_parameters(value)), EXAMPLES.get(name, ""))
+        ReferenceEntry(name, summary_of(value), tuple(parameters_of(value)), EXAMPLES.get(name, ""))
         for name, value in definitions
     )
 
 
-def _summary(documented: Any) -> str:
+def summary_of(documented: Any) -> str:
     """Return the first paragraph of a docstring, on one line."""
     text = " ".join((inspect.getdoc(documented) or "").partition("\n\n")[0].split())
     text = _AS_FOR.sub("", text).removeprefix("Return ")
@@ -118,7 +119,7 @@ def _markdown_literals(text: str) -> str:
     return text.replace("``", "`")
 
 
-def _parameters(written: Any) -> Iterator[Parameter]:
+def parameters_of(written: Any) -> Iterator[Parameter]:
     """Yield the parameters of a class or a function."""
     texts = _texts(written)
     for name, parameter in inspect.signature(written).parameters.items():
@@ -132,7 +133,7 @@ def _parameters(written: Any) -> Iterator[Parameter]:
             shown = repr(default.value if isinstance(default, Enum) else default)
             shown = shown if len(shown) < _DEFAULT_LONGEST else ""
         text = EVERYWHERE.get(name) or texts.get(name.lstrip("*")) or OTHERWISE.get(name, "")
-        yield Parameter(name, _parameter_phrase(name, text), _unit_of(name), shown)
+        yield Parameter(name, _parameter_phrase(name, text), unit_of(name), shown)
 
 
 def _parameter_phrase(name: str, text: str) -> str:
@@ -140,7 +141,8 @@ def _parameter_phrase(name: str, text: str) -> str:
     return f"{name.lstrip('*').replace('_', ' ')} {text}" if text.startswith("of ") else text
 
 
-def _unit_of(name: str) -> str:
+def unit_of(name: str) -> str:
+    """Return the unit of a parameter by its name, such as ``seconds``; may be empty."""
     if name in _SECONDS:
         return "seconds"
     return next((unit for ending, unit in _UNITS if f"_{name}".endswith(ending)), "")
@@ -179,7 +181,7 @@ def _behaviour_entries() -> Iterator[ReferenceEntry]:
         more = f", container={{'{probe}': {{'httpGet': {{'port': 8080}}}}}}" if probe else ""
         example = f"deployment('web', 1, behaviour={{'{name}': {value!r}}}{more})"
         kind = "a number or a distribution" if name in POD_KEYS else "a text"
-        parameter = Parameter("value", kind, _unit_of(name.replace("-", "_")), default)
+        parameter = Parameter("value", kind, unit_of(name.replace("-", "_")), default)
         yield ReferenceEntry(name, text, (parameter,), example)
 
 
@@ -187,7 +189,7 @@ def _knob_entry(knob: Knob) -> ReferenceEntry:
     component, *path = knob.name.split(".")
     text = _parameter_phrase(path[-1], _texts(knob.config).get(path[-1], ""))
     extremes = " or ".join(map(repr, knob.extremes))
-    value = Parameter("value", f"storms take {extremes}", _unit_of(path[-1]), repr(knob.default))
+    value = Parameter("value", f"storms take {extremes}", unit_of(path[-1]), repr(knob.default))
     example = f"Topology(knobs={{'{knob.name}': {knob.extremes[0]!r}}})"
     return ReferenceEntry(knob.name, f"{component}: {text}", (value,), example)
 
@@ -197,9 +199,9 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[ReferenceEntry, ...]]]]
     "goals": (
         "Goals: what must hold",
         lambda: _entries_for(_public_by_name("Always",
-            "Eventually")) + _entries_for(_public_subclasses(Predicate)),
+            "Eventually")) + _entries_for(public_subclasses(Predicate)),
     ),
-    "steps": ("Steps of an administrator", lambda: _entries_for(_public_subclasses(ScriptStep))),
+    "steps": ("Steps of an administrator", lambda: _entries_for(public_subclasses(ScriptStep))),
     "faults": (
         "Faults",
         lambda: _entries_for((fault.__name__, fault) for fault in FAULTS)
@@ -237,7 +239,7 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[ReferenceEntry, ...]]]]
     "knobs": ("Knobs: settings of components", lambda: tuple(map(_knob_entry, KNOBS.values()))),
     "oracles": (
         "Oracles, which check every run",
-        lambda: tuple(ReferenceEntry(oracle.name, _summary(oracle)) for oracle in ORACLES),
+        lambda: tuple(ReferenceEntry(oracle.name, summary_of(oracle)) for oracle in ORACLES),
     ),
     "words": ("Words", lambda: tuple(ReferenceEntry(word, text) for word, text in WORDS.items())),
 }  # fmt: skip

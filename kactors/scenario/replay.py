@@ -1,7 +1,8 @@
 """Replay files: a failing run as a scenario file that can be read, changed and run.
 
 Such a file is the scenario's own file, followed by the plan of faults, the knobs and the seed. So
-it keeps its docstring, comments and predicates.
+it keeps its docstring, comments and predicates. That of a scenario in YAML is YAML too, and
+contains the manifests themselves, so that it can be run on another machine.
 """
 
 import ast
@@ -14,6 +15,7 @@ import attrs
 
 import kactors.scenario
 from kactors.cluster.topology import Topology
+from kactors.evidence.output_file import printable
 from kactors.scenario.build import build_id
 from kactors.scenario.loader import LoadedScenario, modules_beside
 from kactors.scenario.scenario import Scenario
@@ -21,6 +23,14 @@ from kactors.testing.engine.dask_workers import original_path
 
 #: The marker that begins the last section of a replay file.
 MARK: Final = "# -- as it was run "
+#: The beginning of a replay file in Python for a scenario in YAML.
+_LOADS_YAML: Final = """{about!r}
+
+from pathlib import Path
+
+from kactors.scenario.loader import load
+
+SCENARIO = load(Path({path!r})).scenario"""
 
 
 def replay_source(
@@ -34,8 +44,14 @@ def replay_source(
         why: the description of the failure.
         reference: whether the run was compared with that without faults.
     """
-    original, _, earlier_end = loaded.source.partition(MARK)
-    original = _with_import_path(original.rstrip(), loaded.path.resolve().parent)
+    if loaded.description is None:
+        original, _, earlier_end = loaded.source.partition(MARK)
+        original = _with_import_path(original.rstrip(), loaded.path.resolve().parent)
+    elif text := _yaml_replay(loaded, scenario, seed, why, reference=reference):
+        return text
+    else:
+        path = str(original_path(loaded.path.absolute()))
+        original, earlier_end = _LOADS_YAML.format(about=loaded.about, path=path), ""
     before = loaded.scenario
     changes = {
         field.name: getattr(scenario, field.name)
@@ -77,6 +93,22 @@ def replay_source(
         ")",
     ]
     return "\n".join([original, "", "", *end, ""])
+
+
+def _yaml_replay(
+    loaded: LoadedScenario, scenario: Scenario, seed: int, why: str, *, reference: bool
+) -> str:
+    """Return a replay file in YAML; empty if the run has parts that only Python can express."""
+    from kactors.scenario.yaml_format import NoYamlForm
+    from kactors.scenario.yaml_format.files import Replay, ScenarioDocument, document_text
+
+    digest = images_digest(scenario) if scenario.images else ""
+    replay = Replay(seed, build_id(), digest, reference or loaded.reference)
+    comment = "".join(f"# {printable(line)}".rstrip() + "\n" for line in why.splitlines())
+    try:
+        return comment + document_text(ScenarioDocument(scenario, loaded.about, replay))
+    except NoYamlForm:
+        return ""
 
 
 def images_digest(scenario: Scenario) -> str:

@@ -15,6 +15,7 @@ from typing import Final
 
 import kactors
 from kactors.scenario.errors import BrokenFile
+from kactors.testing.engine.job_files import split_selector
 
 #: The folder of the built-in scenarios, relative to the installation's root.
 _DATA: Final = "share/kactors/scenarios/"
@@ -53,9 +54,10 @@ def _installed() -> list[Path]:
 
 def named_in(folder: Path, name: str) -> Path | None:
     """Return a scenario file in a directory, or a built-in one; None if neither exists."""
-    path = folder / f"{name.replace('-', '_')}.py"
-    if "/" not in name and path.is_file():
-        return path
+    stem = name.replace("-", "_")
+    for file in (f"{stem}.py", f"{name}.yaml", f"{stem}.yaml", f"{name}.yml", f"{stem}.yml"):
+        if "/" not in name and (folder / file).is_file():
+            return folder / file
     return shipped_scenarios().get(name.replace("_", "-"))
 
 
@@ -65,7 +67,7 @@ def find_scenario(path: Path) -> Path:
     Raises:
         BrokenFile: neither exists; the message contains similar names.
     """
-    if path.exists():
+    if split_selector(path)[0].exists():
         return path
     local = named_in(Path("scenarios"), str(path))
     if local is not None:

@@ -1,6 +1,5 @@
 """Runs of scenario files for campaigns: neighbouring seeds share the start of their cluster."""
 
-import ast
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
 from functools import partial
@@ -114,8 +113,7 @@ def _run_with_page(loaded: LoadedScenario, drawn: Collection[str], outcome: Outc
 
 def of_file(outcome: Outcome, loaded: LoadedScenario) -> Outcome:
     """Return an outcome with the file of its scenario, and the file's docstring."""
-    about = ast.get_docstring(ast.parse(loaded.source)) or ""
-    return attrs.evolve(outcome, file=loaded.path, about=about)
+    return attrs.evolve(outcome, file=loaded.path, about=loaded.about)
 
 
 def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:

@@ -21,6 +21,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.errors import KactorsError
+from kactors.testing.engine.job_files import split_selector, yaml_files_of
 
 _CONNECT_WITHIN_S: Final = 10
 #: Series that are queued at the workers for each core; the others wait here.
@@ -152,7 +153,7 @@ def _with_first_numbers(
 
 @attrs.define
 class _Files:
-    """The Python files that are sent with a job.
+    """The files that are sent with a job.
 
     Attributes:
         arguments: the absolute path of each argument that names a file.
@@ -201,7 +202,7 @@ def original_path(path: Path) -> Path:
 
 
 def _files_of(arguments: tuple[Any, ...], files: _Files | None = None) -> _Files:
-    """Return the Python files that the arguments of a job name."""
+    """Return the Python and YAML files that the arguments of a job name."""
     files = files or _Files()
     for argument in arguments:
         if isinstance(argument, tuple):
@@ -209,6 +210,10 @@ def _files_of(arguments: tuple[Any, ...], files: _Files | None = None) -> _Files
         elif isinstance(argument, str) and argument.endswith(".py") and Path(argument).is_file():
             path = files.arguments[argument] = Path(argument).resolve()
             files.add(path, path.parent)
+        elif isinstance(argument, str) and (paths := yaml_files_of(argument)):
+            name = split_selector(Path(argument))[1]
+            files.arguments[argument] = Path(f"{paths[0]}:{name}") if name else paths[0]
+            files.contents |= {path: path.read_bytes() for path in paths}
     return files
 
 

@@ -15,6 +15,7 @@ import cattrs
 from cattrs.errors import BaseValidationError
 
 from kactors.errors import KactorsError
+from kactors.testing.engine.job_files import yaml_files_of
 
 T = TypeVar("T")
 
@@ -128,4 +129,6 @@ def _content_of(argument: object) -> bytes:
         return b"".join(map(_content_of, argument))
     if isinstance(argument, str) and argument.endswith(".py"):
         return Path(argument).read_bytes()
+    if isinstance(argument, str) and (files := yaml_files_of(argument)):
+        return b"".join((argument.encode(), *(file.read_bytes() for file in files)))
     return str(getattr(argument, "__qualname__", repr(argument))).encode()

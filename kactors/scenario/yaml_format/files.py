@@ -1,0 +1,347 @@
+"""Reads and writes scenario files in YAML, which hold one scenario in each document."""
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import cache
+from itertools import takewhile
+from pathlib import Path
+from typing import Any, Final, TypeAlias
+
+import attrs
+import yaml
+
+from kactors.api.objects import Object
+from kactors.cluster.topology import Topology
+from kactors.errors import KactorsError
+from kactors.scenario.errors import BrokenFile
+from kactors.scenario.manifest_files import leaves_of
+from kactors.scenario.scenario import Scenario
+from kactors.scenario.yaml_format.records import Field, Record, in_yaml_terms
+from kactors.scenario.yaml_format.values import Choice, Count, Flag, Place, Schema, Text
+from kactors.scenario.yaml_format.vocabulary import record_of
+from kactors.testing.engine.job_files import YAML_SUFFIXES, split_selector
+from kactors.wire.documents import Document, MalformedDocument, read_documents, resolve_plain
+
+API_VERSION: Final = "kactors.dev/v1"
+KIND: Final = "Scenario"
+
+#: An entry of ``workload`` such as ``app.yaml`` or ``{"path": "chart"}``, with the objects in it.
+ManifestReference: TypeAlias = tuple[str | Mapping[str, Any], Sequence[Object]]
+
+_HEADER: Final = re.compile(
+    r"""^\W*(apiVersion\W+kactors\.dev/v\w*|kind\W+Scenario)\W*(#.*)?$""", re.MULTILINE
+)
+_FLOW_WIDTH: Final = 72
+
+
+@attrs.frozen
+class Replay:
+    """The run that a replay file repeats.
+
+    Attributes:
+        seed: the seed of the run.
+        build: the build of kactors that wrote the file.
+        images_digest: the digest of the run's images.
+        reference: whether the run was compared with one without faults.
+    """
+
+    seed: int
+    build: str = ""
+    images_digest: str = ""
+    reference: bool = False
+
+
+@attrs.frozen
+class ScenarioDocument:
+    """One document of a file: a scenario, its description and, in a replay file, the run."""
+
+    scenario: Scenario
+    description: str = ""
+    replay: Replay | None = None
+
+
+def is_scenario_file(path: Path) -> bool:
+    """Return whether a path names scenarios in YAML or JSON, as opposed to manifests.
+
+    The path may select one scenario of the file, as in ``events.yaml:drain``. A scenario with a
+    syntax error counts too, so that its reader can report the error.
+    """
+    file, _ = split_selector(path)
+    if file.suffix.lower() not in YAML_SUFFIXES or not file.is_file():
+        return False
+    try:
+        text = file.read_bytes().decode(errors="replace")
+    except OSError:
+        return False
+    if "kactors.dev/v" not in text and KIND not in text:
+        return False
+    try:
+        return any(_claims_to_be_scenario(document.value) for document in read_documents(text))
+    except MalformedDocument:
+        return _HEADER.search(text) is not None
+
+
+def _claims_to_be_scenario(value: Any) -> bool:
+    if not isinstance(value, dict):
+        return False
+    # Other projects have a kind Scenario too.
+    group = str(value.get("apiVersion", "")).partition("/")[0]
+    return group == "kactors.dev" or (value.get("kind") == KIND and group in {"", "v1", "kactors"})
+
+
+# -- reading -------------------------------------------------------------------------------------
+
+
+@cache
+def _document_form() -> Record:
+    """Return the form of a whole document."""
+    scenario = record_of(Scenario, is_drawn=None)
+    name, *others = scenario.fields
+    replay = record_of(Replay, seed=Count(signed=True), reference=Flag())
+    fields = (
+        Field("apiVersion", "apiVersion", Choice([API_VERSION]), True, description=API_VERSION),
+        Field("kind", "kind", Choice([KIND]), True, description=KIND),
+        attrs.evolve(name, required=False, description="its name; by default that of the file"),
+        Field("description", "description", Text(), description="what the scenario tests"),
+        *others,
+        Field("replay", "replay", replay, description="the run that a replay file repeats"),
+    )
+    return Record("a scenario", _make_document, fields)
+
+
+def _make_document(arguments: dict[str, Any], place: Place) -> ScenarioDocument:
+    del arguments["apiVersion"], arguments["kind"]
+    description = arguments.pop("description", None) or _leading_comment(place)
+    replay = arguments.pop("replay", None)
+    try:
+        scenario = Scenario(**{**arguments, "name": _name_in(place)})
+    except KactorsError as problem:
+        raise _located(problem, place) from problem
+    except (AttributeError, TypeError) as problem:  # the checks of behaviours look into objects
+        raise (place / "workload").error(f"an object is malformed: {problem}") from problem
+    return ScenarioDocument(scenario, description.strip(), replay)
+
+
+def _leading_comment(place: Place) -> str:
+    """Return the comment above a document, which describes it as a docstring does."""
+    above = reversed(place.lines[: place.document.line - 1])
+    comment = takewhile(lambda line: line.startswith("#") or not line.strip(), above)
+    lines = [line[1:].strip() for line in comment if "yaml-language-server" not in line]
+    return "\n".join(reversed(lines))
+
+
+def _located(problem: Exception, place: Place) -> BrokenFile:
+    """Return an error of the whole scenario at the fault, step or value that it concerns."""
+    message = re.sub(r"^fault \d+, (.*), names ", r"\1 names ", str(problem))
+    for built, inner in reversed(place.built):
+        if attrs.has(type(built)) and message.startswith(printed := repr(built)):
+            noun = "step" if inner.keys[0] == "script" else "fault"
+            message, place = f"this {noun}{message.removeprefix(printed)}", inner
+            break
+    if literal := getattr(problem, "literal", ""):
+        for keys, value in leaves_of(place.document.value):
+            is_inside = keys[: len(place.keys)] == place.keys
+            if is_inside and (value == literal or str(keys[-1]).rpartition("/")[2] == literal):
+                place = attrs.evolve(place, keys=keys)
+                break
+    elif not place.keys:
+        place /= in_yaml_terms(message).partition(" ")[0]
+    return place.error(in_yaml_terms(message))
+
+
+def _name_in(place: Place) -> str:
+    name = next((value for key, value in place.document.value.items() if key.lower() == "name"), "")
+    return Text().read(name, place / "name") if name else place.file.stem.replace("_", "-")
+
+
+def _places(file: Path, text: str) -> dict[str, Place]:
+    """Return the document of each scenario by its name."""
+    try:
+        documents = [document for document in read_documents(text) if document.value is not None]
+    except MalformedDocument as problem:
+        raise BrokenFile(file, problem.line, problem.problem) from problem
+    header = f"begin it with 'apiVersion: {API_VERSION}' and 'kind: {KIND}'"
+    places: dict[str, Place] = {}
+    lines = text.removeprefix("\ufeff").splitlines()
+    for document in documents or [Document(None)]:
+        place = Place(file, lines, document)
+        if not _claims_to_be_scenario(document.value):
+            kind = document.value.get("kind") if isinstance(document.value, dict) else None
+            if isinstance(kind, str) and kind.lower() != KIND.lower():
+                raise place.error(
+                    f"this is a {kind}, not a scenario: list manifests under 'workload' in a "
+                    f"scenario, and {header}"
+                )
+            raise place.error(f"this is not a scenario: {header}")
+        if (name := _name_in(place)) in places:
+            raise place.error(f"two scenarios are named {name!r}: give each its own 'name'")
+        places[name] = place
+    return places
+
+
+def scenario_names(file: Path, text: str) -> list[str]:
+    """Return the names of the scenarios in a file. Raises `BrokenFile`."""
+    return list(_places(file, text))
+
+
+def read_scenario(file: Path, text: str, name: str = "") -> ScenarioDocument:
+    """Return a scenario of a file.
+
+    Args:
+        name: the name of the scenario; may be empty if the file has only one.
+
+    Raises:
+        BrokenFile: the file is invalid, or does not have that scenario.
+    """
+    places = _places(file, text)
+    if name not in places and (name or len(places) > 1):
+        problem = f"has no scenario {name!r}" if name else f"has {len(places)} scenarios"
+        choices = ", ".join(f"{file}:{other}" for other in places)
+        raise BrokenFile(file, 0, f"this file {problem}: choose one of {choices}")
+    place = places[name] if name else next(iter(places.values()))
+    form, value = _document_form(), place.document.value
+    topology = form.field_of("topology")
+    assert topology is not None
+    place.known["topology"] = Topology()
+    if value.get("topology") is not None:
+        place.known["topology"] = topology.form.read(value["topology"], place / "topology")
+    document: ScenarioDocument = form.read(value, place)
+    return document
+
+
+def line_of(text: str, literal: str) -> int:
+    """Return the first line of a file on which a value or key stands; 0 if there is none."""
+    with suppress(MalformedDocument):
+        for document in read_documents(text):
+            for keys, value in leaves_of(document.value):
+                if literal in (value, keys[-1]):
+                    return document.lines.get(keys, document.line)
+    return 0
+
+
+# -- writing -------------------------------------------------------------------------------------
+
+
+def scenarios_to_yaml(
+    scenarios: Scenario | Iterable[Scenario],
+    *,
+    references: Sequence[ManifestReference] = (),
+    descriptions: Mapping[str, str] | None = None,
+) -> str:
+    """Return the text of a file with one document for each scenario.
+
+    Args:
+        references: paths to write instead of the objects that they contain, such as
+            ``[("app.yaml", manifests("app.yaml"))]``. They are written as given, so they must be
+            absolute or relative to the new file. All other objects are written inline.
+        descriptions: the description of each scenario, by its name.
+
+    Raises:
+        NoYamlForm: a scenario has Python functions or classes of its own.
+    """
+    listed = [scenarios] if isinstance(scenarios, Scenario) else scenarios
+    texts = descriptions or {}
+    documents = (ScenarioDocument(scenario, texts.get(scenario.name, "")) for scenario in listed)
+    return "---\n".join(document_text(document, references) for document in documents)
+
+
+def document_text(document: ScenarioDocument, references: Sequence[ManifestReference] = ()) -> str:
+    """Return one document as YAML. Raises `NoYamlForm`."""
+    scenario = document.scenario
+    written: dict[str, Any] = {"apiVersion": API_VERSION, "kind": KIND, "name": scenario.name}
+    if document.description:
+        written["description"] = document.description
+    if document.replay is not None:
+        written["replay"] = record_of(Replay).write(document.replay)
+    written |= _scenario_form().write(scenario)
+    for key in ("workload", "setup"):
+        if key in written:
+            written[key] = list(_with_references(written[key], references))
+    if "images" in written:
+        parts = (image.rpartition("=") for image in written["images"])
+        written["images"] = [f"{name}{sign}{Path(path).absolute()}" for name, sign, path in parts]
+    text: str = yaml.dump(written, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=100)
+    return text
+
+
+@cache
+def _scenario_form() -> Record:
+    return record_of(Scenario, is_drawn=None)
+
+
+def _with_references(
+    objects: list[Object], references: Sequence[ManifestReference]
+) -> Iterator[Any]:
+    """Yield the objects, but a reference instead of each series of objects that it stands for."""
+    index = 0
+    while index < len(objects):
+        entry: Any = objects[index]
+        length = 1
+        for path, contents in references:
+            if contents and objects[index : index + len(contents)] == list(contents):
+                entry, length = path if isinstance(path, str) else dict(path), len(contents)
+                break
+        yield entry
+        index += length
+
+
+class _Dumper(yaml.SafeDumper):
+    """Writes YAML as people do: indented lists, short values on one line, and no anchors."""
+
+    def ignore_aliases(self, data: Any) -> bool:
+        return True
+
+    def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
+        super().increase_indent(flow, indentless=False)
+
+    def represent_str(self, data: str) -> yaml.ScalarNode:
+        """Quote what kubectl's dialect would not read as text, such as ``y`` and ``1e3``."""
+        try:
+            is_text = resolve_plain(data) == data
+        except ValueError:
+            is_text = False
+        style = "|" if "\n" in data else None if is_text else "'"
+        if re.search("[\x85\u2028\u2029\ufeff]", data):
+            style = '"'
+        return self.represent_scalar("tag:yaml.org,2002:str", data, style)
+
+    def represent_dict(self, data: Any) -> yaml.MappingNode:
+        node = super().represent_dict(data)
+        for _, member in node.value:
+            is_entries = isinstance(member, yaml.SequenceNode) and any(
+                isinstance(item, yaml.MappingNode) for item in member.value
+            )
+            if isinstance(member, yaml.CollectionNode) and not is_entries:
+                member.flow_style = _flow_width(member, depth=2) <= _FLOW_WIDTH
+        return node
+
+
+def _flow_width(node: yaml.Node, depth: int) -> int:
+    """Return the width of a value on one line; more than a line if it is nested too deeply."""
+    if isinstance(node, yaml.ScalarNode):
+        return len(node.value) + 2 + _FLOW_WIDTH * ("\n" in node.value)
+    if not depth:
+        return _FLOW_WIDTH + 1
+    is_mapping = isinstance(node, yaml.MappingNode)
+    members = [part for pair in node.value for part in pair] if is_mapping else node.value
+    return sum(_flow_width(member, depth - 1) for member in members)
+
+
+_Dumper.add_representer(str, _Dumper.represent_str)
+_Dumper.add_representer(dict, _Dumper.represent_dict)
+
+
+def json_schema() -> str:
+    """Return the JSON Schema of a scenario file for editors, with one line for each definition."""
+    definitions: dict[str, Schema] = {}
+    form = _document_form()
+    root = {
+        "$schema": "http://json-schema.org/draft-07/schema#",
+        "title": "A scenario of kactors",
+        **form.mapping_schema(form.properties(definitions)),
+        "required": ["apiVersion", "kind"],
+    }
+    lines = (f'"{name}": {json.dumps(schema)}' for name, schema in sorted(definitions.items()))
+    return json.dumps(root)[:-1] + ', "definitions": {\n' + ",\n".join(lines) + "\n}}\n"
