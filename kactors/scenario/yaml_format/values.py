@@ -201,7 +201,7 @@ class Number(Form):
 
     def write(self, value: float) -> Any:
         """Return the number; a whole float as text, because YAML's reader makes an int of it."""
-        return repr(value) if isinstance(value, float) and value.is_integer() else value
+        return repr(value) if type(value) is float and value.is_integer() else value
 
     def schema(self, definitions: dict[str, Schema]) -> Schema:
         """Return the schema."""
