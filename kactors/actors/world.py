@@ -95,6 +95,15 @@ class World:
         self._expect_crashes = expect_crashes
         self._power = True
 
+    @property
+    def zones(self) -> dict[str, list[str]]:
+        """The hosts of each zone; a zone with the name of a host is left out."""
+        zones: dict[str, list[str]] = {}
+        for name, host in self.hosts.items():
+            if host.machine.zone and host.machine.zone not in self.hosts:
+                zones.setdefault(host.machine.zone, []).append(name)
+        return zones
+
     def add_host(self, name: str, *, zone: str = "", disk: Disk | None = None) -> WorldHost:
         """Add a host that is up, with a simulated disk unless it is given another."""
         drive = self._new_disk(name) if disk is None else disk

@@ -11,6 +11,7 @@ from typing import Any, Final, Self
 
 import attrs
 
+from kactors.api.other_tools import other_tool_advice
 from kactors.bench.errors import BrokenConfig
 from kactors.wire.documents import MalformedDocument, Path, read_documents
 
@@ -127,6 +128,8 @@ def read_document(file: FilePath, text: str | None = None) -> Part:
     """
     try:
         content = file.read_bytes() if text is None else text
+        if advice := other_tool_advice(content):
+            raise BrokenConfig(file, 1, advice)
         documents = [document for document in read_documents(content) if document.value is not None]
     except OSError as problem:
         raise BrokenConfig(file, 1, f"cannot be read: {problem.strerror}") from problem

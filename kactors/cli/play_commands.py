@@ -209,10 +209,12 @@ def fault(description: str, seconds: float | None, data: Path) -> None:
     """Inject a fault now.
 
     DESCRIPTION is written as in scenarios. Hosts are m1, m2, ... for control plane nodes and n1,
-    n2, ... for worker nodes; @leader is the host of etcd's leader.
+    n2, ... for worker nodes; @leader is the host of etcd's leader. A zone, such as zone-a, stands
+    for all of its hosts.
 
     Examples:
       kactors play fault 'Crash("n3")'
+      kactors play fault 'Isolate("zone-a")' --for 2m
       kactors play fault 'Partition(["m1"], ["m2", "m3"])' --for 30s
       kactors play fault 'Bounce("@leader")' --for 1m
     """

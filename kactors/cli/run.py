@@ -198,7 +198,9 @@ def _with_faults(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, lis
 
     scenario = loaded.scenario
     try:
-        fault_file = read_fault_file(text, scenario.hosts, scenario.chaos_s)
+        fault_file = read_fault_file(
+            text, scenario.hosts, scenario.chaos_s, scenario.topology.zones
+        )
         changed = attrs.evolve(scenario, faults=fault_file.plan)
     except KactorsError as problem:
         raise click.UsageError(f"--faults: {problem}") from problem

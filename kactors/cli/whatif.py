@@ -144,7 +144,7 @@ _DUMPS: Final = click.Path(exists=True, dir_okay=False, allow_dash=True)
 @click.option(
     "--lose",
     metavar="NODES",
-    help="Lose nodes, given by name or label, such as node-7 or zone=eu-1a.",
+    help="Lose nodes, given by name, zone or label, such as node-7 or eu-1a.",
 )
 @click.option(
     "--for",

@@ -45,6 +45,13 @@ from kactors.faults.network import Reorder as Reorder
 from kactors.faults.network import Ring as Ring
 from kactors.faults.network import Throttle as Throttle
 from kactors.faults.plan import FaultPlan as FaultPlan
+from kactors.faults.pod_network import PodCorrupt as PodCorrupt
+from kactors.faults.pod_network import PodDelay as PodDelay
+from kactors.faults.pod_network import PodDuplicate as PodDuplicate
+from kactors.faults.pod_network import PodLoss as PodLoss
+from kactors.faults.pod_network import PodPartition as PodPartition
+from kactors.faults.pod_network import PodReorder as PodReorder
+from kactors.faults.pod_network import PodThrottle as PodThrottle
 from kactors.faults.services import CloudOutage as CloudOutage
 from kactors.faults.services import CloudQuota as CloudQuota
 from kactors.faults.services import ConflictingWrites as ConflictingWrites

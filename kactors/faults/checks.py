@@ -42,8 +42,10 @@ def check_host(instance: object, field: Field, value: object) -> None:
 
 
 def check_end_of_link(instance: object, field: Field, value: object) -> None:
-    """Accept the name of one host, or ``*`` for all."""
-    if not is_text(value):
+    """Accept the name of one host, several names, or ``*`` for all."""
+    if isinstance(value, tuple):
+        check_hosts(instance, field, value)
+    elif not is_text(value):
         raise refuse(instance, field, value, "give the name of a host, or '*' for every host")
 
 

@@ -350,9 +350,9 @@ class Fault:
         for field in attrs.fields(type(self)):
             value = getattr(self, field.name)
             match field.metadata.get("names"):
-                case "host":
+                case "host" if isinstance(value, str):
                     changed[field.name] = value if value == "*" else function(value)
-                case "hosts":
+                case "host" | "hosts":
                     changed[field.name] = tuple(function(name) for name in value)
                 case "groups":
                     changed[field.name] = tuple(

@@ -78,13 +78,17 @@ class LinkFault(NetworkFault):
     """A fault of the links between two hosts, or between one and all.
 
     Attributes:
-        source: a host, or ``*`` for every host.
-        target: a host, or ``*`` for every host.
+        source: a host, several, or ``*`` for every host.
+        target: a host, several, or ``*`` for every host.
         one_way: only messages from source to target meet it.
     """
 
-    source: str = attrs.field(validator=check_end_of_link, metadata=HOST)
-    target: str = attrs.field(validator=check_end_of_link, metadata=HOST)
+    source: str | tuple[str, ...] = attrs.field(
+        converter=as_tuple, validator=check_end_of_link, metadata=HOST
+    )
+    target: str | tuple[str, ...] = attrs.field(
+        converter=as_tuple, validator=check_end_of_link, metadata=HOST
+    )
     one_way: bool = attrs.field(default=False, kw_only=True, validator=check_flag)
 
     def __attrs_post_init__(self) -> None:
@@ -120,7 +124,8 @@ class Cut(LinkFault):
         return CUT
 
 
-def _check_latency(instance: object, field: Field, value: object) -> None:
+def check_latency(instance: object, field: Field, value: object) -> None:
+    """Accept a distribution of latencies."""
     if not isinstance(value, LATENCIES):
         names = ", ".join(kind.__name__ for kind in LATENCIES)
         raise refuse(instance, field, value, f"give a distribution in seconds, one of {names}")
@@ -131,7 +136,7 @@ def _check_latency(instance: object, field: Field, value: object) -> None:
 class Delay(LinkFault):
     """Messages between two hosts take longer."""
 
-    latency: Latency = attrs.field(validator=_check_latency)
+    latency: Latency = attrs.field(validator=check_latency)
 
     @property
     def rule(self) -> LinkRule:
@@ -190,7 +195,8 @@ class Reorder(LinkFault):
         return LinkRule(reorder=self.probability, spread=self.spread)
 
 
-def _check_rate(instance: object, field: Field, value: object) -> None:
+def check_rate(instance: object, field: Field, value: object) -> None:
+    """Accept bytes per second above 0."""
     if not is_number(value) or value <= 0:  # type: ignore[operator]  # it is a number
         remedy = "give bytes per second above 0, or cut or clog the link"
         raise refuse(instance, field, value, remedy)
@@ -206,7 +212,7 @@ class Throttle(LinkFault):
         backlog_bytes: the maximum size of the queue; further messages are lost.
     """
 
-    bytes_per_second: float = attrs.field(validator=_check_rate)
+    bytes_per_second: float = attrs.field(validator=check_rate)
     backlog_bytes: int = attrs.field(default=1 << 24, kw_only=True, validator=check_size)
 
     @property
@@ -243,12 +249,14 @@ class Direction(Enum):
         return f"Direction.{self.name}"
 
 
-def _check_direction(instance: object, field: Field, value: object) -> None:
+def check_direction(instance: object, field: Field, value: object) -> None:
+    """Accept a `Direction`."""
     if not isinstance(value, Direction):
         raise refuse(instance, field, value, "give 'both', 'in' or 'out'")
 
 
-def _to_direction(value: object) -> object:
+def to_direction(value: object) -> object:
+    """Convert ``in``, ``out`` and ``both``; return other values unchanged."""
     values = {direction.value: direction for direction in Direction}
     return values.get(value, value) if isinstance(value, str) else value
 
@@ -263,7 +271,7 @@ class Isolate(NetworkFault):
 
     host: str = attrs.field(validator=check_host, metadata=HOST)
     direction: Direction = attrs.field(
-        default=Direction.BOTH, converter=_to_direction, validator=_check_direction
+        default=Direction.BOTH, converter=to_direction, validator=check_direction
     )
 
     @property

@@ -20,6 +20,7 @@ from kactors.faults.when import (
     When,
     matches,
 )
+from kactors.faults.zones import Zones, without_zones
 
 if TYPE_CHECKING:
     from kactors.actors import World
@@ -83,10 +84,15 @@ class FaultPlan:
         from kactors.faults.injector import Injector
         from kactors.faults.worlds import SimTarget
 
-        self.check(tuple(world.hosts))
-        injector = Injector(SimTarget(world), self, recorder=world.recorder)
+        plan = self.of_hosts(world.zones)
+        plan.check((*world.hosts, *world.zones))
+        injector = Injector(SimTarget(world), plan, recorder=world.recorder)
         injector.start()
         return injector
+
+    def of_hosts(self, zones: Zones) -> "FaultPlan":
+        """Return the plan with the hosts of each zone that it names; see `kactors.faults.zones`."""
+        return FaultPlan(tuple(part for fault in self for part in without_zones(fault, zones)))
 
     def without(self, *indices: int) -> "FaultPlan":
         """Return the plan less the faults at these places."""

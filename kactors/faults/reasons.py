@@ -10,6 +10,7 @@ from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.host import Bounce, Crash, KillActor, Pause, Reboot, Restart, Stop
 from kactors.faults.message import Drop, Hold
 from kactors.faults.network import NetworkFault
+from kactors.faults.pod_network import PodNetworkFault
 from kactors.faults.services import ServiceFault
 from kactors.faults.when import At, Until
 
@@ -49,6 +50,8 @@ def why_no_effect(fault: Fault) -> str:
             return "met no message"
         case NetworkFault():
             return "nothing was sent over these links while it lasted"
+        case PodNetworkFault():
+            return "it selected no pod with a network of its own, or no packet met it"
         case ServiceFault():
             return "no call has met it while it lasted"
     lasted = " while it lasted" if fault.lasting else ""

@@ -17,7 +17,7 @@ import attrs
 import yaml
 
 from kactors.errors import KactorsError
-from kactors.faults import disk, host, message, network, services  # noqa: F401 - fills KINDS
+from kactors.faults import disk, host, message, network, pod_network, services  # noqa: F401 - fills KINDS
 from kactors.faults.errors import InvalidFaultError, SchemaError
 from kactors.faults.fault import KINDS, Fault
 from kactors.faults.plan import FaultPlan

@@ -131,6 +131,9 @@ TRIGGERS = (Sent, Delivered, ProbeHit, ActorStarted, ActorDied)
 
 @lru_cache(maxsize=4096)
 def _compile_glob(pattern: str) -> re.Pattern[str]:
+    if choice := re.fullmatch(r"\{([^{}]*)\}(.*)", pattern):  # the hosts of a zone
+        hosts = "|".join(map(re.escape, choice[1].split(",")))
+        return re.compile(f"(?:{hosts}){translate(choice[2])}")
     return re.compile(translate(pattern))
 
 

@@ -297,10 +297,11 @@ class PlayedCluster:
     def _parse_checked_plan(self, text: str) -> FaultPlan:
         plan = FaultPlan((parse_fault(text),))
         try:
-            plan.check((*self.scenario.hosts, *self.environment.world.roles))
+            world = self.environment.world
+            plan.check((*self.scenario.hosts, *world.roles, *world.zones))
+            return plan.of_hosts(world.zones)
         except FaultError as problem:
             raise CannotPlay(str(problem)) from problem
-        return plan
 
     def _inject_plan(self, plan: FaultPlan) -> None:
         if plan:

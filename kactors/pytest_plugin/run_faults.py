@@ -139,7 +139,8 @@ class RunFaults:
     def _is_ready(self, fault: Fault) -> bool:
         """Return whether all hosts exist that a fault names."""
         try:
-            FaultPlan((fault,)).check(tuple(self._environment.world.hosts))
+            world = self._environment.world
+            FaultPlan((fault,)).check((*world.hosts, *world.zones))
         except UnknownHostError:
             return False
         return True

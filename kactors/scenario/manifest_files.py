@@ -8,6 +8,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.objects import Object, deep_copy
+from kactors.api.other_tools import other_tool_advice
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import (
     ChartOptions,
@@ -171,6 +172,8 @@ def objects_in(file: Path, *, strict: bool = False) -> tuple[Object, ...]:
     except OSError as problem:
         raise InvalidScenario(f"{file}: {problem.strerror}") from problem
     except MalformedDocument as problem:
+        if advice := other_tool_advice(file):
+            raise InvalidScenario(f"{file}: {advice}") from problem
         raise InvalidScenario(f"{file}:{problem.line}: {problem.problem}") from problem
 
 

@@ -37,9 +37,9 @@ EVERYWHERE: Final[Mapping[str, str]] = {
     "may_fail": "`True` if the step may remain undone",
     "one_way": "`True` to strike only messages from the source to the target",
     "patience_s": "how long the step is tried again while there is no answer",
-    "source": "name of a host, or `*` for every host",
+    "source": "name of a host or a zone, several names, or `*` for every host",
     "start": "when the fault begins: `At` or `When`",
-    "target": "name of a host, or `*` for every host",
+    "target": "name of a host or a zone, several names, or `*` for every host",
 }
 #: The meaning of parameters whose docstrings do not describe them.
 OTHERWISE: Final[Mapping[str, str]] = {
@@ -47,8 +47,8 @@ OTHERWISE: Final[Mapping[str, str]] = {
     "direction": "`in`, `out` or `both`: the messages that are lost",
     "factor": "how many times as long an operation takes",
     "high": "longest latency",
-    "host": "name of a host, or `@leader`, `@scheduler`, `@controllers`, `@pod:NAMESPACE/LABELS`, "
-    "`@peer:HOST`",
+    "host": "name of a host or a zone, or `@leader`, `@scheduler`, `@controllers`, "
+    "`@pod:NAMESPACE/LABELS`, `@peer:HOST`",
     "kind": "plural name of the object's kind",
     "latency": "distribution, such as `Constant(0.1)`",
     "low": "shortest latency",
@@ -56,7 +56,7 @@ OTHERWISE: Final[Mapping[str, str]] = {
     "members": "hosts in the order of the ring",
     "name": "name of the object",
     "namespace": "namespace of the object",
-    "node": "name of the node",
+    "node": "name of a node, or of a zone for all its nodes",
     "predicate": "the other predicate",
     "predicates": "the other predicates",
     "probability": "share of the operations that are struck, from 0 to 1",
@@ -140,6 +140,13 @@ EXAMPLES: Final[Mapping[str, str]] = {
     "OutOfMemory": "OutOfMemory('default/app=web', start=At(5))",
     "Partition": f"Partition((('m1',), ('m2', 'm3')), {_WHEN})",
     "Pause": f"Pause('@scheduler', {_WHEN})",
+    "PodCorrupt": f"PodCorrupt('default/app=web', 0.05, {_WHEN})",
+    "PodDelay": f"PodDelay('default/app=web', Constant(0.2), peers='default/app=db', {_WHEN})",
+    "PodDuplicate": f"PodDuplicate('default/app=web', 0.2, {_WHEN})",
+    "PodLoss": f"PodLoss('default/app=web?count=1', 0.3, {_WHEN})",
+    "PodPartition": f"PodPartition('default/db-0', peers='default/app=db', {_WHEN})",
+    "PodReorder": f"PodReorder('default/app=web', 0.2, {_WHEN})",
+    "PodThrottle": f"PodThrottle('default/app=web', 10_000, {_WHEN})",
     "Reboot": f"Reboot('n1', {_WHEN})",
     "Reorder": f"Reorder('m1', 'm2', 0.2, {_WHEN})",
     "Restart": "Restart('m1', start=At(30))",

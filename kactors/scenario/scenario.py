@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal
 
 import attrs
 
+from kactors.api.errors import MalformedSelector
 from kactors.api.objects import Object
 from kactors.cluster.custom_components import (
     CustomPlugin,
@@ -20,10 +21,11 @@ from kactors.cluster.custom_controllers import (
     controller_hosts,
     custom_controllers,
 )
+from kactors.cluster.pod_query import PodQuery
 from kactors.cluster.simulated import ADMIN_HOST
 from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call
-from kactors.faults.errors import UnknownHostError
+from kactors.faults.errors import InvalidFaultError, UnknownHostError
 from kactors.faults.fault import PEER, SYMBOL
 from kactors.faults.plan import FaultPlan
 from kactors.scenario.application_clients import Clients
@@ -35,6 +37,7 @@ from kactors.scenario.load.kinds import Listers, Load, Watchers, Writers
 from kactors.scenario.script.etcd_steps import AnyStep
 from kactors.scenario.storms.outages import Moment
 from kactors.scenario.storms.storm import Storm, controller_faults
+from kactors.scenario.zones import condition_of_hosts, for_each_host, zones_of
 
 if TYPE_CHECKING:
     from kactors.images import Image
@@ -264,7 +267,12 @@ class Scenario:
         return self.faults
 
     def drawn(self, seed: int) -> "Scenario":
-        """Return the scenario with the faults and knobs that its storm draws for a seed."""
+        """Return the scenario as it is run with a seed.
+
+        It has hosts instead of zones, and the faults and knobs that its storm draws.
+        """
+        if changes := self._zones_as_hosts():
+            return attrs.evolve(self, **changes).drawn(seed)
         if isinstance(self.faults, FaultPlan):
             return self
         unlimited = self.budget == "beyond"
@@ -280,6 +288,23 @@ class Scenario:
         topology = attrs.evolve(self.topology, knobs=dict(drawn.knobs))
         plan = drawn.plan + controller_faults(seed, self.name, self.controllers, self.chaos_s)
         return attrs.evolve(self, faults=plan, topology=topology, is_drawn=True)
+
+    def _zones_as_hosts(self) -> dict[str, Any]:
+        """Return the fields that name zones, with the hosts of these instead."""
+        topology = self.topology
+        nodes = zones_of(topology, topology.node_names)
+        masters = zones_of(topology, topology.master_names)
+        fields: dict[str, Any] = {
+            name: tuple(part for value in values for part in for_each_host(value, nodes, masters))
+            for name, values in (("script", self.script), ("calls", self.calls))
+        }
+        fields["goals"] = tuple(
+            attrs.evolve(goal, predicate=condition_of_hosts(goal.predicate, nodes))
+            for goal in self.goals
+        )
+        if isinstance(self.faults, FaultPlan):
+            fields["faults"] = self.faults.of_hosts(zones_of(topology, self.hosts))
+        return {name: value for name, value in fields.items() if value != getattr(self, name)}
 
     def _check_kinds(self) -> None:
         kinds: tuple[tuple[str, Any, Any, str], ...] = (
@@ -348,6 +373,12 @@ class Scenario:
                 )
 
     def _check_plan(self, plan: FaultPlan) -> None:
+        for fault in plan:
+            for query in filter(None, (getattr(fault, "pods", ""), *getattr(fault, "peers", ()))):
+                try:
+                    PodQuery.parse(query)
+                except MalformedSelector as problem:
+                    raise InvalidScenario(f"{fault!r}: {problem}", literal=query) from problem
         for name in plan.hosts():
             if name.startswith(PEER) and name.removeprefix(PEER) in self.hosts:
                 continue
@@ -359,9 +390,12 @@ class Scenario:
                     literal=name,
                 )
         try:
-            plan.check(self.hosts)
+            plan.of_hosts(zones_of(self.topology, self.hosts))  # which refuses empty zones
+            plan.check(known := (*self.hosts, *self.topology.zones))
+        except InvalidFaultError as problem:
+            raise InvalidScenario(str(problem)) from problem
         except UnknownHostError as problem:
-            unknown = [name for name in plan.hosts() if name not in (*self.hosts, *ROLES)]
+            unknown = [name for name in plan.hosts() if name not in (*known, *ROLES)]
             raise InvalidScenario(str(problem), literal="".join(unknown[:1])) from problem
         if self.budget == "beyond":
             return

@@ -406,6 +406,11 @@ class LinkRules:
         self._felt: dict[str, Felt] = {}
         self.on_change: list[Callable[[Link], None]] = []
 
+    @property
+    def seed(self) -> int:
+        """The seed of the rules that are set from now on."""
+        return self._seed
+
     def link(self, source: str, target: str) -> Link:
         """Return the link from one host to another; always the same object."""
         link = self._links.get((source, target))

@@ -10,6 +10,7 @@ import attrs
 from kactors.api.errors import ApiError
 from kactors.api.meta import key_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field, replaced
+from kactors.api.other_tools import other_tool_advice
 from kactors.api.registry import REGISTRY
 from kactors.api.schema.conform import conform
 from kactors.whatif.admission import Admission
@@ -70,6 +71,8 @@ def read_objects(
 
 
 def _objects_of(path: Path) -> Iterator[tuple[str, Object]]:
+    if advice := other_tool_advice(path):
+        raise WhatIfError(f"{path}: {advice}")
     try:
         for document in read_documents(path.read_bytes()):
             if document.value is not None:

@@ -17,6 +17,7 @@ from typing import Any, Final
 import orjson
 
 from kactors.api.objects import Object
+from kactors.api.other_tools import other_tool_advice
 from kactors.whatif.errors import BadDump
 from kactors.whatif.kinds import is_known
 from kactors.wire.block_yaml import BlockReader, UnusualYaml
@@ -115,6 +116,8 @@ def _parse_document(data: bytes, name: str, line: int) -> Iterator[tuple[int, An
         rest = rest[end:]
         if not rest.strip():
             return
+    if line == 1 and (advice := other_tool_advice(rest)):
+        raise BadDump(f"{name}: {advice}")
     objects = _json_objects(rest, line)
     if objects:
         yield from objects

@@ -16,7 +16,7 @@ _SHORT: Final = {
 
 
 def nodes_of(dump: Dump, selector: str) -> list[str]:
-    """Return the selected nodes: a name, ``zone=a``, or any label with its value.
+    """Return the selected nodes: the name of a node or of a zone, or any label with its value.
 
     Raises:
         UnknownObject: no node matches; the message names the existing ones.
@@ -24,6 +24,8 @@ def nodes_of(dump: Dump, selector: str) -> list[str]:
     names = [name_of(node) for node in dump.nodes]
     if selector in names:
         return [selector]
+    if any(labels_of(node).get(_SHORT["zone"]) == selector for node in dump.nodes):
+        selector = f"zone={selector}"
     key, equals, value = selector.partition("=")
     key = _SHORT.get(key, key)
     matching = [name_of(node) for node in dump.nodes if labels_of(node).get(key) == value]

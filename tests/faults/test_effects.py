@@ -45,6 +45,13 @@ from kactors.faults import (
     OutOfMemory,
     Partition,
     Pause,
+    PodCorrupt,
+    PodDelay,
+    PodDuplicate,
+    PodLoss,
+    PodPartition,
+    PodReorder,
+    PodThrottle,
     Reboot,
     Reorder,
     Restart,
@@ -118,6 +125,13 @@ ONE_OF_EACH: tuple[Fault, ...] = (
     StaleCaches("a", start=AT, end=LASTS),
     DeletePods("default/app=web", start=AT),
     KillContainers("default/app=web", start=AT, end=LASTS),
+    PodPartition("default/app=web", start=AT, end=LASTS),
+    PodLoss("default/app=web", 0.5, start=AT, end=LASTS),
+    PodCorrupt("default/app=web", 0.5, start=AT, end=LASTS),
+    PodDuplicate("default/app=web", 0.5, start=AT, end=LASTS),
+    PodReorder("default/app=web", 0.5, start=AT, end=LASTS),
+    PodDelay("default/app=web", Constant(1), start=AT, end=LASTS),
+    PodThrottle("default/app=web", 1000, start=AT, end=LASTS),
 )
 
 

@@ -47,6 +47,13 @@ from kactors.faults import (
     OutOfMemory,
     Partition,
     Pause,
+    PodCorrupt,
+    PodDelay,
+    PodDuplicate,
+    PodLoss,
+    PodPartition,
+    PodReorder,
+    PodThrottle,
     Reboot,
     Reorder,
     Restart,
@@ -191,6 +198,13 @@ PLANS: tuple[tuple[Fault, ...], ...] = (
     (StaleCaches("a", start=NOW, end=A_WHILE),),
     (DeletePods("default/app=web", start=NOW),),
     (KillContainers("default/app=web", start=NOW, end=A_WHILE),),
+    (PodPartition("default/app=web", start=NOW, end=A_WHILE),),
+    (PodLoss("default/app=web", 0.5, start=NOW, end=A_WHILE),),
+    (PodCorrupt("default/app=web", 0.5, start=NOW, end=A_WHILE),),
+    (PodDuplicate("default/app=web", 0.5, start=NOW, end=A_WHILE),),
+    (PodReorder("default/app=web", 0.5, start=NOW, end=A_WHILE),),
+    (PodDelay("default/app=web", Constant(1), start=NOW, end=A_WHILE),),
+    (PodThrottle("default/app=web", 1000, start=NOW, end=A_WHILE),),
 )
 
 

@@ -24,6 +24,7 @@ from kactors.runtime import Random, current_time, sleep
 from kactors.runtime.probes import declare, sometimes
 from kactors.transport.endpoint import join_endpoint
 from kactors.transport.envelope import Address
+from kactors.transport.streams.sim.pod_links import LinkEnd, PodLinks
 from kactors.wire import evolve, message
 
 
@@ -161,6 +162,9 @@ NETWORK_ACTOR: Final = "network"
 """The name under which each node's network is reached."""
 
 
+POD_NETWORK_FAULT: Final = "packets were lost or delayed in a pod's network"
+"""The problem of an `Attempt` that has met a fault such as `PodLoss`."""
+
 _MISROUTED = "dataplane: a stale table sent a connection to another pod than was meant"
 declare(_MISROUTED)
 
@@ -297,6 +301,10 @@ class DataPlane:
         if end is None or end.outcome == "timed out":
             attempt.problem = f"{join_endpoint(destination.ip, destination.port)} does not answer"
             return await self._time_out(endpoint, attempt.problem, until)
+        links = self._life.runtime.networks.faulty_links if local else None
+        if links is not None and not await self._passes(links, sent, end, until):
+            attempt.problem = POD_NETWORK_FAULT
+            return await self._time_out(endpoint, attempt.problem, until)
         if end.outcome != "connected":
             self.count("refused")
             end_point = join_endpoint(destination.ip, destination.port)
@@ -319,6 +327,13 @@ class DataPlane:
             return True
         port = sent.port, sent.protocol
         return await agent.allows(EGRESS, sent.source_ip, sent.ip, *port)
+
+    async def _passes(self, links: PodLinks, sent: Connect, end: Connected, until: float) -> bool:
+        """Return whether a connection gets through the faults of its pods' networks in time."""
+        sandbox = self._life.runtime.sandbox_at(sent.source_ip)
+        client = LinkEnd(self.node, "" if sandbox is None else sandbox.pod_uid)
+        server = LinkEnd(end.node, end.pod_uid)
+        return await links.exchange(client, server, until, retry=sent.protocol != "UDP")
 
     def _build_connection(self, destination: Destination, end: Connected) -> Connection:
         meant = "" if destination.endpoint is None else destination.endpoint.pod_uid

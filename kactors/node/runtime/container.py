@@ -34,6 +34,7 @@ class SimulatedContainer:
         ends: when it ends; infinity if it runs on.
         exit_code, reason: how it ends.
         timer: the scheduled notification about its end.
+        unreachable: whether a fault of the pod's network made its latest probe time out.
     """
 
     first: ContainerStatus
@@ -47,6 +48,7 @@ class SimulatedContainer:
     exit_code: int
     reason: str
     timer: Stoppable | None = None
+    unreachable: bool = False
 
     def status(self, now: int) -> ContainerStatus:
         """Return the container's status at a time."""
@@ -100,7 +102,8 @@ class SimulatedContainer:
         """Return the error of a failed probe of the container at an address."""
         port = port_of_probe(probe, self.ports)
         listens = self.answers(now) and declares(self.ports, port or 0, "TCP")
-        return describe_failure(probe, ip, port, hangs=self.hangs(now), listens=listens)
+        hangs = self.unreachable or self.hangs(now)
+        return describe_failure(probe, ip, port, hangs=hangs, listens=listens)
 
 
 def time_after(began: int, seconds: float) -> float:

@@ -22,6 +22,7 @@ from kactors.runtime import CancelScope, cancel_scope, open_nursery
 from kactors.transport.streams import ByteStream, StreamError
 from kactors.transport.streams.sim.endpoint import Backlog, Endpoint
 from kactors.transport.streams.sim.network import SimStream, SimStreamNetwork
+from kactors.transport.streams.sim.pod_links import LinkEnd, PodLinks
 from kactors.transport.streams.sim.pods import PodStack
 from kactors.transport.streams.sim.tcp_stack import TcpStack
 
@@ -113,6 +114,17 @@ class PodNetworks:
             if isinstance(network.stack, PodStack):
                 network.stack.crash(power=True)
 
+    @property
+    def faulty_links(self) -> PodLinks | None:
+        """The rules for the packets of the world's pods; None while there are none."""
+        network = getattr(self._host, "network", None)
+        links = network.stack.network.pod_links if isinstance(network, SimStreamNetwork) else None
+        return links if links is not None and links.active else None
+
+    def link_ends(self, pod_uid: str) -> tuple[LinkEnd, LinkEnd]:
+        """Return the ends of the link between the node and one of its pods."""
+        return LinkEnd(self._host.name), LinkEnd(self._host.name, pod_uid)
+
     # -- stacks --------------------------------------------------------------------------
 
     def stack(self, sandbox: SandboxStatus) -> TcpStack:
@@ -129,7 +141,7 @@ class PodNetworks:
             network.stack = self.node_stack()
         elif network.stack is None:
             name = f"{sandbox.namespace}/{sandbox.name}"
-            network.stack = PodStack(self._host.network.stack, name, sandbox.ip)
+            network.stack = PodStack(self._host.network.stack, name, sandbox.ip, sandbox.pod_uid)
             network.stack.simulated = partial(self._simulated_port, network)
         return network.stack
 

@@ -38,7 +38,7 @@ from kactors.node.runtime.files import ContainerFiles
 from kactors.node.runtime.images import ImageStore
 from kactors.node.runtime.pod_networks import PodNetworks
 from kactors.node.runtime.web_commands import Web
-from kactors.runtime import Clock, Random, sleep
+from kactors.runtime import Clock, Random, current_time, sleep
 from kactors.runtime.clock import NANOSECONDS
 
 #: The shortest pause: less might be no time at all, as clocks count nanoseconds and sums do not.
@@ -435,7 +435,15 @@ class SimulatedRuntime:
     async def probe(self, container_id: str, kind: ProbeKind, probe: Object) -> bool:
         """See `ContainerRuntime.probe`."""
         container = self._containers.get(container_id)
-        return container is not None and await container.probe(kind, probe, self._now_ns())
+        if container is None:
+            return False
+        container.unreachable = False
+        if "exec" not in probe and (links := self.networks.faulty_links) is not None:
+            ends = self.networks.link_ends(container.first.pod_uid)
+            until = current_time() + float(probe.get("timeoutSeconds") or 1)
+            trips = 1 if "tcpSocket" in probe else 2
+            container.unreachable = not await links.exchange(*ends, until, trips=trips)
+        return not container.unreachable and await container.probe(kind, probe, self._now_ns())
 
     def why_unhealthy(self, container_id: str, probe: Object) -> str:
         """See `ContainerRuntime.why_unhealthy`."""

@@ -19,6 +19,7 @@ from kactors.scenario.runner.view import View
 from kactors.scenario.why.objects import thing
 from kactors.scenario.why.unready import not_created, state_of
 
+_ZONE: Final = "topology.kubernetes.io/zone"
 _LEADERLESS: Final = {
     "etcd": "etcd has no leader",
     "scheduler": "no scheduler leads",
@@ -409,13 +410,16 @@ class NodesReady(Predicate):
 
     Attributes:
         at_least: the minimum number of ready nodes; all by default.
+        zone: count only the nodes of this zone.
     """
 
     at_least: int | None = None
+    zone: str = attrs.field(default="", kw_only=True)
 
     def missing(self, view: View) -> str:
         """Describe the nodes that are not ready."""
-        nodes = view.truth.objects("nodes").values()
+        nodes = [node for node in view.truth.objects("nodes").values()
+                 if not self.zone or labels_of(node).get(_ZONE) == self.zone]  # fmt: skip
         lost = [name_of(node) for node in nodes if not is_true(node, "Ready")]
         wanted = len(nodes) if self.at_least is None else self.at_least
         ready = len(nodes) - len(lost)
@@ -425,7 +429,9 @@ class NodesReady(Predicate):
         return f"{ready} of {wanted} nodes are ready; not ready: {', '.join(lost[:5])}{more}"
 
     def unmatched(self, view: View) -> str:
-        """Say so if the cluster has never had a node."""
+        """Say so if the cluster has never had a node, or has no such zone."""
+        if self.zone and self.zone not in (zones := view.cluster.topology.zones):
+            return f"no zone `{self.zone}`; there are {', '.join(zones)}"
         return view.known.never_existed("nodes", "", "")
 
 

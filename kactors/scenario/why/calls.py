@@ -11,7 +11,8 @@ from typing import Final
 from kactors.api.meta import is_being_deleted, is_true, labels_of, name_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.cluster.traffic import Call, CallOutcome
-from kactors.node.proxy.dataplane import Attempt
+from kactors.faults.pod_network import PodNetworkFault
+from kactors.node.proxy.dataplane import POD_NETWORK_FAULT, Attempt
 from kactors.node.proxy.routing import Destination, Verdict
 from kactors.scenario.why.nodes import host_down
 from kactors.scenario.why.objects import at_text, author_text, marks
@@ -155,6 +156,13 @@ class _CallRoute:
         if outcome is CallOutcome.REFUSED:
             why = problem_of(self._records, pod)
             return f"pod {name} on {host} refused the connection" + (f": {why}" if why else "")
+        if attempt.problem == POD_NETWORK_FAULT:
+            periods = self._records.faults_between(self._begin_s, self._end_s)
+            faults = [
+                period.text for period in periods if isinstance(period.fault, PodNetworkFault)
+            ]
+            after = f", after the fault {' or '.join(faults[:_NAMED_MAX])} struck" if faults else ""
+            return f"pod {name} on {host} was not reached: {attempt.problem}{after}"
         if "does not answer" not in attempt.problem and attempt.problem:
             return f"pod {name} on {host} was not reached: {attempt.problem}"
         return f"pod {name} on {host} did not answer"

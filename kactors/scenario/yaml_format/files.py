@@ -13,6 +13,7 @@ import attrs
 import yaml
 
 from kactors.api.objects import Object
+from kactors.api.other_tools import other_tool_advice
 from kactors.cluster.topology import Topology
 from kactors.errors import KactorsError
 from kactors.scenario.errors import BrokenFile
@@ -158,6 +159,8 @@ def _name_in(place: Place) -> str:
 
 def _places(file: Path, text: str) -> dict[str, Place]:
     """Return the document of each scenario by its name."""
+    if advice := other_tool_advice(text):
+        raise BrokenFile(file, 0, advice)
     try:
         documents = [document for document in read_documents(text) if document.value is not None]
     except MalformedDocument as problem:

@@ -25,12 +25,18 @@ from kactors.faults import (
     Isolate,
     KillContainers,
     Loss,
+    PodCorrupt,
+    PodDelay,
+    PodDuplicate,
+    PodLoss,
+    PodPartition,
+    PodReorder,
+    PodThrottle,
     Reorder,
     SlowDisk,
     Throttle,
 )
 from kactors.faults.fault import Fault
-from kactors.faults.network import LinkFault
 from kactors.testing.chaos_manifests.selection import ChaosTargets
 from kactors.testing.chaos_manifests.values import (
     InvalidManifest,
@@ -85,34 +91,56 @@ def network_chaos(
         raise InvalidManifest(f"there is no action {action!r} of NetworkChaos")
     if spec.get("externalTargets") and targets is None:
         raise NoCounterpart("externalTargets: there is nothing outside of the cluster")
+    if direction != "to" and targets is None and action != "partition":
+        raise InvalidManifest(f"direction {direction!r} needs a target with action {action!r}")
+    if sources.pods or (targets is not None and targets.pods):
+        yield from _of_pods(spec, sources, targets, span)
+        return
     if action == "partition" and targets is None:
         for source in sources.hosts:
             yield Isolate(source, _SIDES[direction], **span.times)
         return
-    if direction != "to" and targets is None:
-        raise InvalidManifest(f"direction {direction!r} needs a target with action {action!r}")
     others = (targets or EVERYWHERE).hosts
     pairs = [(source, other) for source in sources.hosts for other in others if source != other]
     if not pairs:
         raise NoCounterpart("selector and target mean the same host: there is no link to strike")
-    for make in _link_faults(spec, str(action), span):
+    for of_link, _, arguments in _network_effects(spec):
         for source, other in pairs:
-            sender, two = (other, source) if direction == "from" else (source, other)
-            yield make(sender, two, direction != "both")
+            ends = (other, source) if direction == "from" else (source, other)
+            yield of_link(*ends, one_way=direction != "both", **arguments, **span.times)
 
 
-#: Makes the fault of a link, given its ends and whether it is one-way.
-Maker: TypeAlias = Callable[[str, str, bool], LinkFault]
+def _of_pods(
+    spec: Spec, sources: ChaosTargets, targets: ChaosTargets | None, span: Span
+) -> Iterator[Result]:
+    """Yield the faults for a ``NetworkChaos`` that has pods at one end or both."""
+    side = _SIDES[spec.get("direction") or "to"]
+    if targets is not None and not sources.pods:
+        sources, targets = targets, sources
+        side = {"in": "out", "out": "in"}.get(side, side)
+    options: dict[str, Any] = {"direction": side, **span.times}
+    if targets is not None and targets.pods:
+        options["peers"] = tuple(map(str, targets.pods))
+    elif targets is not None:
+        options["peer_hosts"] = targets.hosts
+    for _, of_pods, arguments in _network_effects(spec):
+        for pods in sources.pods:
+            yield of_pods(str(pods), **arguments, **options)
 
 
-def _link_faults(spec: Spec, action: str, span: Span) -> Iterator[Maker]:
-    """Yield a factory for each link fault; all specified netem actions apply."""
+#: The fault of a link, the same fault for pods, and the arguments that say how much.
+NetworkEffect: TypeAlias = tuple[Callable[..., Fault], Callable[..., Fault], dict[str, Any]]
+#: A damaged packet fails its checksum, so on the links of hosts it is a lost one.
+_BY_SHARE: Final[Mapping[str, tuple[Callable[..., Fault], Callable[..., Fault]]]] = {
+    "loss": (Loss, PodLoss), "duplicate": (Duplicate, PodDuplicate), "corrupt": (Loss, PodCorrupt),
+}  # fmt: skip
 
-    def fault_factory(kind: Callable[..., LinkFault], *values: object, **more: object) -> Maker:
-        return lambda a, b, one_way: kind(a, b, *values, one_way=one_way, **more, **span.times)
 
+def _network_effects(spec: Spec) -> Iterator[NetworkEffect]:
+    """Yield the effects of an action; all specified netem actions apply."""
+    action = spec["action"]
     if action == "partition":
-        yield fault_factory(Cut)
+        yield Cut, PodPartition, {}
         return
     parts = ("bandwidth",) if action == "bandwidth" else _NETEM
     if not any(spec.get(part) for part in parts):
@@ -130,17 +158,17 @@ def _link_faults(spec: Spec, action: str, span: Span) -> Iterator[Maker]:
                 shortest, longest = round(max(0.0, mean - jitter), 9), round(mean + jitter, 9)
                 if longest > 0:
                     latency = Uniform(shortest, longest) if jitter else Constant(mean)
-                    yield fault_factory(Delay, latency)
+                    yield Delay, PodDelay, {"latency": latency}
                 reorder = settings.get("reorder")
                 if reorder and (share := probability(reorder, "reorder")):
-                    yield fault_factory(Reorder, share)
-            case "loss" | "duplicate":
+                    yield Reorder, PodReorder, {"probability": share}
+            case "loss" | "duplicate" | "corrupt":
                 if share := probability(settings, part):
-                    yield fault_factory(Loss if part == "loss" else Duplicate, share)
+                    yield *_BY_SHARE[part], {"probability": share}
             case "bandwidth" | "rate":
                 rate = bytes_per_second(settings.get("rate"))
                 backlog = whole(settings.get("limit") or 1 << 24, f"{part}.limit", 1)
-                yield fault_factory(Throttle, rate, backlog_bytes=backlog)
+                yield Throttle, PodThrottle, {"bytes_per_second": rate, "backlog_bytes": backlog}
 
 
 def pod_chaos(
@@ -181,9 +209,23 @@ def time_chaos(
     offset = seconds(spec.get("timeOffset"))
     if not offset:
         raise InvalidManifest("timeOffset is 0: no clock would jump")
+    if sources.pods:
+        raise NoCounterpart(
+            "pods have their node's clock: to move it for the whole node, use selector.nodes alone"
+        )
     for name in sources.hosts:
         yield ClockJump(name, offset, start=At(span.start_s))
         yield ClockJump(name, -offset, start=At(round(span.start_s + span.length_s, 6)))
+
+
+def disk_hosts(selection: ChaosTargets) -> tuple[str, ...]:
+    """Return the hosts whose disks an experiment strikes. Raises `NoCounterpart` for pods."""
+    if selection.pods:
+        raise NoCounterpart(
+            "pods have no disk of their own: use the faults VolumeFull, VolumeReadOnly and "
+            "VolumeLost for their claims, or an experiment for whole nodes"
+        )
+    return selection.hosts
 
 
 def slow_disk(host: str, delay_s: float, span: Span) -> SlowDisk:
@@ -211,7 +253,7 @@ def io_chaos(
             raise InvalidManifest("action latency needs a delay")
         if share < 1 or spec.get("methods"):
             yield "percent, methods: with action latency all operations take longer"
-    for name in sources.hosts:
+    for name in disk_hosts(sources):
         if action == "latency":
             yield slow_disk(name, seconds(spec["delay"]), span)
         elif action == "fault" and errno == _ENOSPC:
@@ -247,7 +289,7 @@ def block_chaos(
     if spec.get("action") != "delay":
         raise InvalidManifest(f"there is no action {spec.get('action')!r} of BlockChaos")
     latency = seconds((spec.get("delay") or {}).get("latency"))
-    for name in sources.hosts:
+    for name in disk_hosts(sources):
         yield slow_disk(name, latency, span)
 
 

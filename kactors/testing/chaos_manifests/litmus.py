@@ -12,12 +12,22 @@ import attrs
 
 from kactors.api.quantity import value as value_of
 from kactors.cluster.pod_query import PodQuery
-from kactors.faults import At, DeletePods, DiskFull, For, KillContainers, Reboot, SlowDisk
+from kactors.faults import (
+    At,
+    DeletePods,
+    DiskFull,
+    For,
+    KillContainers,
+    PodPartition,
+    Reboot,
+    SlowDisk,
+)
 from kactors.node.capacity import DEFAULT_CAPACITY
 from kactors.testing.chaos_manifests.chaos_mesh import (
     AT_ONCE_S,
     Result,
     Span,
+    disk_hosts,
     network_chaos,
     pod_chaos,
 )
@@ -85,7 +95,9 @@ def _network_translator(action: str, field: str, variable: str, unit: str = "") 
 def _partition_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     policy = experiment.values["POLICY_TYPES"].lower()
     spec = {"action": "partition", "direction": _SIDES.get(policy, "both")}
-    return network_chaos(spec, experiment.selection, experiment.targets, span)
+    for fault in network_chaos(spec, experiment.selection, experiment.targets, span):
+        # Litmus creates a NetworkPolicy, which never blocks the pod's own node.
+        yield attrs.evolve(fault, spare_node=True) if isinstance(fault, PodPartition) else fault
 
 
 def _pod_delete_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
@@ -120,13 +132,13 @@ def _disk_fill_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     filled = disk * percentage(experiment.values["FILL_PERCENTAGE"], "FILL_PERCENTAGE") / 100
     if size := experiment.values.get("EPHEMERAL_STORAGE_MEBIBYTES"):
         filled = whole(size, "EPHEMERAL_STORAGE_MEBIBYTES") * 2**20
-    for host in experiment.selection.hosts:
+    for host in disk_hosts(experiment.selection):
         yield DiskFull(host, max(0, disk - int(filled)), **span.times)
 
 
 def _io_stress_faults(experiment: Experiment, span: Span) -> Iterator[Result]:
     workers = whole(experiment.values["NUMBER_OF_WORKERS"], "NUMBER_OF_WORKERS", 1)
-    for host in experiment.selection.hosts:
+    for host in disk_hosts(experiment.selection):
         yield SlowDisk(host, workers + 1, **span.times)
 
 
@@ -155,6 +167,10 @@ _EXPERIMENTS: Final[Mapping[str, tuple[Translator, Values]]] = {
         _pod_delete_faults, {"TOTAL_CHAOS_DURATION": "15", "CHAOS_INTERVAL": "5", "FORCE": "true"},
     ),
     "pod-io-stress": (_io_stress_faults, {"TOTAL_CHAOS_DURATION": "120", "NUMBER_OF_WORKERS": "4"}),
+    "pod-network-corruption": (
+        _network_translator("corrupt", "corrupt", "NETWORK_PACKET_CORRUPTION_PERCENTAGE"),
+        {**_LASTS, "NETWORK_PACKET_CORRUPTION_PERCENTAGE": "100"},
+    ),
     "pod-network-duplication": (
         _network_translator("duplicate", "duplicate", "NETWORK_PACKET_DUPLICATION_PERCENTAGE"),
         {**_LASTS, "NETWORK_PACKET_DUPLICATION_PERCENTAGE": "100"},
@@ -206,6 +222,8 @@ def experiment(
     left_out = []
     if variables.get("TARGET_CONTAINER") and name != "container-kill":
         left_out.append("TARGET_CONTAINER: all containers are struck")
+    if not name.startswith("node-") and not selection.pods:
+        left_out += hosts.whole_hosts_note(selection)
     targets, unknown = _destinations(variables, hosts, namespace)
     if unknown:
         left_out.append(f"DESTINATION_HOSTS {', '.join(unknown)}: no Service of the cluster")
@@ -312,7 +330,7 @@ def _percentage_condition(percent: str | None) -> dict[str, Any]:
 def _destinations(
     values: Values, hosts: Hosts, namespace: str
 ) -> tuple[ChaosTargets | None, list[str]]:
-    """Return the nodes of the Services to which traffic is affected, and unknown names.
+    """Return the pods of the Services to which traffic is affected, and unknown names.
 
     Without names, all traffic is affected: then the first value is None.
     """

@@ -8,6 +8,7 @@ import attrs
 import yaml
 
 from kactors.api.cron_schedule import MalformedSchedule, parse_schedule
+from kactors.api.other_tools import other_tool_advice
 from kactors.faults import FaultPlan, from_yaml
 from kactors.faults.errors import InvalidFaultError
 from kactors.faults.fault import Fault
@@ -58,6 +59,8 @@ def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> Cha
     Raises:
         InvalidManifest: a manifest is invalid, or all of them together have no target.
     """
+    if advice := other_tool_advice(text):
+        raise InvalidManifest(advice)
     try:
         documents = [document for document in yaml.safe_load_all(text) if document is not None]
     except yaml.YAMLError as problem:
@@ -73,17 +76,24 @@ def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> Cha
     return ChaosPlan(FaultPlan(tuple(reader.faults)), tuple(reader.ignored))
 
 
-def read_fault_file(text: str, hosts: Sequence[str], until_s: float) -> ChaosPlan:
+def read_fault_file(
+    text: str, hosts: Sequence[str], until_s: float, zones: Sequence[str] = ()
+) -> ChaosPlan:
     """Return the fault plan in a file, which contains a plan of this project or manifests.
+
+    Args:
+        zones: the zones that a plan may name instead of hosts.
 
     Raises:
         SchemaError, UnknownHostError: the fault plan is invalid.
         InvalidManifest: a manifest is.
     """
-    if re.search(r"^\s*[\"']?(apiVersion|kind)[\"']?\s*:", text, re.MULTILINE):
+    if other_tool_advice(text) or re.search(
+        r"^\s*[\"']?(apiVersion|kind)[\"']?\s*:", text, re.MULTILINE
+    ):
         return read_chaos_manifests(text, hosts, until_s)
     plan = from_yaml(text)
-    plan.check(hosts)
+    plan.check((*hosts, *zones))
     return ChaosPlan(plan, ())
 
 
@@ -187,7 +197,7 @@ class _Reader:
             if target and targets == sources and len(sources.hosts) == 1:  # one, and another one
                 targets = self._hosts.selection(target, self._namespace, skip=1)
             results = [*KINDS[kind](spec, sources, targets, span)]
-            self._record_ignored(*left_out)
+            self._record_ignored(*left_out, *self._hosts.whole_hosts_note(sources))
             self._add_results(results)
         except NoCounterpart as missing:
             self._record_ignored(str(missing))

@@ -1,9 +1,8 @@
 """The selection of hosts and pods by ``selector``, ``mode`` and ``value`` of Chaos Mesh.
 
-Faults of links, disks and clocks affect hosts. Pods of the control plane are on the masters, and
-nodes can be selected by name. The nodes of a workload's pods are known only when the cluster runs:
-a `PodQuery` finds them when the fault begins. If Chaos Mesh would select pods at random, the first
-ones are taken.
+A workload's pods are known only when the cluster runs: a `PodQuery` finds them when the fault
+begins. If Chaos Mesh would select pods at random, the first ones are taken. Pods of the control
+plane stand for the masters, and nodes can be selected by name.
 
 Source: pkg/selector/pod (``SelectAndFilterPods``), pkg/selector/generic (``FilterObjectsByMode``).
 """
@@ -100,6 +99,17 @@ class Hosts:
         short = attrs.evolve(query, count="") if query.count == "1" else query  # "#0" says it
         hosts = tuple(f"{SYMBOL}pod:{short}#{index}" for index in range(skip, end))
         return ChaosTargets(hosts, (query,))
+
+    def whole_hosts_note(self, targets: ChaosTargets) -> list[str]:
+        """Return a warning if an experiment for pods strikes whole hosts of a cluster instead."""
+        if targets.pods or not self.masters:
+            return []
+        why = (
+            "the control plane does not run in pods here"
+            if set(targets.hosts) <= set(self.masters)
+            else "the selector names only nodes"
+        )
+        return [f"{why}: all of {', '.join(targets.hosts)} is struck, not single pods"]
 
     def known(self, name: str) -> str:
         """Return the name of an existing host. Raises: `InvalidManifest`, if there is none."""

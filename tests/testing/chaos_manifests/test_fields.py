@@ -12,6 +12,7 @@ from kactors.testing.chaos_manifests.fields import CHAOS_MESH, LITMUS_VARIABLES,
 
 HOSTS = ("m1", "m2", "m3", "n1", "n2", "n3")
 SHOP: dict[str, Any] = {"mode": "one", "selector": {"labelSelectors": {"app": "shop"}}}
+NODE: dict[str, Any] = {"mode": "one", "selector": {"nodes": ["n1"]}}
 
 
 def read(kind: str, spec: dict[str, Any], until_s: float = 600) -> tuple[list[str], str]:
@@ -29,43 +30,43 @@ def loss(**more: Any) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("selector", "pods"),
     [
-        ({}, "shop/#0"),
-        ({"labelSelectors": {"b": "2", "a": "1"}}, "shop/a=1,b=2#0"),
-        ({"namespaces": ["db", "web"], "labelSelectors": {"a": "1"}}, "db,web/a=1#0"),
+        ({}, "shop/"),
+        ({"labelSelectors": {"b": "2", "a": "1"}}, "shop/a=1,b=2"),
+        ({"namespaces": ["db", "web"], "labelSelectors": {"a": "1"}}, "db,web/a=1"),
         (
             {"expressionSelectors": [{"key": "a", "operator": "NotIn", "values": ["1", "2"]}]},
-            "shop/a notin (1,2)#0",
+            "shop/a notin (1,2)",
         ),
-        ({"expressionSelectors": [{"key": "a", "operator": "Exists"}]}, "shop/?labels=a#0"),
-        ({"annotationSelectors": {"a/b": "c&d"}}, "shop/?annotations=a/b=c%26d#0"),
-        ({"fieldSelectors": {"metadata.name": "a"}}, "shop/?fields=metadata.name=a#0"),
-        ({"podPhaseSelectors": ["Pending", "!Failed"]}, "shop/?phases=Pending,!Failed#0"),
-        ({"nodes": ["n1", "n2"], "labelSelectors": {"a": "1"}}, "shop/a=1?nodes=n1,n2#0"),
-        ({"nodeSelectors": {"zone": "a"}}, "shop/?node_labels=zone=a#0"),
-        ({"pods": {"db": ["a", "b"]}, "labelSelectors": {"a": "1"}}, "db/a,b#0"),
+        ({"expressionSelectors": [{"key": "a", "operator": "Exists"}]}, "shop/?labels=a"),
+        ({"annotationSelectors": {"a/b": "c&d"}}, "shop/?annotations=a/b=c%26d"),
+        ({"fieldSelectors": {"metadata.name": "a"}}, "shop/?fields=metadata.name=a"),
+        ({"podPhaseSelectors": ["Pending", "!Failed"]}, "shop/?phases=Pending,!Failed"),
+        ({"nodes": ["n1", "n2"], "labelSelectors": {"a": "1"}}, "shop/a=1?nodes=n1,n2"),
+        ({"nodeSelectors": {"zone": "a"}}, "shop/?node_labels=zone=a"),
+        ({"pods": {"db": ["a", "b"]}, "labelSelectors": {"a": "1"}}, "db/a,b"),
     ],
 )
 def test_each_part_of_a_selector_counts(selector: dict[str, Any], pods: str) -> None:
-    (fault,), left_out = read("NetworkChaos", loss(selector=selector))
+    (fault,), left_out = read("NetworkChaos", loss(selector=selector, mode="all"))
 
-    assert fault.startswith(f"Loss('@pod:{pods}', '*', 0.5")
+    assert fault.startswith(f"PodLoss('{pods}', 0.5")
     assert left_out == ""
 
 
 @pytest.mark.parametrize(
-    ("mode", "value", "hosts"),
+    ("mode", "value", "pods"),
     [
-        ("one", None, ["shop/app=shop#0"]),
-        ("all", None, [f"shop/app=shop#{place}" for place in range(3)]),
-        ("fixed", "2", [f"shop/app=shop?count=2#{place}" for place in range(2)]),
-        ("fixed-percent", "50", [f"shop/app=shop?percent=50#{place}" for place in range(3)]),
+        ("one", None, "shop/app=shop?count=1"),
+        ("all", None, "shop/app=shop"),
+        ("fixed", "2", "shop/app=shop?count=2"),
+        ("fixed-percent", "50", "shop/app=shop?percent=50"),
     ],
 )
-def test_modes_count_pods(mode: str, value: str | None, hosts: list[str]) -> None:
+def test_modes_count_pods(mode: str, value: str | None, pods: str) -> None:
     """A percentage is one of the pods that there are when the fault begins."""
     faults, _ = read("NetworkChaos", loss(mode=mode, value=value))
 
-    assert [fault.split("'")[1] for fault in faults] == [f"@pod:{host}" for host in hosts]
+    assert [fault.split("'")[1] for fault in faults] == [pods]
 
 
 @pytest.mark.parametrize(
@@ -74,13 +75,13 @@ def test_modes_count_pods(mode: str, value: str | None, hosts: list[str]) -> Non
         (
             "NetworkChaos",
             loss(delay={"latency": "1s", "correlation": "25"}, device="eth1"),
-            ["Delay('@pod:shop/app=shop#0', '*', Constant(seconds=1)", "Loss("],
+            ["PodDelay('shop/app=shop?count=1', Constant(seconds=1)", "PodLoss("],
             "delay.correlation: each message is drawn by itself; NetworkChaos x: device: ",
         ),
         (
             "NetworkChaos",
             {**SHOP, "action": "netem", "rate": {"rate": "8kbit"}},
-            ["Throttle('@pod:shop/app=shop#0', '*', 1000"],
+            ["PodThrottle('shop/app=shop?count=1', 1000"],
             "",
         ),
         (
@@ -103,20 +104,20 @@ def test_modes_count_pods(mode: str, value: str | None, hosts: list[str]) -> Non
         ),
         (
             "TimeChaos",
-            {**SHOP, "timeOffset": "-1m100ns", "clockIds": ["CLOCK_REALTIME", "CLOCK_BOOTTIME"]},
-            ["ClockJump('@pod:shop/app=shop#0', -60.0000001", "ClockJump("],
+            {**NODE, "timeOffset": "-1m100ns", "clockIds": ["CLOCK_REALTIME", "CLOCK_BOOTTIME"]},
+            ["ClockJump('n1', -60.0000001", "ClockJump("],
             "clockIds CLOCK_BOOTTIME: only the wall clock jumps",
         ),
         (
             "IOChaos",
-            {**SHOP, "action": "mistake", "percent": 5, "volumePath": "/data"},
-            ["BitRot('@pod:shop/app=shop#0', probability=0.05"],
+            {**NODE, "action": "mistake", "percent": 5, "volumePath": "/data"},
+            ["BitRot('n1', probability=0.05"],
             "volumePath: the whole disk",
         ),
         (
             "BlockChaos",
-            {**SHOP, "action": "delay", "delay": {"latency": "1ms"}, "volumeName": "data"},
-            ["SlowDisk('@pod:shop/app=shop#0', factor=11"],
+            {**NODE, "action": "delay", "delay": {"latency": "1ms"}, "volumeName": "data"},
+            ["SlowDisk('n1', factor=11"],
             "volumeName: the whole disk",
         ),
     ],
@@ -172,20 +173,20 @@ def engine(name: str, *, info: dict[str, str] | None = None, **values: str) -> d
 @pytest.mark.parametrize(
     ("spec", "faults", "left_out"),
     [
-        (engine("pod-network-latency"), ["Delay('@pod:shop/app=shop?owners=deployment#0'"], ""),
+        (engine("pod-network-latency"), ["PodDelay('shop/app=shop?owners=deployment&count=1'"], ""),
         (
             engine("pod-network-loss", DESTINATION_HOSTS="db.db.svc,x.com", DESTINATION_PORTS="1"),
-            ["Loss('@pod:shop/app=shop?owners=deployment#0', '@pod:db/?services=db#0', 1"] * 3,
+            ["PodLoss('shop/app=shop?owners=deployment&count=1', 1.0, peers=('db/?services=db',)"],
             "DESTINATION_HOSTS x.com: no Service",
         ),
         (
             engine("pod-network-loss", info={"applabel": "a=1,b=2"}, PODS_AFFECTED_PERC="50.5"),
-            ["Loss('@pod:shop/?any_labels=a=1,b=2#0'"],
+            ["PodLoss('shop/?any_labels=a=1,b=2&count=1'"],
             "",
         ),
         (
             engine("pod-network-loss", info={"applabel": "a=1"}, PODS_AFFECTED_PERC="34"),
-            ["Loss('@pod:shop/a=1?percent_floor=34#0'"] * 3,
+            ["PodLoss('shop/a=1?percent_floor=34'"],
             "",
         ),
         (
@@ -201,8 +202,8 @@ def engine(name: str, *, info: dict[str, str] | None = None, **values: str) -> d
         ),
         (engine("node-restart", NODE_LABEL="kubernetes.io/hostname=n2"), ["Reboot('n2'"], ""),
         (engine("node-poweroff", TARGET_NODE="n2", SSH_USER="x"), ["Bounce('n2'"], "SSH_USER: "),
-        (engine("disk-fill", FILL_PERCENTAGE="100"), ["DiskFull('@pod:shop/app=shop"], ""),
-        (engine("pod-network-rate-limit"), ["Throttle('@pod:shop/app=shop"], ""),
+        (engine("pod-network-corruption"), ["PodCorrupt('shop/app=shop"], ""),
+        (engine("pod-network-rate-limit"), ["PodThrottle('shop/app=shop"], ""),
         (
             {
                 "selectors": {
@@ -210,7 +211,7 @@ def engine(name: str, *, info: dict[str, str] | None = None, **values: str) -> d
                 },
                 "experiments": [{"name": "pod-network-partition"}],
             },
-            ["Isolate('@pod:a/?owners=statefulset/b#0'"] * 3,
+            ["PodPartition('a/?owners=statefulset/b', spare_node=True"],
             "",
         ),
     ],
@@ -222,7 +223,7 @@ def test_experiments_of_litmus_have_its_defaults(
 
     assert len(found) == len(faults)
     for fault, beginning in zip(found, faults, strict=True):
-        assert fault.replace("#1'", "#0'").replace("#2'", "#0'").startswith(beginning)
+        assert fault.startswith(beginning)
     assert left_out in ignored
     assert bool(left_out) == bool(ignored)
 
@@ -297,3 +298,21 @@ def test_each_variable_is_used_as_the_table_says() -> None:
         values = {"DESTINATION_HOSTS": "db", name: "7"}
         _, ignored = read("ChaosEngine", engine("pod-network-loss", **values))
         assert (name in ignored) != (use.acts and name != "TARGET_CONTAINER"), name
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "reason"),
+    [
+        ("TimeChaos", {**SHOP, "timeOffset": "1m"}, "pods have their node's clock"),
+        ("IOChaos", {**SHOP, "action": "fault", "errno": 28}, "no disk of their own"),
+        ("BlockChaos", {**SHOP, "action": "delay", "delay": {"latency": "1s"}}, "no disk of"),
+        ("ChaosEngine", engine("disk-fill"), "no disk of their own"),
+        ("ChaosEngine", engine("pod-io-stress"), "no disk of their own"),
+        ("ChaosEngine", engine("pod-dns-error"), "no fault does that"),
+        ("DNSChaos", SHOP, "no fault does that"),
+        ("StressChaos", SHOP, "no fault does that"),
+    ],
+)
+def test_an_experiment_for_pods_never_strikes_their_node(kind, spec, reason):
+    with pytest.raises(InvalidManifest, match=reason):
+        read(kind, spec)

@@ -115,7 +115,7 @@ FLOW = "action: pod-kill, mode: one, selector: {nodes: [n1]}"
                        {name: NETWORK_PACKET_LOSS_PERCENTAGE, value: '75'}]}}
             """,
             [
-                "Loss('@pod:shop/app=web?owners=deployment#0', '*', 0.75, one_way=True, start=At(0), end=For(40))"  # noqa: E501
+                "PodLoss('shop/app=web?owners=deployment&count=1', 0.75, start=At(0), end=For(40))"
             ],
         ),
     ],
@@ -124,14 +124,15 @@ def test_a_manifest_is_a_plan(kind: str, spec: str, faults: list[str]) -> None:
     found = read(kind, spec)
 
     assert [re.sub(r"\.0\b", "", repr(fault)) for fault in found.plan] == faults
-    assert found.ignored == ()
+    # An experiment that strikes whole hosts says so.
+    of_hosts = any(fault.hosts() for fault in found.plan)
+    assert [note.endswith("not single pods") for note in found.ignored] == [True] * of_hosts
 
 
 @pytest.mark.parametrize(
     ("kind", "spec", "ignored"),
     [
         ("StressChaos", ONE + "stressors: {cpu: {workers: 1}}", "kind StressChaos"),
-        ("NetworkChaos", ONE + "action: corrupt\ncorrupt: {corrupt: '50'}", "corrupt.corrupt: "),
         (
             "NetworkChaos",
             ONE + "action: loss\nloss: {loss: '5'}\nremoteCluster: x",
@@ -194,14 +195,14 @@ def test_manifests_of_others_in_the_same_file_are_named() -> None:
     )
 
     assert len(found.plan) == 1
-    assert found.ignored == (
+    assert found.ignored[:2] == (
         "ServiceAccount a: kind ServiceAccount: it is none of Chaos Mesh or Litmus",
         "Workflow b: kind Workflow: it is none of Chaos Mesh or Litmus",
     )
 
 
-@pytest.mark.parametrize("selector", ["labelSelectors: {app: web}", "nodes: [n1, n2]"])
-def test_one_pod_and_one_target_of_the_same_selector_are_two(selector: str) -> None:
+def test_one_node_and_one_target_of_the_same_selector_are_two() -> None:
+    selector = "nodes: [n1, n2]"
     one = f"mode: one\nselector: {{{selector}}}\n"
     target = f"target: {{mode: one, selector: {{{selector}}}}}"
     found = read_chaos_manifests(

@@ -13,6 +13,7 @@ import attrs
 from kactors.api.errors import UnknownKind
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, replaced
+from kactors.api.other_tools import other_tool_advice
 from kactors.api.registry import REGISTRY
 from kactors.api.resource import Resource
 from kactors.cluster.live.errors import LiveClusterError
@@ -152,6 +153,8 @@ def _documents(source: str) -> Iterator[tuple[str, int, Any]]:
 
 
 def _documents_of(data: bytes | str, name: str) -> Iterator[tuple[str, int, Any]]:
+    if advice := other_tool_advice(data):
+        raise BadManifest(f"{name}: {advice}")
     try:
         for document in read_documents(data):
             yield name, document.line, document.value

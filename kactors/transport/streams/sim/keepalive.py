@@ -85,4 +85,6 @@ def _packet_gets_through(source: TcpStack, target: TcpStack) -> bool:
     network = source.network
     link = network.rules.link(source.host_name, target.host_name)
     delays = link.judge(network.scheduler.now_ns, _KIND, 0, ordered=False)
+    if network.pod_links.active:
+        delays = network.pod_links.added_to(delays, source.link_end, target.link_end)
     return delays is not HELD and bool(delays)

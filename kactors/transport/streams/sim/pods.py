@@ -1,5 +1,6 @@
 """The network stack of a pod: an address and ports of its own, on the links of its node."""
 
+from kactors.transport.streams.sim.pod_links import LinkEnd
 from kactors.transport.streams.sim.tcp_stack import TcpStack
 
 
@@ -10,11 +11,13 @@ class PodStack(TcpStack):
         node: the stack of the node, whose links, routes and power the pod uses.
         name: the name in traces and errors; a number is added if an earlier pod had it.
         address: the pod's primary address.
+        uid: the pod's UID, by which faults of its network know it.
     """
 
-    def __init__(self, node: TcpStack, name: str, address: str) -> None:
+    def __init__(self, node: TcpStack, name: str, address: str, uid: str = "") -> None:
         super().__init__(node.network, node.network.unused_name(name))
         self.node, self.host = node, node.host
+        self.link_end = LinkEnd(node.name, uid)
         self._removed = False
         self.network.names.assign(self.name, address)
         node.pods[self] = None

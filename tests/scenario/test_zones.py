@@ -1,0 +1,91 @@
+"""A zone stands for its hosts in faults, steps, calls and goals."""
+
+import pytest
+
+from kactors.cluster.simulated import SimulatedCluster
+from kactors.scenario import (
+    AllOf,
+    Always,
+    At,
+    Bounce,
+    Calls,
+    Drain,
+    Drop,
+    Eventually,
+    FaultPlan,
+    For,
+    Gone,
+    Isolate,
+    Loss,
+    Messages,
+    NodesReady,
+    Not,
+    Partition,
+    RemoveMember,
+    Scenario,
+    Topology,
+)
+from kactors.scenario.errors import InvalidScenario
+
+TOPOLOGY = Topology.of(masters=1, nodes=3, zones=("a", "b"), dns_replicas=0)
+A, B = ("m1", "n1", "n3"), ("n2",)
+WHEN = {"start": At(1), "end": For(5)}
+
+
+def as_run(**fields):
+    return Scenario(name="zones", topology=TOPOLOGY, **fields).drawn(0)
+
+
+@pytest.mark.parametrize(
+    ("fault", "meant"),
+    [
+        (Bounce("a", **WHEN), [Bounce(host, **WHEN) for host in A]),
+        (Isolate("a", **WHEN), [Partition((A, B), **WHEN)]),
+        (Isolate("a", "in", **WHEN), [Partition((B, A), one_way=True, **WHEN)]),
+        (Loss("a", "*", 0.5, **WHEN), [Loss(A, B, 0.5, **WHEN)]),
+        (Loss("n1", "a", 0.5, **WHEN), [Loss(("n1",), ("m1", "n3"), 0.5, **WHEN)]),
+        (
+            Partition((("a",), ("b", "m1")), **WHEN),
+            [Partition((("n1", "n3"), ("n2", "m1")), **WHEN)],
+        ),
+    ],
+)
+def test_a_fault_of_a_zone_is_one_of_its_hosts(fault, meant):
+    assert as_run(faults=FaultPlan((fault,))).plan == FaultPlan(meant)
+
+
+def test_steps_calls_and_goals_take_the_hosts_that_fit():
+    scenario = as_run(
+        script=(Drain("a", at_s=1), RemoveMember("a", at_s=2)),
+        calls=(Calls("web", hosts=("a",)),),
+        goals=(Always("there", Not(Gone("nodes", "a"))),),
+    )
+    assert scenario.script == (Drain("n1", at_s=1), Drain("n3", at_s=1), RemoveMember("m1", at_s=2))
+    assert scenario.calls[0].hosts == ("n1", "n3")
+    assert scenario.goals[0].predicate == Not(AllOf((Gone("nodes", "n1"), Gone("nodes", "n3"))))
+
+
+def test_a_zone_without_such_hosts_and_a_misspelt_zone_are_errors():
+    with pytest.raises(InvalidScenario, match="zone 'b' has no masters"):
+        as_run(script=(RemoveMember("b", at_s=2),))
+    with pytest.raises(InvalidScenario, match="did you mean 'zone-a'"):
+        Scenario(name="x", faults=FaultPlan((Bounce("zonea", **WHEN),)))
+
+
+def test_only_the_nodes_of_a_silenced_zone_are_lost():
+    outcome = as_run(
+        faults=FaultPlan((Drop(Messages(source="b"), start=At(1), end=For(60)),)),
+        goals=(
+            Always("a stays", NodesReady(zone="a")),
+            Eventually("b is lost", Not(NodesReady(zone="b"))),
+        ),
+        chaos_s=62,
+    ).run()
+    assert outcome.verdict == "held"
+
+
+def test_a_running_cluster_takes_a_zone():
+    with SimulatedCluster(TOPOLOGY) as cluster:
+        cluster.world.inject(Bounce("a", **WHEN))
+        cluster.world.run_for(2)
+        assert tuple(name for name, host in cluster.world.hosts.items() if not host.machine.up) == A
