@@ -33,41 +33,51 @@ class BoundHandler(ABC):
 
     Attributes:
         kind: whether it returns nothing, a reply or a stream.
+        life: the life of the actor that serves.
+        method: the handler itself.
+        shortcut: serves the requests that come over `kactors.actors.shortcuts`, once there is one.
     """
 
     __slots__ = (
         "_admit",
-        "_call",
-        "_life",
-        "_name",
         "_sender",
-        "_wants_sender",
         "kind",
+        "life",
+        "method",
+        "name",
         "received",
+        "shortcut",
+        "wants_sender",
     )
 
     def __init__(self, life: Life, handler: Handler) -> None:
         self.kind = handler.kind.answers_with
         self.received = 0
-        self._life = life
+        self.shortcut: Any = None
+        self.life = life
         self._sender = life.system.sender
-        self._name = handler.method
-        self._call: Callable[..., Any] = getattr(life.actor, handler.method)
-        self._wants_sender = handler.wants_sender
+        self.name = handler.method
+        self.method: Callable[..., Any] = getattr(life.actor, handler.method)
+        self.wants_sender = handler.wants_sender
         overridden = type(life.actor).admit is not Actor.admit
         self._admit = life.actor.admit if overridden else None
+
+    @property
+    def has_admission(self) -> bool:
+        """True if the actor checks each request before its handler gets it."""
+        return self._admit is not None
 
     def admitted(self, message: object, envelope: Envelope) -> bool:
         """Return whether the actor admits a request; if not, the refusal was sent."""
         if self._admit is None:
             return True
         try:
-            self._life.call(self._admit, message, envelope[1])
+            self.life.call(self._admit, message, envelope[1])
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
-            payload, declared = encode_failure(self._life.address, error)
+            payload, declared = encode_failure(self.life.address, error)
             self._sender.fail(envelope, payload)
             if not declared:
-                self._life.fail(error)
+                self.life.fail(error)
             return False
         return True
 
@@ -88,7 +98,7 @@ class PlainMessages(BoundHandler):
 
     def take(self, message: object, envelope: Envelope, _peer: Peer | None, /) -> None:
         """Call the handler at once if no other message is before this one, else queue it."""
-        life = self._life
+        life = self.life
         if not life.mailbox.idle:
             life.queue(self, message, envelope)
             return
@@ -99,10 +109,10 @@ class PlainMessages(BoundHandler):
 
     def handle(self, message: object, sender: Address) -> None:
         """Call the actor's handler with the message."""
-        if self._wants_sender:
-            self._call(message, sender)
+        if self.wants_sender:
+            self.method(message, sender)
         else:
-            self._call(message)
+            self.method(message)
 
 
 class AsyncMessages(BoundHandler):
@@ -112,11 +122,11 @@ class AsyncMessages(BoundHandler):
 
     def take(self, message: object, envelope: Envelope, _peer: Peer | None, /) -> None:
         """Queue the message."""
-        self._life.queue(self, message, envelope)
+        self.life.queue(self, message, envelope)
 
     async def handle(self, message: object, sender: Address) -> None:
         """Call the actor's handler with the message."""
-        await (self._call(message, sender) if self._wants_sender else self._call(message))
+        await (self.method(message, sender) if self.wants_sender else self.method(message))
 
 
 class PlainRequests(BoundHandler):
@@ -126,15 +136,15 @@ class PlainRequests(BoundHandler):
 
     def take(self, message: object, envelope: Envelope, _peer: Peer | None, /) -> None:
         """Call the handler, and reply with its result or its exception."""
-        life = self._life
+        life = self.life
         call = life.call
         if self._admit is not None and not self.admitted(message, envelope):
             return
         try:
-            if self._wants_sender:
-                answer = call(self._call, message, envelope[1])
+            if self.wants_sender:
+                answer = call(self.method, message, envelope[1])
             else:
-                answer = call(self._call, message)
+                answer = call(self.method, message)
             self._sender.reply(envelope, answer)
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
             payload, declared = encode_failure(life.address, error)
@@ -150,25 +160,20 @@ class LaterRequests(BoundHandler):
 
     def take(self, message: object, envelope: Envelope, _peer: Peer | None, /) -> None:
         """Call the handler, unless too many requests are being served."""
-        life = self._life
+        life = self.life
         if self._admit is not None and not self.admitted(message, envelope):
             return
         if not life.begin_serving(envelope):
             return
         reply: PendingReply[Any] = PendingReply(life, envelope)
         try:
-            life.call(self._call, message, reply)
+            life.call(self.method, message, reply)
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
             reply.refuse(error)
 
-    @property
-    def life(self) -> Life:
-        """The life of the actor that serves."""
-        return self._life
-
     def take_directly(self, message: object, reply: DirectReply) -> None:
         """Serve a request from an actor on this host, which was not encoded."""
-        life = self._life
+        life = self.life
         self.received += 1
         refusal = life.overloaded()
         life.serving += 1
@@ -179,7 +184,7 @@ class LaterRequests(BoundHandler):
         try:
             if self._admit is not None:
                 life.call(self._admit, message, reply.source)
-            life.call(self._call, message, reply)
+            life.call(self.method, message, reply)
         except Exception as error:  # noqa: BLE001 - the supervisor gets it, unless it travels
             reply.refuse(error)
 
@@ -192,7 +197,7 @@ class AsyncRequests(BoundHandler):
     def take(self, message: object, envelope: Envelope, peer: Peer | None, /) -> None:
         """Serve the request until it is cancelled, unless too many are being served."""
         assert peer is not None, "a request has a requester"
-        life = self._life
+        life = self.life
         if self._admit is not None and not self.admitted(message, envelope):
             return
         if not life.begin_serving(envelope):
@@ -201,20 +206,20 @@ class AsyncRequests(BoundHandler):
         deadline = math.inf if left_ns < 0 else life.system.now() + left_ns / NANOSECONDS
         scope = life.runtime.cancel_scope(deadline=deadline, shield=False)
         peer.serving[envelope[5]] = scope
-        life.nursery.start_soon(self._serve, message, envelope, peer, scope, name=self._name)
+        life.nursery.start_soon(self._serve, message, envelope, peer, scope, name=self.name)
 
     async def _serve(
         self, message: object, envelope: Envelope, peer: Peer, scope: CancelScope
     ) -> None:
         """Run the handler of a request and send its answer."""
-        life = self._life
+        life = self.life
         answered = False
         try:
             with scope:
-                if self._wants_sender:
-                    answer = await self._call(message, envelope[1])
+                if self.wants_sender:
+                    answer = await self.method(message, envelope[1])
                 else:
-                    answer = await self._call(message)
+                    answer = await self.method(message)
             if not scope.cancelled_caught:
                 self._sender.reply(envelope, answer)
             answered = True
@@ -238,7 +243,7 @@ class Streams(BoundHandler):
 
     def take(self, message: object, envelope: Envelope, peer: Peer | None, /) -> None:
         """Open the stream, unless too many are being served."""
-        life = self._life
+        life = self.life
         if not (self.admitted(message, envelope) and life.begin_serving(envelope)):
             assert peer is not None, "a stream has a reader"
             peer.seen.forget(envelope.id)  # if the refusal is lost, the request is repeated
@@ -250,15 +255,15 @@ class Streams(BoundHandler):
             life.runtime.cancel_scope(deadline=math.inf, shield=False),
             window=envelope.number,
         )
-        life.nursery.start_soon(self._serve, message, stream_writer, name=self._name)
+        life.nursery.start_soon(self._serve, message, stream_writer, name=self.name)
 
     async def _serve(self, message: object, stream_writer: StreamWriter[Any]) -> None:
         """Run the handler of a stream; fail the stream if the actor stops first."""
-        life = self._life
+        life = self.life
         ended = False
         try:
             with stream_writer.scope:
-                await self._call(message, stream_writer)
+                await self.method(message, stream_writer)
             stream_writer.end()
             ended = True
         except Exception as error:

@@ -159,7 +159,7 @@ class Outgoing:
             del self.pending[number]
         if answer is None:
             raise DeadlineExceededError(str(target), tag_of(kind), seconds)
-        result = _decode_answer(answer, answer[8], DEFAULT_LIMITS)
+        result = decode_answer(answer, answer[8], DEFAULT_LIMITS)
         if type(result) is LargeAnswer:
             result = await self._fetch(source, answer, seconds, tag_of(kind))
         return cast("AnswerT", result)
@@ -176,7 +176,7 @@ class Outgoing:
                     scope.deadline = self._now() + seconds
         if scope.cancelled_caught:
             raise DeadlineExceededError(str(answer.source), tag, seconds)
-        return _decode_answer(answer, b"".join(parts), LARGE_LIMITS)
+        return decode_answer(answer, b"".join(parts), LARGE_LIMITS)
 
     def request_later(
         self,
@@ -297,7 +297,7 @@ class _ReplyCallback:
         if answer is None or self._pending.pop(self._number, None) is None:
             return False
         try:
-            result = _decode_answer(answer, answer[8], DEFAULT_LIMITS)
+            result = decode_answer(answer, answer[8], DEFAULT_LIMITS)
         except Exception as error:  # noqa: BLE001 - it is the answer
             result = error
         if type(result) is LargeAnswer:
@@ -312,7 +312,7 @@ def _too_large_error(target: Address, kind: type, problem: FrameTooLarge) -> Mes
     return MessageTooLargeError(str(target), tag_of(kind), size, limit)
 
 
-def _decode_answer(answer: Envelope, payload: bytes, limits: Limits) -> object:
+def decode_answer(answer: Envelope, payload: bytes, limits: Limits) -> object:
     """Decode the payload of an answer.
 
     Raises:

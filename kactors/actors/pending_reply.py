@@ -55,16 +55,18 @@ class PendingReply(Generic[AnswerT]):
         Raises:
             WireError: the answer cannot be encoded; the request remains pending.
         """
-        life = self._life
-        if self in life.owed:
-            sender = life.system.sender
+        if self in self._life.owed:
             try:
-                payload = sender.encode_answer(self._request, answer)
+                self._send_answer(answer)
             except AnswerTooLargeError as error:
                 self.refuse(error)
-                return
-            self._mark_answered()
-            sender.reply_encoded(self._request, payload)
+
+    def _send_answer(self, answer: AnswerT) -> None:
+        """Send the answer to a request that is still pending; raises as `Sender.reply`."""
+        sender = self._life.system.sender
+        payload = sender.encode_answer(self._request, answer)
+        self._mark_answered()
+        sender.reply_encoded(self._request, payload)
 
     def refuse(self, error: Exception) -> None:
         """Reply with an error; an undeclared error also makes the actor fail."""

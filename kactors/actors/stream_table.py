@@ -87,11 +87,20 @@ class StreamTable:
         self, key: StreamKey, source: Address, reader: Address, scope: CancelScope, *, window: int
     ) -> StreamWriter[Any]:
         """Create the serving end of a stream, and confirm the stream to the reader."""
-        stream_writer: StreamWriter[Any] = StreamWriter(self, key, source, reader, scope, window)
-        self._writers[key] = stream_writer
+        stream_writer = self._writers[key] = self.new_writer(key, source, reader, scope, window)
         stream_writer.welcome()
         self._start_heartbeats()
         return stream_writer
+
+    def new_writer(
+        self, key: StreamKey, source: Address, reader: Address, scope: CancelScope, window: int
+    ) -> StreamWriter[Any]:
+        """Return the object for the serving end of a stream."""
+        return StreamWriter(self, key, source, reader, scope, window)
+
+    def reader_of(self, number: int) -> StreamReader[Any] | None:
+        """Return the reading end of an open stream."""
+        return self._readers.get(number)
 
     def add_reader(self, stream_reader: StreamReader[Any]) -> None:
         """Register a reader for its incoming messages."""

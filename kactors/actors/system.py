@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Coroutine, Set
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import attrs
@@ -19,6 +20,9 @@ from kactors.actors.outgoing import Outgoing
 from kactors.actors.receiver import Receiver
 from kactors.actors.request import Request, StreamRequest
 from kactors.actors.sender import DeadLetters, Sender
+from kactors.actors.shortcuts.requests import ShortOutgoing
+from kactors.actors.shortcuts.streams import ShortStreamTable
+from kactors.actors.shortcuts.ways import Shortcuts
 from kactors.actors.stream_table import StreamTable
 from kactors.actors.stream_writer import StreamTiming, StreamWriter
 from kactors.actors.supervision import RestartPolicy
@@ -60,6 +64,7 @@ class System:
         on_life: called with ``start``, ``fail`` or ``stop``, and the actor's address; not when the
             host crashes.
         expect_crashes: log the crashes of kactors' own actors as information, not as errors.
+        shortcuts: those of the simulated world, if it has any.
 
     Attributes:
         cells: the actors, by name.
@@ -79,6 +84,7 @@ class System:
         recorder: Recorder | None = None,
         on_life: Callable[[str, Address], None] | None = None,
         expect_crashes: bool = False,
+        shortcuts: Shortcuts | None = None,
     ) -> None:
         self.host = host
         self.expect_crashes = expect_crashes
@@ -93,8 +99,12 @@ class System:
         self.sender = Sender(
             host, transport, self.dead_letters, self.large_answers.encode, codec, loopback=loopback
         )
-        self.streams = StreamTable(self.sender.emit, self.now, timing or StreamTiming(), codec)
-        self.outgoing = Outgoing(
+        table = StreamTable if shortcuts is None else partial(ShortStreamTable, shortcuts, self)
+        outgoing = Outgoing if shortcuts is None else partial(ShortOutgoing, shortcuts, self)
+        self.streams: StreamTable = table(
+            self.sender.emit, self.now, timing or StreamTiming(), codec
+        )
+        self.outgoing: Outgoing = outgoing(
             self.sender, self.streams, self.now, self._start_soon, self._find_server
         )
         self.receiver = Receiver(self)

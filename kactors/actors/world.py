@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, TypeVarTuple
 
 from kactors.actors.cell import LifecycleListeners
+from kactors.actors.shortcuts.ways import Shortcuts
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
 from kactors.actors.world_host import WorldHost
@@ -49,6 +50,8 @@ class World:
         probes: the `buggify` sites and `sometimes` probes; off unless given.
         expect_crashes: log the crashes of kactors' own actors as information, not as errors; for
             harnesses whose faults cause them. Crashes that involve users' code remain errors.
+        shortcuts: the classes of requests that take shortcuts over healthy links; see
+            `kactors.actors.shortcuts`.
 
     Attributes:
         simulation: the kernel and its machines.
@@ -60,6 +63,8 @@ class World:
         roles: symbolic targets of faults such as ``@leader``, each with a function that returns
             the host in that role now.
         services: services outside of all hosts, by the types of faults that they support.
+        unused_disks: the hosts whose disks nothing uses at this level of detail; a fault on one
+            of them is refused, because it would have no effect.
         given_up: the hosts on which a root supervisor has given up, with the reasons; this ends the
             host's process like a crash.
     """
@@ -75,6 +80,7 @@ class World:
         probes: Probes | None = None,
         stream_timing: StreamTiming | None = None,
         expect_crashes: bool = False,
+        shortcuts: Collection[type] = (),
         **limits: Any,
     ) -> None:
         self.simulation = Simulation(seed, **limits)
@@ -91,8 +97,10 @@ class World:
         self.lives = LifecycleListeners()
         self.roles: dict[str, Callable[..., str | None]] = {}
         self.services: dict[type, Any] = {}
+        self.unused_disks: set[str] = set()
         self.given_up: list[tuple[str, str]] = []
         self._expect_crashes = expect_crashes
+        self._shortcuts = Shortcuts(self, shortcuts) if shortcuts else None
         self._power = True
 
     @property
@@ -122,6 +130,7 @@ class World:
                 recorder=self.recorder,
                 on_life=self.lives.tell,
                 expect_crashes=self._expect_crashes,
+                shortcuts=self._shortcuts,
             )
 
         host = self.hosts[name] = WorldHost(machine, new_system, self._gave_up, self.recorder)

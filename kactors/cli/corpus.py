@@ -12,6 +12,7 @@ from typing import IO, TYPE_CHECKING, Any, Final
 import attrs
 import click
 
+from kactors.cli.detail import detail_option
 from kactors.cli.failure_files import FailureFiles
 from kactors.cli.hunting import Group, Hunting, hunting_options
 from kactors.cli.options import import_from_here, markdown_option, replays_option, seeds_option
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
     help="Shrink the run that reveals a bug.",
 )
 @corpus_option("tests.corpus")
+@detail_option
 @replays_option
 @markdown_option
 @hunting_options(strict=False)
@@ -43,6 +45,7 @@ def corpus(
     seeds: Sequence[int],
     shrink: bool,
     package: str,
+    detail: str | None,
     replays: Path,
     markdown: IO[str] | None,
     hunting: Hunting,
@@ -82,7 +85,9 @@ def corpus(
             markdown=markdown,
         )
         groups = [Group(bug.id, (package, bug.id, tuple(seeds), shrink), (0,)) for bug in chosen]
-        all_caught = bugs.run(hunting, _catch, groups, len(chosen), "bugs caught")
+        all_caught = bugs.run(
+            hunting, partial(_catch, detail=detail), groups, len(chosen), "bugs caught"
+        )
     context.exit(0 if all_caught else VIOLATED)
 
 
@@ -121,7 +126,12 @@ def _chosen(package: str, only: Sequence[str]) -> list[Planted]:
 
 
 def _catch(
-    package: str, name: str, seeds: Sequence[int], shrink: bool, _: Sequence[int]
+    package: str,
+    name: str,
+    seeds: Sequence[int],
+    shrink: bool,
+    _: Sequence[int],
+    detail: str | None = None,
 ) -> Iterator[Catch]:
     """Search for one bug; runs in a worker, perhaps on another machine."""
     from kactors.evidence.delta_debugging import ddmin
@@ -131,7 +141,7 @@ def _catch(
     (planted,) = _chosen(package, (name,))
     with TemporaryDirectory() as folder:
         runs_max = RUNS_MAX if shrink else 1
-        yield from catching(planted, seeds, ddmin, Path(folder), runs_max=runs_max)
+        yield from catching(planted, seeds, ddmin, Path(folder), runs_max=runs_max, detail=detail)
 
 
 _COLUMNS: Final = (

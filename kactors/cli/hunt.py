@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from itertools import groupby, takewhile
 from math import inf
 from pathlib import Path
 from time import monotonic, time  # noqa: TID251 - a time limit is real time, which no run sees
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 import click
 from click.core import ParameterSource
 
+from kactors.cli.detail import detail_options
 from kactors.cli.hunting import Group, Hunting, hunting_options
 from kactors.cli.options import replays_option, seeds_option
 from kactors.cli.output import echo
@@ -47,6 +48,7 @@ _PROBES_SHOWN = 5
 @click.argument("paths", nargs=-1, required=True, type=ScenarioFile())
 @seeds_option("20")
 @images_option
+@detail_options
 @replays_option
 @click.option(
     "--shrink",
@@ -77,6 +79,8 @@ def hunt(
     reference: bool,
     keep_going: bool,
     futures: int,
+    detail: str | None,
+    lean: bool | None,
 ) -> None:
     """Run scenarios with many seeds to find failures.
 
@@ -85,7 +89,7 @@ def hunt(
 
     Up to ten neighbouring seeds, such as 0 to 9, share the start of their cluster. --seeds 20 takes
     two each of ten starts; a range takes all of its seeds. The result is counted by runs and by
-    starts.
+    starts. At --detail fast, one seed in twenty is still exact.
 
     Runs that fail in the same way are reported as one failure. Its replay file and an HTML page
     are written as soon as it is found. Ctrl-C ends the hunt and reports the runs so far.
@@ -114,6 +118,8 @@ def hunt(
     failures = FailureFiles(replays)
 
     until = hunting.until
+    settings: dict[str, Any] = {"reference": reference, "keep_going": keep_going}
+    settings |= {"futures": futures, "images": images, "detail": detail, "lean": lean}
 
     def at_once(group: Group, run: Run) -> None:
         if failures.add(run):
@@ -128,21 +134,18 @@ def hunt(
 
     with broken_files_end(context):
         files = find_files(paths)
-        names = {load(path).scenario.name: path for path in files}  # a broken one is found now
+        scenarios = {path: load(path).scenario for path in files}  # a broken one is found now
+        names = {scenario.name: path for path, scenario in scenarios.items()}
+        fast = {path for path in files if (detail or scenarios[path].topology.detail) == "fast"}
         hunting.wanted = None if is_open_ended else len(seeds) * len(files)
         hunting.make_runs(
-            partial(
-                run_file, reference=reference, keep_going=keep_going, futures=futures, images=images
-            ),
-            _groups(files, seeds, hunting.group_size(len(seeds) * len(files), SHARED)),
+            partial(run_file, **settings),
+            _groups(files, fast, seeds, hunting.group_size(len(seeds) * len(files), SHARED)),
             add_run,
             kind=Run,
             what="running scenarios",
             total=len(seeds) * len(files),
-            options=f"reference={reference}"
-            + ", keep_going" * keep_going
-            + f", futures={futures}" * bool(futures)
-            + f", images={images}" * bool(images),
+            options=_journal_options(settings),
             preload=_PRELOAD,
             at_once=at_once,
         )
@@ -158,15 +161,33 @@ def hunt(
     context.exit(judgement.exit_status)
 
 
-def _groups(files: Sequence[Path], seeds: Sequence[int], size: int) -> Iterator[Group]:
-    """Yield neighbouring seeds, which begin alike, of each file."""
+def _journal_options(settings: dict[str, Any]) -> str:
+    """Return the settings as a journal identifies them; unused ones are left out."""
+    given = [name for name in ("futures", "images", "detail") if settings[name]]
+    given += ["lean"] * (settings["lean"] is not None)
+    first = f"reference={settings['reference']}" + ", keep_going" * bool(settings["keep_going"])
+    return first + "".join(f", {name}={settings[name]}" for name in given)
+
+
+def _groups(
+    files: Sequence[Path], fast: Collection[Path], seeds: Sequence[int], size: int
+) -> Iterator[Group]:
+    """Yield neighbouring seeds, which begin alike, of each file.
+
+    Args:
+        fast: the files that run at ``fast``. Their exact seed comes last in its group, so that the
+            others need only one start.
+    """
+    from kactors.scenario.detail import is_exact_seed
     from kactors.scenario.runner.run_environment import beginning_of
 
     for _, group in groupby(seeds, beginning_of):
         alike = tuple(group)
+        exact_last = tuple(sorted(alike, key=is_exact_seed))
         for first in range(0, len(alike), size):
             for path in files:
-                yield Group(str(path), (str(path),), alike[first : first + size])
+                ordered = exact_last if path in fast else alike
+                yield Group(str(path), (str(path),), ordered[first : first + size])
 
 
 def _announce_failure(run: Run, path: Path, files: FailureFiles, images: Sequence[str]) -> None:
@@ -191,13 +212,10 @@ def _shrink(
 ) -> None:
     """Shrink one run of each failure, and update its replay file."""
     from kactors.cli.shrinking import Smaller, shrink_seeds
-    from kactors.scenario.token import Token
 
     groups = {
         Group(
-            signature,
-            (str(files[name]), reference, Token.parse(failure.run.replay).later_seeds),
-            (failure.run.seed,),
+            signature, (str(files[name]), reference, failure.run.replay), (failure.run.seed,)
         ): failure
         for (name, signature), failure in campaign.failures.items()
     }
@@ -230,6 +248,8 @@ def _show_summary(campaign: Campaign, wall_s: float, judgement: Judgement) -> No
     echo("\n".join((counts, *judgement.warning_lines())))
     if campaign.starts:
         echo(campaign.starts_text)
+    for line in campaign.detail_lines():
+        echo(line)
     for failure in campaign.failures.values():
         run = failure.run
         runs = f"{failure.count} runs after {len(failure.starts)} cluster starts"

@@ -98,7 +98,7 @@ def replay(
                 token.seed,
                 token,
             )
-            scenario = attrs.evolve(loaded.scenario, later_seeds=token.later_seeds)
+            scenario = token.applied_to(loaded.scenario)
             loaded = attrs.evolve(loaded, scenario=scenario)
             _warn_of_other_build(token.build)
         with (

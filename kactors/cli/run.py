@@ -10,6 +10,7 @@ from typing import IO, TYPE_CHECKING
 import attrs
 import click
 
+from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import (
     json_option,
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
 @click.argument("scenario", type=ScenarioFile())
 @replay_seed_option
 @images_option
+@detail_options
 @json_option
 @report_option
 @replays_option
@@ -113,6 +115,8 @@ def run(
     reference: bool,
     keep_going: bool,
     live: bool,
+    detail: str | None,
+    lean: bool | None,
 ) -> None:
     """Run a scenario in virtual time and check its goals.
 
@@ -140,7 +144,7 @@ def run(
 
     files = FailureFiles(replays)
     with broken_files_end(context):
-        loaded = load(scenario, images)
+        loaded = at_detail(load(scenario, images), detail, lean)
         warn_of_other_images(loaded)
         left_out: list[str] = []
         if faults is not None:
@@ -155,6 +159,7 @@ def run(
         )
         if live:
             given = {"paranoid": paranoid, "trace": trace, "reference": reference, "why": pods}
+            given |= {"detail": bool(detail), "lean": lean}
             left_out += [f"--{name} has no effect with --live" for name in given if given[name]]
             runtime = runtime or ("containerd" if loaded.scenario.images else "simulated")
             outcome, recorder = _run_live(loaded, chosen, runtime, keep_going=keep_going), None
@@ -164,6 +169,7 @@ def run(
     if faults is not None:
         words = ["kactors", "run", str(scenario), "--seed", str(chosen), "--faults", faults.name]
         words += [f"--images={path}" for path in images]
+        words += [f"--detail={detail}"] * bool(detail) + ["--lean"] * bool(lean)
         outcome = attrs.evolve(outcome, command=shlex.join(words))
     saved = _save(loaded, outcome, files)
     if trace is not None and recorder is not None:

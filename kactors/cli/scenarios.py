@@ -172,6 +172,7 @@ def show(outcome: Outcome) -> None:
         f"  {outcome.virtual_s:.0f} virtual s in {outcome.wall_s:.1f} s, {outcome.ratio:.0f} times "
         f"as fast; {outcome.events} messages, digest {outcome.digest}"
     )
+    echo(f"  {outcome.detail_text}")
     echo(f"  replay: {outcome.again}")
     show_explanations(outcome.explanations, indent=2)
 

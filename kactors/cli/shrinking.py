@@ -19,6 +19,7 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
+from kactors.scenario.token import Token
 from kactors.testing.engine.campaign import Run
 
 
@@ -55,7 +56,7 @@ def shrink_file(
     runs_max: int = RUNS_MAX,
     *,
     reference: bool = False,
-    later_seeds: tuple[tuple[int, int], ...] = (),
+    token: str = "",
     images: Sequence[str] = (),
     on_smaller: Callable[[Smaller], None] | None = None,
     progress: Callable[[str], None] | None = None,
@@ -67,7 +68,7 @@ def shrink_file(
         seed: the seed; by default that of the replay file, or 0.
         runs_max: the maximum number of runs.
         reference: whether to compare the end states with that of the run without faults.
-        later_seeds: those of the run, if its token has some.
+        token: that of the run, which has its later seeds and its level of detail.
         images: paths of images that replace those of the scenario.
         on_smaller: called with each simpler failing run, beginning with the original one.
         progress: called with a text after each second of virtual time, perhaps in a copy of this
@@ -101,8 +102,8 @@ def shrink_file(
     with located(loaded.path, loaded.source), Branches(options) as branches:
         attempt = partial(_attempt, branches)
         scenario = loaded.scenario
-        if later_seeds:
-            scenario = attrs.evolve(scenario, later_seeds=later_seeds)
+        if token:
+            scenario = Token.parse(token).applied_to(scenario)
         shrunk = shrink(
             scenario, chosen, ddmin, runs_max=runs_max, attempt=attempt, on_smaller=told,
             has_time=lambda: time() < until,
@@ -116,7 +117,7 @@ def shrink_file(
 def shrink_seeds(
     path: str,
     reference: bool,
-    later_seeds: tuple[tuple[int, int], ...],
+    token: str,
     seeds: Sequence[int],
     images: Sequence[str] = (),
     until: float = inf,
@@ -124,7 +125,7 @@ def shrink_seeds(
     """Shrink runs of a scenario file, in a worker."""
     for seed in seeds:
         shrunk = shrink_file(
-            path, seed, reference=reference, later_seeds=later_seeds, images=images, until=until
+            path, seed, reference=reference, token=token, images=images, until=until
         )
         yield shrunk or Death("did not fail again")
 

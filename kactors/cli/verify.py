@@ -7,6 +7,7 @@ from typing import IO, TYPE_CHECKING
 
 import click
 
+from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.options import json_option, replay_seed_option, replays_option
 from kactors.cli.output import echo, is_stdout, write_json
 from kactors.cli.scenarios import (
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
     help="Also compare with a run that decodes each object separately for every receiver.",
 )
 @images_option
+@detail_options
 @replays_option
 @json_option
 @click.pass_context
@@ -47,6 +49,8 @@ def verify(
     json_file: IO[str] | None,
     *,
     paranoid: bool,
+    detail: str | None,
+    lean: bool | None,
 ) -> None:
     """Check that a run repeats exactly, message by message.
 
@@ -67,7 +71,7 @@ def verify(
     from kactors.scenario.loader import load
 
     with broken_files_end(context):
-        loaded = load(scenario, images)
+        loaded = at_detail(load(scenario, images), detail, lean)
         chosen = seed if seed is not None else loaded.seed or 0
         click.echo(f"comparing runs of {loaded.scenario.name}, seed {chosen}", err=True)
 
@@ -84,6 +88,7 @@ def verify(
             paranoid=paranoid,
             program=program,
             images=images,
+            detail=(detail, lean),
             again=bool(loaded.scenario.programs or loaded.scenario.clients),
             on_difference=differs,
         )

@@ -5,8 +5,10 @@ from __future__ import annotations
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
+import attrs
 import click
 
+from kactors.cli.detail import at_detail, detail_options
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, replay_seed_option
 from kactors.cli.output import is_stdout, write_json
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
 @click.argument("pods", metavar="POD...", nargs=-1, required=True)
 @replay_seed_option
 @images_option
+@detail_options
 @json_option
 @keep_going_option
 @click.pass_context
@@ -43,6 +46,8 @@ def why(
     json_file: IO[str] | None,
     *,
     keep_going: bool,
+    detail: str | None,
+    lean: bool | None,
 ) -> None:
     """Explain why a pod ended, was restarted or did not start.
 
@@ -64,6 +69,7 @@ def why(
 
     with broken_files_end(context):
         loaded, chosen = _loaded(source, seed, images)
+        loaded = at_detail(loaded, detail, lean)
         warn_of_other_images(loaded)
         with (
             located(loaded.path, loaded.source),
@@ -81,6 +87,7 @@ def why(
     document = {
         "scenario": outcome.scenario.name,
         "seed": outcome.seed,
+        "detail": outcome.detail,
         "pods": [explanation.as_json() for explanation in outcome.explanations],
     }
     write_json(document, json_file)
@@ -100,6 +107,7 @@ def _loaded(source: str, seed: int | None, images: tuple[str, ...]) -> tuple[Loa
     if source.startswith("kactors-") and not Path(source).exists():
         token = Token.parse(source)
         loaded = load(find_scenario(Path(token.scenario)), images)
+        loaded = attrs.evolve(loaded, scenario=token.applied_to(loaded.scenario))
         return loaded, token.seed if seed is None else seed
     loaded = load(find_scenario(Path(source)), images)
     return loaded, (loaded.seed or 0) if seed is None else seed

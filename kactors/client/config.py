@@ -1,7 +1,7 @@
 """The configuration of a client: the apiservers, the user, and the timeouts."""
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import attrs
 
@@ -65,6 +65,7 @@ class ClientConfig:
         burst: requests that may leave at once.
         own_copies: every object that a call returns may be changed by the caller. Programs that
             never change them save the copies. What informers hold is always shared.
+        divert_events: takes the Events that a component records, which are then not written.
     """
 
     replicas: tuple[Address, ...] = attrs.field(
@@ -81,3 +82,4 @@ class ClientConfig:
     qps: float = attrs.field(default=0.0, validator=at_least(0))
     burst: int = attrs.field(default=30, validator=at_least(1))
     own_copies: bool = True
+    divert_events: Callable[[dict[str, Any]], None] | None = attrs.field(default=None, repr=False)

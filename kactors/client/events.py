@@ -197,6 +197,7 @@ class EventRecorder:
         self.unwritten = 0
         self._events = client.resource("events")
         self._component = component
+        self._divert = client.session.config.divert_events
         self._random = client.session.requester.random("events", component)
         self._correlator = EventCorrelator()
         self._waiting_max = waiting_max
@@ -213,6 +214,9 @@ class EventRecorder:
             reason: the reason, as one word in camel case.
             message: a sentence, for people.
         """
+        if self._divert is not None:
+            self._divert(self._build_event(about, type, reason, message))
+            return
         if self.unwritten >= self._waiting_max:
             self.dropped += 1
             return

@@ -37,6 +37,7 @@ from kactors.cluster.cloud import cloud_controller_manager, cluster_autoscaler
 from kactors.cluster.custom_components import scheduler_with
 from kactors.cluster.dns import dns_manifests
 from kactors.cluster.errors import InvalidTopology
+from kactors.cluster.fast_etcd.member import FastMember
 from kactors.cluster.manifests import ADDON_MANAGER, AddonManager, AddonManagerConfig
 from kactors.cluster.plan import (
     CONTROLLER_LIMIT,
@@ -61,7 +62,6 @@ from kactors.controllers.node_lifecycle.controller import NodeLifecycleControlle
 from kactors.controllers.node_lifecycle.decisions import EvictionRates, Grace
 from kactors.controllers.root_ca_publisher import RootCACertPublisher, TrustBundlePublisher
 from kactors.controllers.service_account_tokens import TokensController
-from kactors.etcd.fast.member import FastMember
 from kactors.etcd.grpc.config import FRONT, ClientUrl, FrontConfig
 from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.member import MEMBER_POLICY, EtcdMember
@@ -81,6 +81,9 @@ from kactors.scheduler.scheduler import Scheduler, SchedulerContext
 SCHEDULER = "kube-scheduler"
 CONTROLLER_MANAGER = "kube-controller-manager"
 _SYSTEM = "kube-system"
+
+#: In a lean cluster, a pod is reported as starting only if that takes so long.
+_LEAN_PENDING_SECONDS = 5.0
 
 
 @attrs.frozen(kw_only=True)
@@ -364,6 +367,7 @@ def kubelet(
         capacity={**DEFAULT_CAPACITY, **dict(pool.capacity)},
         minor=blueprint.topology.minor,
         external_cloud=in_cloud,
+        pending_seconds=_LEAN_PENDING_SECONDS if blueprint.topology.lean else 0.0,
         pod_cidr="" if in_cloud else ",".join(pod_cidrs(blueprint.topology, number)),
         second_ip="".join(machine.node_ips[1:]),
         taints=tuple(

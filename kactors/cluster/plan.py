@@ -16,10 +16,10 @@ from kactors.cloud.state import CloudState
 from kactors.cluster.addresses import apiservers, wires
 from kactors.cluster.custom_components import CustomPlugin
 from kactors.cluster.errors import InvalidTopology
+from kactors.cluster.fast_etcd.shared_store import SharedStore
 from kactors.cluster.knobs import COMPONENTS, ConfigT, configured
 from kactors.cluster.topology import Machine, Topology
 from kactors.controllers.certificates.authority import SigningAuthority
-from kactors.etcd.fast.shared_store import SharedStore
 from kactors.node.claimed_volumes import VolumeStore
 from kactors.node.machine import MakeRuntime, NodeMachine, simulated
 from kactors.node.proxy.dataplane import Underlay
@@ -91,6 +91,7 @@ class Blueprint:
         addons: further objects that are to be there.
         tokens: the tokens of programs on simulated hosts, by host, for those whose clients send
             none.
+        on_unstored_event: called with each Event that a lean topology keeps out of the store.
         shared_store: the store of all members of etcd, if they are not to replicate their own.
     """
 
@@ -109,6 +110,9 @@ class Blueprint:
     store: VolumeStore = attrs.field(factory=VolumeStore, eq=False)
     runtime_of: Callable[[str], MakeRuntime] = attrs.field(default=lambda _: simulated, eq=False)
     tokens: dict[str, str] = attrs.field(factory=dict, eq=False, kw_only=True)
+    on_unstored_event: list[Callable[[Object], None]] = attrs.field(
+        factory=list, eq=False, kw_only=True
+    )
     shared_store: SharedStore | None = attrs.field(default=None, eq=False, kw_only=True)
 
     @underlay.default
@@ -126,10 +130,15 @@ class Blueprint:
         config = self.configured("client", ClientConfig, replicas=replicas, token=token)
         if limit is None:
             return config
-        config = attrs.evolve(config, own_copies=False)
+        divert = self._pass_on_event if self.topology.lean else None
+        config = attrs.evolve(config, own_copies=False, divert_events=divert)
         if "qps" in self.topology.knobs_of("client"):
             return config
         return attrs.evolve(config, qps=limit.qps, burst=limit.burst)
+
+    def _pass_on_event(self, event: Object) -> None:
+        for listener in self.on_unstored_event:
+            listener(event)
 
     def election(self, name: str) -> LeaderElectionConfig:
         """Return the leader election settings of a component.

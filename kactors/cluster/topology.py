@@ -165,6 +165,8 @@ class Topology:
         detail: the level of detail in the simulated world. ``exact`` sends every message. ``fast``
             replaces the members of etcd by one store, and takes shortcuts over healthy links; the
             objects, Events and failures are the same.
+        lean: whether to save writes that users can see, for large clusters: built-in components
+            store no Events, and kubelets report a pod as starting only if that takes five seconds.
 
     Raises:
         InvalidTopology: the topology is contradictory.
@@ -185,11 +187,17 @@ class Topology:
     master_machine: Machine = attrs.field(default=Machine())
     stands_for: tuple[tuple[str, int], ...] = attrs.field(factory=dict, converter=_as_sorted_pairs)
     detail: str = attrs.field(default=EXACT)
+    lean: bool = attrs.field(default=False)
 
     @detail.validator
     def _check_detail(self, _: object, detail: object) -> None:
         if detail not in DETAILS:
             raise InvalidTopology(f"detail is {detail!r}: give {' or '.join(DETAILS)}")
+
+    @lean.validator
+    def _check_lean(self, _: object, lean: object) -> None:
+        if not isinstance(lean, bool):
+            raise InvalidTopology(f"lean is {lean!r}: give True or False")
 
     @master_machine.validator
     def _check_machine(self, _: object, machine: object) -> None:
@@ -207,7 +215,7 @@ class Topology:
                 )
 
     def __repr__(self) -> str:
-        usual = {"master_machine": Machine(), "stands_for": (), "detail": EXACT}
+        usual = {"master_machine": Machine(), "stands_for": (), "detail": EXACT, "lean": False}
         values = {field.name: getattr(self, field.name) for field in attrs.fields(Topology)}
         # These are left out if possible: replay tokens contain a hash of the printed topology.
         shown = (name for name in values if name not in usual or values[name] != usual[name])
@@ -260,6 +268,11 @@ class Topology:
             return minor_of(self.kubernetes)
         except ValueError as problem:
             raise InvalidTopology(f"kubernetes is {self.kubernetes!r}: {problem}") from None
+
+    @property
+    def detail_name(self) -> str:
+        """The level of detail as results name it, such as ``fast`` or ``fast, lean``."""
+        return self.detail + ", lean" * self.lean
 
     @property
     def replaced(self) -> dict[str, str]:

@@ -1,13 +1,14 @@
 """Faults of single messages: those that match a pattern are lost, or delayed."""
 
 from collections.abc import Collection
+from functools import partial
 
 import attrs
 
 from kactors.faults.checks import Field, check_count, refuse
 from kactors.faults.fault import Effect, Fault, FaultTarget, Overlaps, kind_of_fault
 from kactors.faults.watcher import matches_envelope
-from kactors.faults.when import Messages
+from kactors.faults.when import Messages, may_cross
 from kactors.transport.envelope import Envelope
 from kactors.transport.hooks import Verdict
 
@@ -28,6 +29,7 @@ class _Intercepted(Effect["Drop | Hold"]):
     def begin(self) -> bool:
         """Inspect every delivery from now on."""
         self._hooks.on_deliver.append(self._inspect)
+        self._hooks.scopes[self._inspect] = partial(may_cross, self._fault.messages)
         return True
 
     def end(self) -> None:
@@ -69,6 +71,7 @@ class _Intercepted(Effect["Drop | Hold"]):
     def _remove_hook(self) -> None:
         if self._inspect in self._hooks.on_deliver:
             self._hooks.on_deliver.remove(self._inspect)
+            del self._hooks.scopes[self._inspect]
 
 
 def _check_messages(instance: object, field: Field, value: object) -> None:

@@ -24,6 +24,7 @@ from kactors.faults.when import (
     has_fields,
     matches,
     matches_address,
+    may_cross,
 )
 from kactors.transport.envelope import Address, Envelope
 from kactors.transport.hooks import Verdict
@@ -65,6 +66,11 @@ class _Point:
             if not self.watches:
                 self._hooks.remove(self._handler)
 
+    def concerns(self, source: str, target: str) -> bool:
+        """Return whether an awaited message may go from one host to another."""
+        patterns: list[Any] = [watch.trigger for watch in self.watches]
+        return any(may_cross(pattern, source, target) for pattern in patterns)
+
     def hit(self, matches_trigger: Callable[[Any], bool]) -> None:
         """Count one event for all whose trigger it matches; fire those that have waited enough."""
         for watch in tuple(self.watches):
@@ -84,6 +90,9 @@ class TriggerWatcher:
         self._sent = _Point(hooks.on_send, self._on_send)
         self._before = _Point(hooks.on_deliver, self._on_deliver)
         self._after = _Point(hooks.on_delivered, self._on_delivered)
+        hooks.scopes[self._on_send] = self._sent.concerns
+        hooks.scopes[self._on_deliver] = self._before.concerns
+        hooks.scopes[self._on_delivered] = self._after.concerns
         self._probes = _Point([], self._on_probe)
         self._started = _Point(target.on_actor_started, self._on_started)
         self._died = _Point(target.on_actor_died, self._on_died)

@@ -149,6 +149,17 @@ def matches_address(pattern: str, host: str, name: str) -> bool:
     return matches(pattern, host)
 
 
+def may_cross(pattern: Messages, source: str, target: str) -> bool:
+    """Return whether a pattern may match a message from one host to another."""
+    return _may_name(pattern.source, source) and _may_name(pattern.target, target)
+
+
+def _may_name(pattern: str, host: str) -> bool:
+    of_host = pattern.partition("/")[0]
+    # In a pattern for ``host/name``, a star may also stand for the slash.
+    return matches(of_host.partition("*")[0] + "*" if "*" in of_host else of_host, host)
+
+
 def has_fields(message: object, fields: tuple[tuple[str, FieldValue], ...]) -> bool:
     """Return whether a message's fields have the values that are asked for."""
     return all(_field_equals(_read_field_path(message, name), wanted) for name, wanted in fields)

@@ -106,6 +106,14 @@ class SimTarget(WorldTarget):
         self.rules: LinkRules = world.network.rules
         self.hooks: MessageHooks = world.network
 
+    def disk(self, host: str) -> FaultyDisk | None:
+        """See `WorldTarget.disk`. Raises: `UnsupportedFaultError`, if nothing uses the disk."""
+        if host in self._world.unused_disks:
+            raise UnsupportedFaultError(
+                f'etcd has no disk on {host} at the level of detail fast: give detail="exact"'
+            )
+        return super().disk(host)
+
     def resolve(self, symbol: str) -> str | None:
         """Return the host that plays a part such as ``@leader`` now, if one does.
 

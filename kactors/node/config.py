@@ -40,6 +40,7 @@ class KubeletConfig:
         report_seconds: it is reported at least this often, changed or not.
         sync_seconds: after which what pods mount is read again.
         events: whether the course of pods is reported as Events.
+        pending_seconds: the time for which a starting pod's status is not reported.
         detailed_events: whether Events also report that an image was pulled and that a container
             was created, as upstream's do. Each is a write: simulated clusters save it.
         secure_keys: whether the keys of pods are really random, instead of following from the seed.
@@ -68,6 +69,7 @@ class KubeletConfig:
     sync_seconds: float = attrs.field(default=60.0, validator=above(0))
     events: bool = True
     detailed_events: bool = False
+    pending_seconds: float = 0.0
     secure_keys: bool = False
     eviction_hard: Mapping[str, str] = DEFAULT_EVICTION
     pressure_seconds: float = attrs.field(default=300.0, validator=above(0))

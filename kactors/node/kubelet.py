@@ -102,7 +102,7 @@ class Kubelet(Actor):
         recorder = EventRecorder(client, "kubelet") if config.events else None
         static = tuple(static_pod(manifest, config.node) for manifest in config.static_pods)
         self._static = StaticPods(client, static, self._node)
-        self._statuses = StatusManager(client, self._in_api)
+        self._statuses = StatusManager(client, self._in_api, config.pending_seconds)
         self._streams = ContainerStreams(
             life.runtime, self._pod_of_uid, self.host.clock, self._past_of_uid
         )

@@ -46,6 +46,7 @@ class _StatusEntry:
     sent: int = 0
     over: bool = False  # nothing of it runs, nothing is mounted
     retry_at: float = 0.0
+    pending_until: float = 0.0
 
 
 def covers(known: Object, status: Object) -> bool:
@@ -101,9 +102,13 @@ class StatusManager:
 
     Args:
         current: returns the latest known pod for a uid.
+        pending_seconds: the time for which a new pod's status is not sent while it is Pending.
     """
 
-    def __init__(self, client: Client, current: Callable[[str], Object | None]) -> None:
+    def __init__(
+        self, client: Client, current: Callable[[str], Object | None], pending_seconds: float = 0.0
+    ) -> None:
+        self._pending_seconds = pending_seconds
         self._pods = client.resource("pods")
         self._current = current
         self._entries: dict[str, _StatusEntry] = {}
@@ -138,6 +143,9 @@ class StatusManager:
             entry.status, entry.over = status, over
             entry.version += 1
             entry.retry_at = 0.0
+        if self._pending_seconds and not (entry.sent or over) and status["phase"] == "Pending":
+            entry.pending_until = entry.pending_until or current_time() + self._pending_seconds
+            entry.retry_at = entry.pending_until
         self._mark_dirty(uid)
 
     def refresh(self, pod: Object, uid: str = "") -> None:

@@ -63,9 +63,12 @@ class Oracle:
 
     Attributes:
         name: the name in findings.
+        needs_exact: whether it reads what only the level of detail ``exact`` has, such as the logs
+            of etcd's members; a run with it is then exact.
     """
 
     name: ClassVar[str]
+    needs_exact: ClassVar[bool] = False
 
     def __init__(self, scene: Scene) -> None:
         self.scene = scene

@@ -32,6 +32,7 @@ from kactors.scenario.application_clients import Clients
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.behaviour_checks import check_behaviours
 from kactors.scenario.clients import ApiClients, Calls
+from kactors.scenario.detail import at_needed_detail, with_drawn_knobs
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.load.kinds import Listers, Load, Watchers, Writers
 from kactors.scenario.script.etcd_steps import AnyStep
@@ -169,6 +170,7 @@ class Scenario:
         later_seeds: whole seconds, each with the seed that replaces the previous one from then on;
             a storm draws the faults that begin later from it, too.
         is_drawn: whether a storm has drawn the faults; `drawn` sets it.
+        exact_because: why the run is exact although ``fast`` was asked for; `drawn` sets it.
 
     Raises:
         InvalidScenario: it contradicts itself, or names a host that there is not.
@@ -205,6 +207,7 @@ class Scenario:
         default=(), converter=_seed_pairs, repr=False
     )
     is_drawn: bool = attrs.field(default=False, repr=False, eq=False)
+    exact_because: str = attrs.field(default="", repr=False, eq=False)
 
     def __attrs_post_init__(self) -> None:
         self._check_kinds()
@@ -269,12 +272,13 @@ class Scenario:
     def drawn(self, seed: int) -> "Scenario":
         """Return the scenario as it is run with a seed.
 
-        It has hosts instead of zones, and the faults and knobs that its storm draws.
+        It has hosts instead of zones, and the faults and knobs that its storm draws. It is at
+        the level of detail ``exact`` if ``fast`` cannot express a part of it.
         """
         if changes := self._zones_as_hosts():
             return attrs.evolve(self, **changes).drawn(seed)
         if isinstance(self.faults, FaultPlan):
-            return self
+            return at_needed_detail(self)
         unlimited = self.budget == "beyond"
         drawn = self.faults.draw(
             seed,
@@ -287,7 +291,8 @@ class Scenario:
         )
         topology = attrs.evolve(self.topology, knobs=dict(drawn.knobs))
         plan = drawn.plan + controller_faults(seed, self.name, self.controllers, self.chaos_s)
-        return attrs.evolve(self, faults=plan, topology=topology, is_drawn=True)
+        scenario = attrs.evolve(self, faults=plan, topology=topology, is_drawn=True)
+        return at_needed_detail(with_drawn_knobs(scenario, self.topology))
 
     def _zones_as_hosts(self) -> dict[str, Any]:
         """Return the fields that name zones, with the hosts of these instead."""

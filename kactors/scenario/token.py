@@ -6,19 +6,25 @@ in the same run, event by event. With another build, the seed may result in anot
 
 A run whose seed changes on the way has its later seeds in SEED, too: with ``7+12.345+20.678`` it
 begins with 7, and goes on with 345 from second 12 on, and with 678 from second 20 on.
+
+PLAN ends with ``.fast`` or ``.lean``, or both, if the run's topology had these settings. A token
+without them is of an exact run.
 """
 
 import hashlib
 
 import attrs
 
+from kactors.cluster.topology import EXACT, FAST
 from kactors.scenario.build import build_id
+from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import UnknownToken
 from kactors.scenario.scenario import Scenario
 
 __all__ = ["Token", "digest_of", "token_for"]
 
 _SCHEMA = "kactors-1"
+_LEAN = "lean"
 
 
 @attrs.frozen
@@ -31,6 +37,7 @@ class Token:
         seed: of the run.
         plan: digest of the scenario as it was run, with the plan that was drawn.
         later_seeds: as in the scenario.
+        detail, lean: as in the scenario's topology.
     """
 
     build: str
@@ -38,10 +45,18 @@ class Token:
     seed: int
     plan: str
     later_seeds: tuple[tuple[int, int], ...] = ()
+    detail: str = EXACT
+    lean: bool = False
 
     def __str__(self) -> str:
         seeds = "".join((str(self.seed), *(f"+{at_s}.{seed}" for at_s, seed in self.later_seeds)))
-        return f"{_SCHEMA}:{self.build}:{self.scenario}:{seeds}:{self.plan}"
+        plan = self.plan + f".{FAST}" * (self.detail == FAST) + f".{_LEAN}" * self.lean
+        return f"{_SCHEMA}:{self.build}:{self.scenario}:{seeds}:{plan}"
+
+    def applied_to(self, scenario: Scenario) -> Scenario:
+        """Return a file's scenario with the later seeds and the level of detail of this run."""
+        reseeded = attrs.evolve(scenario, later_seeds=self.later_seeds)
+        return with_detail(reseeded, self.detail, self.lean)
 
     @classmethod
     def parse(cls, text: str) -> "Token":
@@ -65,7 +80,14 @@ class Token:
             pairs = [(int(at_s), int(other)) for at_s, other in (pair.split(".") for pair in later)]
         except ValueError:
             raise UnknownToken(f"{text!r} has the seed {parts[3]!r}: give a number") from None
-        return cls(parts[1], parts[2], seed, parts[4], tuple(pairs))
+        plan, *marks = parts[4].split(".")
+        if unknown := [mark for mark in marks if mark not in {FAST, _LEAN}]:
+            raise UnknownToken(
+                f"{text!r} has the level of detail {unknown[0]!r}: this version of kactors knows "
+                f"{FAST} and {_LEAN}"
+            )
+        detail = FAST if FAST in marks else EXACT
+        return cls(parts[1], parts[2], seed, plan, tuple(pairs), detail, _LEAN in marks)
 
 
 def digest_of(scenario: Scenario) -> str:
@@ -75,5 +97,7 @@ def digest_of(scenario: Scenario) -> str:
 
 def token_for(scenario: Scenario, seed: int) -> Token:
     """Return the token of a run with this build."""
-    plan = digest_of(scenario)
-    return Token(build_id(), scenario.name, seed, plan, scenario.later_seeds)
+    plan, topology = digest_of(scenario), scenario.topology
+    return Token(
+        build_id(), scenario.name, seed, plan, scenario.later_seeds, topology.detail, topology.lean
+    )

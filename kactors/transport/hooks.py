@@ -54,15 +54,26 @@ class MessageHooks:
             let it pass decides.
         on_deliver: hooks that see each message before its receiver does.
         on_delivered: called after a receiver was given a message.
+        scopes: for hooks that concern only some links, a function of a link's two hosts that says
+            whether it is one of them. The other links can keep their shortcuts.
     """
 
     def __init__(self, now_ns: Callable[[], int]) -> None:
         self.on_send: list[Hook] = []
         self.on_deliver: list[Hook] = []
         self.on_delivered: list[Callable[[Envelope], None]] = []
+        self.scopes: dict[object, Callable[[str, str], bool]] = {}
         self._now_ns = now_ns
         self._held: dict[int, HeldMessage] = {}
         self._numbers = 0
+
+    def is_hooked(self, source: str, target: str) -> bool:
+        """Return whether a hook may concern messages between two hosts, in either direction."""
+        for hook in (*self.on_send, *self.on_deliver, *self.on_delivered):
+            concerns = self.scopes.get(hook)
+            if concerns is None or concerns(source, target) or concerns(target, source):
+                return True
+        return False
 
     @property
     def held(self) -> tuple[HeldMessage, ...]:

@@ -175,6 +175,22 @@ class Route:
         port.received += 1
         deliver(envelope)
 
+    def arrive_as(self, envelope: Envelope, flow: int) -> None:
+        """Let a message arrive that has left on a shortcut, with its number in the trace."""
+        self._arrive_with_hooks(envelope, flow)
+
+    def trace_sending(self, envelope: Envelope) -> int:
+        """Record that a message leaves on a shortcut; return its number in the trace."""
+        flow, recorder = self._network.next_flow(), self._network.recorder
+        if recorder is not None:
+            self._trace_envelope(recorder, self._source.host, "send", envelope, flow)
+        return flow
+
+    def trace_delivery(self, envelope: Envelope, flow: int) -> None:
+        """Record that a message has arrived over a shortcut."""
+        if self._network.recorder is not None:
+            self._trace_envelope(self._network.recorder, self.port.host, "deliver", envelope, flow)
+
     def _arrive_with_hooks(self, envelope: Envelope, flow: int = 0) -> None:
         if self._absent(envelope, flow, self._arrive_with_hooks):
             return

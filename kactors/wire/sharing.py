@@ -99,6 +99,11 @@ def decode_shared(data: bytes, limits: Limits = DEFAULT_LIMITS) -> object:
     return REGISTRY.decode(data, None, limits)
 
 
+def is_separate() -> bool:
+    """Return whether sharing is disabled; see `separate`."""
+    return _Messages.apart
+
+
 @contextmanager
 def separate() -> Iterator[None]:
     """Disable sharing: decode every message separately while the context is open."""

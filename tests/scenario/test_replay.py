@@ -163,6 +163,7 @@ def test_a_difference_that_does_not_come_again_is_told_as_such(
         keep: tuple[int, int] | None = None,
         program: str = "",
         images: tuple[str, ...] = (),
+        detail: object = None,
     ) -> list[Fingerprint]:
         made.append(str(keep))
         event = DigestEvent(1, 1, ("a", "b"), ("c", "d"), b"")

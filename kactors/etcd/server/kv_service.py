@@ -86,20 +86,20 @@ class KvService(MemberBase):
     def put(self, request: Put, reply: PendingReply[PutResponse]) -> None:
         """Write a key."""
         self._validate_request(request)
-        self._write_after_work(reply, request)
+        self.write_after_work(reply, request)
 
     @serves_later
     def delete_range(self, request: DeleteRange, reply: PendingReply[DeleteRangeResponse]) -> None:
         """Delete keys."""
         self._validate_request(request)
-        self._write_after_work(reply, request)
+        self.write_after_work(reply, request)
 
     @serves_later
     def txn(self, request: Txn, reply: PendingReply[TxnResponse]) -> None:
         """Execute a transaction; one that only reads is not written to the log."""
         self._validate_request(request)
         if not is_read_only(request):
-            self._write_after_work(reply, request)
+            self.write_after_work(reply, request)
         elif is_serializable(request):
             reply.answer(self.store.read_txn(request))
         else:
@@ -161,7 +161,7 @@ class KvService(MemberBase):
         else:
             self.start_soon(self._work_then, seconds, _READS, reply, lambda: reply.answer(answer))
 
-    def _write_after_work(self, reply: PendingReply[Any], request: Put | DeleteRange | Txn) -> None:
+    def write_after_work(self, reply: PendingReply[Any], request: Put | DeleteRange | Txn) -> None:
         """Write a request to the log after the CPU time that it takes."""
         if self.process.limited:
             seconds = costs.ETCD_WRITE + len(reply.payload or b"") * costs.ETCD_WRITE_BYTE

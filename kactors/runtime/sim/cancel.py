@@ -183,6 +183,15 @@ class SimCancelScope:
             self._arm()
             self.refresh()
 
+    def announce_deadline(self, value: float) -> None:
+        """Set the deadline without a timer, for work that will most probably end before it.
+
+        Assigning `deadline` later starts the timer.
+        """
+        self._deadline = value
+        if self._entry is not None:
+            self._cancel_timer()
+
     @property
     def shield(self) -> bool:
         """True if cancellation from outside is kept out."""

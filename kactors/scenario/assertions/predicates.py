@@ -7,7 +7,7 @@ in a `View`. It never sends a message and has no state. One that names objects a
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
-from typing import Final
+from typing import ClassVar, Final
 
 import attrs
 
@@ -30,6 +30,9 @@ _LEADERLESS: Final = {
 @attrs.frozen(repr=False)
 class Predicate(ABC):
     """A condition on the state of a cluster."""
+
+    #: Whether it reads what only the level of detail ``exact`` has; a run with it is then exact.
+    needs_exact: ClassVar[bool] = False
 
     def __repr__(self) -> str:
         return as_call(self)

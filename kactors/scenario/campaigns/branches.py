@@ -22,6 +22,8 @@ import attrs
 from kactors.evidence.forked_process import Death, in_copy
 from kactors.evidence.waiting_copy import CopyServer, WaitingCopy, leave_copy
 from kactors.faults.plan import FaultPlan
+from kactors.scenario.build import build_id
+from kactors.scenario.detail import at_needed_detail
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Course, Options, is_alike_until, prepare, resume
 from kactors.scenario.runner.run_environment import RunEnvironment
@@ -102,7 +104,7 @@ class Branches:
             InvalidTopology, InvalidScenario: the scenario asks for what cannot be.
             GoalRaised: a goal's predicate raised.
         """
-        scenario = scenario.drawn(seed)
+        scenario = at_needed_detail(scenario.drawn(seed), self._options.oracles)
         environment, shared = self._environment, True
         if environment is None or not environment.suits(scenario, seed):
             environment, shared = self._boot_cluster(scenario, seed), False
@@ -144,6 +146,7 @@ class Branches:
             prepare(scenario, seed, self._options)
         )
         environment.come_up()
+        build_id()  # it reads all sources: once here, and not in each copy
         return environment
 
     def _latest_usable_copy(self, scenario: Scenario, seed: int) -> BranchPoint | None:

@@ -16,6 +16,7 @@ import attrs
 from kactors.evidence.output_file import replace_file
 from kactors.evidence.planting_modules import planting_modules
 from kactors.scenario.campaigns.shrink import RUNS_MAX, Minimise, shrink
+from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import NothingPlanted
 from kactors.scenario.loader import load
 from kactors.scenario.perturbation import perturb
@@ -71,6 +72,7 @@ class Catch:
         replayed: how often the replay file failed in the same way, of `REPLAYS`.
         holds_without: without the bug, the same file holds.
         source: of the replay file.
+        detail: the level of detail of the run that was found; empty if none was.
     """
 
     id: str
@@ -88,6 +90,7 @@ class Catch:
     replayed: int = 0
     holds_without: bool = False
     source: str = attrs.field(default="", repr=False)
+    detail: str = ""
     cpu_s: float
 
     @property
@@ -119,6 +122,7 @@ def catching(
     folder: Path,
     *,
     runs_max: int = RUNS_MAX,
+    detail: str | None = None,
 ) -> Iterator[Catch]:
     """Search for a planted bug, then shrink and replay the failing run; yield each result.
 
@@ -130,12 +134,14 @@ def catching(
         minimise: delta debugging.
         folder: the folder for the replay file.
         runs_max: the maximum number of runs for shrinking; 1 to keep the run as it was found.
+        detail: the level of detail; by default that of the bug's scenario.
 
     Raises:
         BrokenFile: the scenario cannot be run.
     """
     began = _cpu_s()
     loaded = load(planted.scenario)
+    loaded = attrs.evolve(loaded, scenario=with_detail(loaded.scenario, detail))
     bench = _Bench(planted)
     search = bench.perturb if planted.component else bench.try_seeds
     runs, failure = search(loaded.scenario, seeds)
@@ -168,6 +174,7 @@ def catching(
             text=text,
             source=source,
             faults=faults,
+            detail=outcome.detail,
         )
 
     yield keep(failure)

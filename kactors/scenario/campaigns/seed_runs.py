@@ -12,6 +12,7 @@ from kactors.evidence.forked_process import Death
 from kactors.evidence.output_file import printable
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
+from kactors.scenario.detail import for_hunt, with_detail
 from kactors.scenario.loader import LoadedScenario, load, located
 from kactors.scenario.oracles.end_state import SameEnd
 from kactors.scenario.replay import replay_source
@@ -49,6 +50,8 @@ def run_file(
     keep_going: bool = False,
     futures: int = 0,
     images: Sequence[str] = (),
+    detail: str | None = None,
+    lean: bool | None = None,
 ) -> Iterator[Run | Death]:
     """Run a scenario file with several seeds, each in a copy of this process.
 
@@ -60,18 +63,22 @@ def run_file(
         futures: how many futures of its states are run after a run that held; they count as one
             run with it.
         images: paths of images that replace those of the scenario.
+        detail, lean: replace those of the scenario's topology. At ``fast``, some seeds are exact;
+            see `kactors.scenario.detail.is_exact_seed`.
 
     Raises:
         BrokenFile: it cannot be run.
     """
     loaded = load(Path(path), images)
+    chosen = with_detail(loaded.scenario, detail, lean)
     drawn: set[str] = {""}
     options = Options(reference=reference or loaded.reference, keep_going=keep_going)
     copies = COPIES_MAX if futures else 0
     with located(loaded.path, loaded.source), Branches(options, copies) as branches:
         for seed in seeds:
             keep = partial(_run_with_page, loaded, drawn)
-            with closing(run_with_futures(branches, loaded.scenario, seed, keep, futures)) as runs:
+            scenario = for_hunt(chosen, seed)
+            with closing(run_with_futures(branches, scenario, seed, keep, futures)) as runs:
                 run = _combine_results(runs)
             if isinstance(run, Run):
                 drawn.add(run.signature)
@@ -143,4 +150,6 @@ def run_of(loaded: LoadedScenario, outcome: Outcome) -> Run:
         availability=tuple(outcome.timeline.availability),
         why=why,
         coverage=outcome.coverage,
+        detail=outcome.detail + ", lean" * outcome.lean,
+        exact_because=outcome.scenario.exact_because,
     )

@@ -18,6 +18,7 @@ import attrs
 from kactors.evidence.compare import Difference, differing_window, first_difference
 from kactors.evidence.digest import Checkpoint, Digest, DigestEvent
 from kactors.evidence.forked_process import end_with_parent, leave_signals_to_parent
+from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import BrokenFile, ScenarioError
 from kactors.scenario.loader import load, located
 from kactors.scenario.runner.run import Options, run
@@ -77,6 +78,7 @@ def fingerprints(
     keep: tuple[int, int] | None = None,
     program: str = "",
     images: Sequence[str] = (),
+    detail: tuple[str | None, bool | None] = (None, None),
 ) -> list[Fingerprint]:
     """Run a scenario under several conditions concurrently; return the digests.
 
@@ -85,6 +87,7 @@ def fingerprints(
         keep: the range of events to store.
         program: a command line that takes part in the scenario, if any.
         images: paths of images that replace those of the scenario.
+        detail: the arguments of `with_detail`.
 
     Raises:
         BrokenFile: a goal raised; or an interpreter ended for another reason.
@@ -100,7 +103,7 @@ def fingerprints(
         )
         children.append(child)
     common = {"path": str(path), "seed": seed, "keep": keep, "program": program, "images": images}
-    asked = [json.dumps({**common, **attrs.asdict(way)}) for way in ways]
+    asked = [json.dumps({**common, "detail": detail, **attrs.asdict(way)}) for way in ways]
     try:
         for child, request in zip(children, asked, strict=True):
             assert child.stdin is not None, "the child was given a pipe"
@@ -141,7 +144,7 @@ def _fingerprint_report(asked: dict[str, Any]) -> dict[str, Any]:
     keep = None if asked["keep"] is None else (asked["keep"][0], asked["keep"][1])
     try:
         loaded = load(Path(asked["path"]), asked.get("images", ()))
-        scenario = loaded.scenario
+        scenario = with_detail(loaded.scenario, *asked.get("detail", (None,)))
         if asked["program"]:
             scenario = attrs.evolve(scenario, programs=(*scenario.programs, asked["program"]))
         with located(loaded.path, loaded.source):
@@ -197,6 +200,7 @@ def verify(
     paranoid: bool = False,
     program: str = "",
     images: Sequence[str] = (),
+    detail: tuple[str | None, bool | None] = (None, None),
     again: bool = False,
     on_difference: Callable[[tuple[int, int]], None] = lambda _window: None,
 ) -> Verification:
@@ -208,6 +212,7 @@ def verify(
         paranoid: whether to compare with a run in which each actor has its own copies of objects.
         program: a command line that takes part in the scenario.
         images: paths of images that replace those of the scenario.
+        detail: the arguments of `with_detail`.
         again: whether to compare with a second run in the same interpreter; always done with a
             program.
         on_difference: called when two runs differ, with the range of events that contains the first
@@ -220,7 +225,9 @@ def verify(
     if program or again:
         ways = (*ways, _AGAIN)
     try:
-        first, *others = fingerprints(path, seed, ways, program=program, images=images)
+        first, *others = fingerprints(
+            path, seed, ways, program=program, images=images, detail=detail
+        )
     except KeyboardInterrupt:
         return Verification("", 0, None, complete=False)
     for way, other in zip(ways[1:], others, strict=True):
@@ -228,7 +235,9 @@ def verify(
         if window is not None:
             on_difference(window)
             try:
-                left, right = fingerprints(path, seed, (ways[0], way), window, program, images)
+                left, right = fingerprints(
+                    path, seed, (ways[0], way), window, program, images, detail
+                )
             except KeyboardInterrupt:
                 return Verification(
                     first.digest, first.events, _unlocated_difference(window), complete=False

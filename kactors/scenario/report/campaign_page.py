@@ -72,6 +72,7 @@ def _draw_header(campaign: Campaign, held: str, wall_s: float, judgement: Judgem
         f"{len(campaign.by_scenario())} scenarios",
         f"{len({result.seed for result in campaign.results})} {campaign.unit}s",
         *([campaign.starts_text] if campaign.alike > 1 else []),
+        *campaign.detail_lines(),
         f"{felt} of {planned} planned kinds of faults had an effect",
         *([f"probes never hit: {len(campaign.probes_never_hit)}"] if campaign.probes else []),
         f"{campaign.virtual_s / 3600:.1f} virtual hours in {wall_s / 60:.1f} minutes",

@@ -104,6 +104,7 @@ def _draw_header(outcome: Outcome) -> str:
             f"{outcome.virtual_s:.0f} virtual seconds",
             f"{outcome.events:,} messages",
             f"digest {outcome.digest[:12]}",
+            outcome.detail_text,
         ]
     parts = [
         tag("p", escape(outcome.summary), class_="about") if outcome.about else "",

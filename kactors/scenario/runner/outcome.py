@@ -112,6 +112,23 @@ class Outcome:
         return not self.digest
 
     @property
+    def detail(self) -> str:
+        """The level of detail at which the run took place; ``live`` for one in real time."""
+        return "live" if self.real_time else self.scenario.topology.detail
+
+    @property
+    def lean(self) -> bool:
+        """True if Events and brief statuses were not stored."""
+        return self.scenario.topology.lean and not self.real_time
+
+    @property
+    def detail_text(self) -> str:
+        """The level of detail for people, with the reason if it is not the requested one."""
+        reason = self.scenario.exact_because
+        lean = " (lean: no Events and no brief statuses were stored)" * self.lean
+        return f"detail: {self.detail}{f', because {reason}' if reason else ''}{lean}"
+
+    @property
     def verdict(self) -> Verdict:
         """``held``, ``violated`` or ``inconclusive``; ``interrupted`` is a kind of the last."""
         return "interrupted" if self.interrupted and not self.violations else self.judgement.verdict
@@ -158,6 +175,9 @@ class Outcome:
             "goals": [attrs.asdict(goal) for goal in self.goals],
             "steps": [attrs.asdict(step) for step in self.timeline.steps],
             "why": [explanation.as_json() for explanation in self.explanations],
+            "detail": self.detail,
+            "exact_because": self.scenario.exact_because or None,
+            "lean": self.lean,
             "digest": self.digest,
             "events": self.events,
             "virtual_s": round(self.virtual_s, 3),

@@ -22,6 +22,7 @@ from kactors.faults.network import Delay
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
 from kactors.scenario.clients import ApiLoad
+from kactors.scenario.detail import at_needed_detail
 from kactors.scenario.oracle import Oracle, Scene
 from kactors.scenario.oracles import ORACLES
 from kactors.scenario.oracles.end_state import EndRecorder, References, SameEnd
@@ -101,7 +102,7 @@ def run(
         InvalidTopology, InvalidScenario: the scenario asks for what cannot be.
         GoalRaised: a goal's predicate raised.
     """
-    scenario = scenario.drawn(seed)
+    scenario = at_needed_detail(scenario.drawn(seed), options.oracles if options else ())
     with prepare(scenario, seed, options) as environment:
         environment.come_up()
         outcome = resume(environment, scenario, seed)

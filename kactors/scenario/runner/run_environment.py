@@ -139,6 +139,7 @@ class RunEnvironment:
         self.keep_going, self._paranoid, self._each_second = keep_going, paranoid, each_second
         self._restarter = ProcessRestarter(self.world)
         self.logs.follow(cluster, self.truth)
+        cluster.blueprint.on_unstored_event.append(self.records.record_event)
 
     def _observe(
         self,

@@ -7,7 +7,7 @@ after its promotion.
 
 from abc import ABC, abstractmethod
 from contextlib import suppress
-from typing import TypeAlias
+from typing import ClassVar, TypeAlias
 
 import attrs
 
@@ -24,6 +24,9 @@ from kactors.scenario.script.steps import ScriptStep, Step
 @attrs.frozen(repr=False, kw_only=True)
 class EtcdStep(ScriptStep, ABC):
     """A step of an administrator that uses etcd directly."""
+
+    #: Whether the step needs real members, which the level of detail ``fast`` does not have.
+    needs_exact: ClassVar[bool] = True
 
     @abstractmethod
     async def perform(self, etcd: EtcdClient) -> None:
@@ -110,6 +113,8 @@ class PromoteMember(_OfMember):
 @attrs.frozen(repr=False, kw_only=True)
 class CompactHistory(EtcdStep):
     """``etcdctl compact --physical``: forget all old versions. The database does not shrink."""
+
+    needs_exact: ClassVar[bool] = False
 
     async def perform(self, etcd: EtcdClient) -> None:
         """Compact up to the present revision."""

@@ -228,7 +228,8 @@ class Records:
         """Record a change that may affect pods."""
         resource = change.resource
         if resource == "events":
-            self._record_event(change)
+            if change.after is not None:
+                self.record_event(change.after)
             return
         if resource in _LEFT_OUT:
             return
@@ -250,13 +251,11 @@ class Records:
                 del self._changes[oldest]
                 self._deletions.pop(oldest, None)
 
-    def _record_event(self, change: Change) -> None:
-        event = change.after
-        if event is None:
-            return
+    def record_event(self, event: Object) -> None:
+        """Record an Event that has just been stored, or was kept out of the store."""
         about = event.get("involvedObject") or event.get("regarding") or {}
         key = (about.get("kind", ""), about.get("namespace", ""), about.get("name", ""))
-        self._events.setdefault(key, deque(maxlen=_EVENTS_MAX)).append((change.at_ns, event))
+        self._events.setdefault(key, deque(maxlen=_EVENTS_MAX)).append((self._now_ns(), event))
         if len(self._events) > _CHANGES_MAX:
             del self._events[next(iter(self._events))]
 

@@ -1,6 +1,7 @@
 """The combined results of many runs of any subject: failures by signature, faults, probes, sums."""
 
 import os
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from shlex import quote
@@ -35,6 +36,8 @@ class Run:
         availability: the availability of Services and of the API.
         sums: further numbers, by name, of which a campaign has the sum.
         coverage: what the run has tested.
+        detail: the level of detail of a cluster, such as ``fast, lean``; empty for other subjects.
+        exact_because: why the run was exact although ``fast`` was asked for.
         page: HTML page of a run that failed; empty if all held, or if it was not asked for.
         outcome: the whole outcome, if the run failed, to be shrunk and explained.
     """
@@ -55,6 +58,8 @@ class Run:
     sums: dict[str, float] = attrs.field(factory=dict)
     why: str = ""
     coverage: Coverage = attrs.field(factory=Coverage)
+    detail: str = ""
+    exact_because: str = ""
     page: str = attrs.field(default="", eq=False, repr=False)
     outcome: Any = attrs.field(default=None, eq=False, repr=False)
 
@@ -121,6 +126,7 @@ class Result:
         signature: the signature of the failure; empty if there is none.
         virtual_s, wall_s: the virtual duration, and the real one.
         text: the text of the first violation.
+        detail, exact_because: as in `Run`.
     """
 
     scenario: str
@@ -129,6 +135,8 @@ class Result:
     virtual_s: float
     wall_s: float
     text: str = ""
+    detail: str = ""
+    exact_because: str = ""
 
 
 @attrs.define
@@ -165,6 +173,7 @@ class Failure:
             "runs": self.count,
             "starts": len(self.starts),
             "replay": self.run.replay,
+            "detail": self.run.detail or None,
             "file": None if self.file is None else str(self.file),
             "shrunk_faults": self.shrunk_faults,
         }
@@ -199,7 +208,16 @@ class Campaign:
 
     def add(self, run: Run) -> Failure | None:
         """Add a run; return its failure if the signature is new."""
-        line = Result(run.scenario, run.seed, run.signature, run.virtual_s, run.wall_s, run.text)
+        line = Result(
+            run.scenario,
+            run.seed,
+            run.signature,
+            run.virtual_s,
+            run.wall_s,
+            run.text,
+            run.detail,
+            run.exact_because,
+        )
         self.results.append(line)
         self.faults = plus(self.faults, run.faults)
         self.probes = plus(self.probes, run.probes)
@@ -266,6 +284,26 @@ class Campaign:
         )
 
     @property
+    def details(self) -> Counter[str]:
+        """The number of runs at each level of detail."""
+        return Counter(sorted(result.detail for result in self.results if result.detail))
+
+    @property
+    def exact_reasons(self) -> Counter[str]:
+        """The number of runs that were exact although ``fast`` was asked for, by the reason."""
+        return Counter(sorted(filter(None, (result.exact_because for result in self.results))))
+
+    def detail_lines(self) -> Iterator[str]:
+        """Yield the numbers of runs at each level of detail, and the reasons for exact ones."""
+        details = self.details
+        if details:
+            if all(name.startswith("fast") for name in details):
+                details["exact"] = 0
+            yield "runs by detail: " + "; ".join(f"{runs} {name}" for name, runs in details.items())
+        for reason, runs in self.exact_reasons.items():
+            yield f"{runs} exact because {reason}"
+
+    @property
     def virtual_s(self) -> float:
         """The virtual time of all runs together."""
         return sum(result.virtual_s for result in self.results)
@@ -290,6 +328,8 @@ class Campaign:
             "violated": self.runs - self.held,
             "starts": self.starts,
             "starts_held": self.starts_held,
+            "details": dict(self.details),
+            "exact_because": dict(self.exact_reasons),
             "failures": [failure.as_json() for failure in self.failures.values()],
             "scenarios": {
                 name: {

@@ -45,8 +45,17 @@ def _add_run(suite: ET.Element, campaign: Campaign, result: Result) -> None:
         name=f"{campaign.unit} {result.seed}",
         time=f"{result.wall_s:.3f}",
     )
-    if not result.signature:
-        return
+    if result.signature:
+        _add_failure(case, campaign, result)
+    if result.detail:
+        properties = ET.SubElement(case, "properties")
+        ET.SubElement(properties, "property", name="detail", value=result.detail)
+        if result.exact_because:
+            reason = _replace_invalid_characters(result.exact_because)
+            ET.SubElement(properties, "property", name="exact_because", value=reason)
+
+
+def _add_failure(case: ET.Element, campaign: Campaign, result: Result) -> None:
     failure = campaign.failures[result.scenario, result.signature]
     parts = [result.text, failure.run.why, failure.again]
     if result.seed != failure.run.seed:

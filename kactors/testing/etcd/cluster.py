@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from functools import partial
+from typing import ClassVar
 
 from kactors.actors import Address, World
 from kactors.etcd.driver.driver import MemberStorage
@@ -68,6 +69,9 @@ class Cluster:
         names: the members' hosts.
     """
 
+    #: The requests that take shortcuts; none, because tests of etcd are exact.
+    shortcuts: ClassVar[tuple[type, ...]] = ()
+
     def __init__(self, knobs: Knobs, seed: int) -> None:
         self.knobs = knobs
         latency = Exponential(knobs.latency_ms / 1000) if knobs.latency_ms else LAN
@@ -78,6 +82,7 @@ class Cluster:
             latency_of=same_everywhere(latency),
             disk_latency=disk if sync_ns else None,
             expect_crashes=True,
+            shortcuts=self.shortcuts,
         )
         self.truth = Truth(lambda: self.world.simulation.kernel.now_ns)
         self.names = knobs.member_hosts
@@ -116,6 +121,10 @@ class Cluster:
             scan_max=knobs.scan_changes,
             response_events_max=knobs.response_events,
         )
+        self._start(config, limits)
+
+    def _start(self, config: MemberConfig, limits: WatchLimits) -> None:
+        name = config.name
 
         def make_member() -> EtcdMember:
             member = self._members[name] = _ObservedMember(config, self.truth, limits)

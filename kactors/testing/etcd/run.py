@@ -62,9 +62,9 @@ class _Over(Exception):
     """Ends the run early, because a property was violated."""
 
 
-def run(schedule: Schedule) -> EtcdOutcome:
-    """Run ``schedule``; the result is always the same."""
-    cluster = Cluster(schedule.knobs, schedule.seed)
+def run(schedule: Schedule, kind: type[Cluster] = Cluster) -> EtcdOutcome:
+    """Run ``schedule`` on a cluster of a class; the result is always the same."""
+    cluster = kind(schedule.knobs, schedule.seed)
     current = _Run(schedule, cluster)
     try:
         try:

@@ -13,8 +13,8 @@ from collections import deque
 from typing import Any, Final, NamedTuple, Protocol
 
 from kactors.actors.world import World
+from kactors.cluster.fast_etcd.quorum import SYNC_NS, Quorum, Seat
 from kactors.etcd.errors import EtcdError, LeaderChanged, NoLeader, NotLeader
-from kactors.etcd.fast.quorum import SYNC_NS, Quorum, Seat
 from kactors.etcd.lease.keeper import EXPIRED_PER_ENTRY, Expiry
 from kactors.etcd.messages.cluster import Member
 from kactors.etcd.messages.lease import LeaseCheckpoint, LeaseExpire

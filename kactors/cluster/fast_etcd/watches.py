@@ -1,8 +1,8 @@
 """The watches of one member of a shared store, which see only what that member has learned."""
 
 from kactors.actors.stream_writer import StreamWriter
+from kactors.cluster.fast_etcd.quorum import Seat
 from kactors.etcd.errors import NoLeader, TooManyRequests
-from kactors.etcd.fast.quorum import Seat
 from kactors.etcd.messages.watch import Watch, WatchResponse
 from kactors.etcd.mvcc.watchers import Watcher
 from kactors.etcd.server.config import MemberConfig

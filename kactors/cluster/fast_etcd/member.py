@@ -1,15 +1,19 @@
 """A member of a shared store, as an actor: etcd's messages without Raft and without a disk."""
 
+from math import inf
+from typing import Any
+
 from kactors import __version__
 from kactors.actors.handlers import serves
+from kactors.actors.pending_reply import PendingReply
 from kactors.api import costs
+from kactors.cluster.fast_etcd.shared_store import SharedStore, StoreAccess
+from kactors.cluster.fast_etcd.watches import LaggingWatches
 from kactors.etcd.errors import NoLeader
-from kactors.etcd.fast.shared_store import SharedStore, StoreAccess
-from kactors.etcd.fast.watches import LaggingWatches
 from kactors.etcd.lease.keeper import ClearFirst
 from kactors.etcd.lease.service import LeaseService
 from kactors.etcd.messages.cluster import MemberList, MemberListResponse
-from kactors.etcd.messages.kv import Range, RangeResponse
+from kactors.etcd.messages.kv import DeleteRange, Put, Range, RangeResponse, Txn
 from kactors.etcd.messages.lease import (
     LeaseCheckpoint,
     LeaseKeepAlive,
@@ -18,8 +22,10 @@ from kactors.etcd.messages.lease import (
     LeaseTimeToLiveResponse,
 )
 from kactors.etcd.messages.maintenance import Alarm, AlarmResponse, Status, StatusResponse
+from kactors.etcd.server.alarms import cost_bytes
 from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.kv_service import KvService
+from kactors.etcd.server.member_base import Written
 from kactors.etcd.server.store import Store
 from kactors.raft.configuration import Configuration
 from kactors.raft.role import Role
@@ -89,6 +95,20 @@ class FastMember(KvService, LeaseService):
             return super().read_range(request)
         answer = super().read_range(evolve(request, revision=revision))
         return evolve(answer, header=self.store.header(revision))
+
+    def write_after_work(self, reply: PendingReply[Any], request: Put | DeleteRange | Txn) -> None:
+        """See `KvService.write_after_work`; a small request that came unencoded stays so."""
+        access, size_bytes = self.driver, cost_bytes(request)
+        config, seconds = self.config, costs.ETCD_WRITE + size_bytes * costs.ETCD_WRITE_BYTE
+        if (
+            access.leads()
+            and 2 * size_bytes < config.request_bytes_max
+            and self.store.mvcc.file_bytes + size_bytes <= (config.quota_bytes or inf)
+            and self.process.try_work(seconds, "writes of etcd")
+        ):
+            self._shared.submit(access, request, size_bytes, Written(reply, access))
+        else:
+            super().write_after_work(reply, request)
 
     def lease_chance_key(self) -> tuple[int, int]:
         """Return the term and the position of the log."""

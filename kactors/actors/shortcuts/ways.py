@@ -1,0 +1,131 @@
+"""The ways between the hosts of a simulated world, and whether a shortcut may be taken on them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import TYPE_CHECKING, Any, Final
+
+from kactors.actors.large_messages import LARGE_LIMITS
+from kactors.transport.envelope import Envelope
+from kactors.transport.sim import Route
+from kactors.wire import decode, encode
+from kactors.wire.sharing import is_separate
+
+if TYPE_CHECKING:
+    from kactors.actors.shortcuts.requests import Call
+    from kactors.actors.world import World
+
+#: A request gets its timers only if it is still unanswered at the end of such an interval.
+SWEEP_NS: Final = 200_000_000
+
+
+class Way:
+    """The way from one host to another.
+
+    Attributes:
+        back: the opposite way.
+        world_host: the host at its end.
+    """
+
+    __slots__ = ("_kernel", "_network", "back", "link", "machine", "route", "world_host")
+
+    def __init__(self, world: World, source: str, target: str) -> None:
+        network = self._network = world.network
+        self._kernel = world.simulation.kernel
+        self.link = network.rules.link(source, target)
+        self.route = Route(network, self.link, network.port(source), network.port(target))
+        self.world_host = world.hosts[target]
+        self.machine = world.simulation.hosts[target]
+        self.back: Way = self
+
+    def is_open(self) -> bool:
+        """Return whether neither direction has a rule, and the other host takes messages."""
+        return not (self.link.rules or self.back.link.rules) and self.is_received()
+
+    def is_received(self) -> bool:
+        """Return whether a message that arrives now goes straight to the host's actors."""
+        network = self._network
+        if self.route.port.deliver is None or self.machine.paused:
+            return False
+        if network.on_deliver or network.on_send or network.on_delivered:
+            return not network.is_hooked(self.link.source, self.link.target)
+        return True
+
+    def carry(self, header: Envelope, message: object, arrive: Any, argument: object) -> int:
+        """Call ``arrive(argument)`` when a message would arrive; return its number in the trace.
+
+        Args:
+            header: the envelope of the message, without a payload.
+        """
+        link, kernel, kind = self.link, self._kernel, header[0]
+        # This must draw exactly as `SimTransport.send` does, so that both take the same time.
+        ahead = link.ahead.get(kind)
+        arrival_ns = kernel.now_ns + (ahead.pop() if ahead else link.draw(kind))
+        if arrival_ns <= link.horizon_ns:
+            arrival_ns = link.horizon_ns + 1
+        link.horizon_ns = arrival_ns
+        kernel.call_at(arrival_ns, arrive, argument)
+        if self._network.recorder is None:
+            return 0
+        return self.route.trace_sending(sealed(header, message))
+
+    def hand_over(self, header: Envelope, message: Any, flow: int) -> Any:
+        """Record the arrival of a message in the digest and the trace; return it for its receiver.
+
+        Of its content only an object in the field ``body`` enters the digest.
+        """
+        kernel, network = self._kernel, self._network
+        body = getattr(message, "body", b"")
+        network.digest.add(kernel.now_ns, kernel.sequence, header[1], header[3], body, brief=True)
+        if flow:
+            self.route.trace_delivery(sealed(header, message), flow)
+        if is_separate():
+            return decode(encode(message, LARGE_LIMITS), None, LARGE_LIMITS)
+        return message
+
+
+def sealed(header: Envelope, message: object) -> Envelope:
+    """Return the ordinary envelope of a message."""
+    return header._replace(payload=encode(message, LARGE_LIMITS))
+
+
+class Shortcuts:
+    """The shortcuts of one world.
+
+    Args:
+        messages: the classes of requests and of requests for streams that may take shortcuts.
+            Nobody may change them or their answers, because sender and receiver share them.
+
+    Attributes:
+        recent: the requests since the last sweep, which have no timers.
+    """
+
+    def __init__(self, world: World, messages: Collection[type]) -> None:
+        self.messages = frozenset(messages)
+        self.kernel = world.simulation.kernel
+        self.recent: list[Call] = []
+        self._world = world
+        self._ways: dict[str, dict[str, Way]] = {}
+
+    def ways_from(self, source: str) -> dict[str, Way]:
+        """Return the ways of a host that were used so far, by target; `way` adds to them."""
+        return self._ways.setdefault(source, {})
+
+    def way(self, source: str, target: str) -> Way | None:
+        """Return the way between two hosts; None if there is no such target."""
+        way = self.ways_from(source).get(target)
+        if way is None and target in self._world.hosts:
+            way = self._ways[source][target] = Way(self._world, source, target)
+            if source != target:
+                way.back = self.ways_from(target)[source] = Way(self._world, target, source)
+                way.back.back = way
+        return way
+
+    def start_sweep(self) -> None:
+        """Give the requests in `recent` their timers a little later, unless they are answered."""
+        self.kernel.call_at(self.kernel.now_ns + SWEEP_NS, self._sweep, None)
+
+    def _sweep(self, _: None) -> None:
+        calls, self.recent = self.recent, []
+        for call in calls:
+            call.set_timers()

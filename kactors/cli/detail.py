@@ -1,0 +1,42 @@
+"""The options for the level of detail of a simulated cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import attrs
+import click
+
+if TYPE_CHECKING:
+    from kactors.scenario.loader import LoadedScenario
+
+CommandT = TypeVar("CommandT", bound=Callable[..., Any])
+
+#: ``detail``: None keeps the level of the topology. The choices are written out, because the help
+#: should not wait for the import of a cluster.
+detail_option = click.option(
+    "--detail",
+    type=click.Choice(("exact", "fast")),
+    help="Level of detail. 'fast' replaces the members of etcd by one store and takes shortcuts "
+    "over healthy links.  [default: that of the topology]",
+)
+
+_lean_option = click.option(
+    "--lean/--no-lean",
+    default=None,
+    help="For large clusters: store no Events of built-in components, and no brief statuses of "
+    "starting pods.",
+)
+
+
+def detail_options(command: CommandT) -> CommandT:
+    """Add ``detail`` and ``lean``; each is None unless it is given."""
+    return detail_option(_lean_option(command))
+
+
+def at_detail(loaded: LoadedScenario, detail: str | None, lean: bool | None) -> LoadedScenario:
+    """Return a loaded scenario with the values of `detail_options`."""
+    from kactors.scenario.detail import with_detail
+
+    return attrs.evolve(loaded, scenario=with_detail(loaded.scenario, detail, lean))
