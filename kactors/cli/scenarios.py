@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any
 
+import attrs
 import click
 
 from kactors.cli.loading import loading_modules
@@ -139,26 +140,19 @@ def broken_files_end(context: click.Context) -> Iterator[None]:
 
 
 def show(outcome: Outcome) -> None:
-    """Print the outcome of a run."""
+    """Print the outcome of a run: the answer, the tables, the findings, and how to repeat it."""
+    from kactors.scenario.report.answer import answer_of
+
     judgement = outcome.judgement
     verdict = "INTERRUPTED" if outcome.verdict == "interrupted" else judgement.headline
     echo(f"{outcome.scenario.name}, seed {outcome.seed}: {verdict}")
     for line in judgement.warning_lines():
         echo(line)
+    echo(f"  {answer_of(outcome)}")
     if outcome.summary:
         echo(f"  {outcome.summary}")
-    for violation in outcome.violations:
-        echo(f"  {violation.at_s:8.1f} s  {violation.text}")
-        for line in violation.details():
-            echo(" " * 13 + line)
-    for goal in outcome.goals:
-        when = "" if goal.at_s is None else f" ({goal.at_s:g} s)"
-        echo(f"  {goal.standing:>10}  {goal.name}{when}")
-    for step in outcome.timeline.steps:
-        if step.may_fail and not step.done:
-            echo(f"  {'failed':>10}  {step.summary}, as it may: {step.problem}")
-    for line in availability_lines(outcome.timeline.availability):
-        echo(f"  {line}")
+    for line in (*_table_lines(outcome), *_finding_lines(outcome)):
+        echo(f"  {line}".rstrip())
     echo(f"  {fault_line(outcome.faults)}")
     if outcome.scenario.images:
         echo(f"  real containers: {', '.join(outcome.real_images) or 'none'}")
@@ -175,6 +169,40 @@ def show(outcome: Outcome) -> None:
     echo(f"  {outcome.detail_text}")
     echo(f"  replay: {outcome.again}")
     show_explanations(outcome.explanations, indent=2)
+
+
+def _table_lines(outcome: Outcome) -> Iterator[str]:
+    """Yield the tables of availability and of goals."""
+    from kactors.scenario.report.answer import disturbances_of, goal_timing
+
+    rows = outcome.timeline.availability
+    yield from availability_lines([attrs.evolve(row, problems={}) for row in rows])
+    disturbances = disturbances_of(outcome.timeline)
+    width = max((len(goal.name) for goal in outcome.goals if goal.at_s is not None), default=0)
+    for goal in outcome.goals:
+        yield f"{goal.standing:>10}  {goal.name:<{width}}  {goal_timing(goal, disturbances)}"
+    for step in outcome.timeline.steps:
+        if step.may_fail and not step.done:
+            yield f"{'failed':>10}  {step.summary}, as it may: {step.problem}"
+
+
+def _finding_lines(outcome: Outcome) -> Iterator[str]:
+    """Yield the violations by their cause, and why calls were not served."""
+    from kactors.scenario.report.answer import findings_of
+
+    groups = findings_of(outcome)
+    for group in groups:
+        if len(group.violations) > 1 and len(groups) > 1:  # a single one is the first sentence
+            yield group.headline
+        shown: list[list[str]] = []
+        for violation in group.violations:
+            yield f"{violation.at_s:8.1f} s  {violation.text}"
+            if (details := violation.details()) not in shown:
+                shown.append(details)
+                yield from (" " * 11 + line for line in details)
+    for row in outcome.timeline.availability:
+        for problem, count in row.problems.items():
+            yield f"{row.service}: {count} not served: {problem}"
 
 
 def show_explanations(explanations: Iterable[Explanation], *, indent: int = 0) -> None:

@@ -194,6 +194,11 @@ def _is_selected(pod: Object, selectors: Iterable[tuple[str, LabelSelector]]) ->
     )
 
 
+def workload_of(pod: Object) -> str:
+    """Return the workload of a pod as ``kind/name``, such as ``deployment/web``."""
+    return _owners_of(pod)[1]
+
+
 def _owners_of(pod: Object) -> tuple[str, str]:
     """Return the kind of a pod's workload, and ``kind/name``."""
     owner = owner_of_controller(pod) or {}

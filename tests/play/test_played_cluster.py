@@ -45,6 +45,18 @@ def player() -> Iterator[Player]:
         yield player
 
 
+def test_the_report_has_a_table_of_the_workloads(player: Player) -> None:
+    assert '<th scope="row">Deployment web</th><td class="number">3 of 3' in draw(
+        player.played.outcome()
+    )
+
+
+def test_a_fault_can_name_a_zone(player: Player) -> None:
+    player.input("fault", text='Crash("zone-a")')
+    player.run(1)
+    assert [span.hosts for span in player.played.faults()[-2:]] == [("m1",), ("n1",)]
+
+
 def test_seed_and_record_are_the_whole_run(player: Player) -> None:
     again = PlayedCluster(player.played.scenario, 0)
     with again:

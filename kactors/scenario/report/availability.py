@@ -1,12 +1,12 @@
 """The table of clients: their calls, the share that was served, and the longest gap."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from html import escape
 
 from kactors.checking.availability import Availability
-from kactors.scenario.report.markup import tag
+from kactors.scenario.report.markup import table, tag
 
-_HEADINGS = ("clients of", "calls", "served", "longest gap", "not served")
+_HEADINGS = ("clients of", "calls", "served", "longest gap")
 
 
 def availability_table(rows: Sequence[Availability], *, scenarios: Sequence[str] = ()) -> str:
@@ -19,18 +19,16 @@ def availability_table(rows: Sequence[Availability], *, scenarios: Sequence[str]
     if not rows:
         return ""
     first = ("scenario",) if scenarios else ()
-    head = "".join(tag("th", heading, scope="col") for heading in (*first, *_HEADINGS))
     lines = [
-        tag(
-            "tr",
-            "".join([*_scenario(scenarios, number), *_table_cells(row)]),
-            class_=_row_css_class(row),
-        )
-        + "".join(_problems(row, len(first)))
+        "".join([*_scenario(scenarios, number), *_table_cells(row)])
         for number, row in enumerate(rows)
     ]
-    table = tag("table", tag("thead", tag("tr", head)) + tag("tbody", "".join(lines)))
-    return tag("div", table, class_="clients") + "\n"
+    drawn = table((*first, *_HEADINGS), lines, numbers=("calls", "served"))
+    names = [f"{scenario}: " for scenario in scenarios] or [""] * len(rows)
+    problems = "".join(_problems(row, name) for row, name in zip(rows, names, strict=True))
+    if problems:
+        drawn += tag("details", tag("summary", "Why calls were not served") + problems)
+    return tag("div", drawn, class_="clients") + "\n"
 
 
 def _scenario(scenarios: Sequence[str], number: int) -> list[str]:
@@ -42,22 +40,22 @@ def _scenario(scenarios: Sequence[str], number: int) -> list[str]:
 
 
 def _table_cells(row: Availability) -> list[str]:
+    look = "number" if row.served == row.calls else "number failed"
     return [
         tag("th", escape(row.service), scope="row"),
         tag("td", f"{row.calls:,}", class_="number"),
-        tag("td", row.percent, class_="number share"),
+        tag("td", row.percent, class_=look),
         tag("td", escape(row.gap)),
-        tag("td", escape(row.losers) or "-"),
     ]
 
 
-def _problems(row: Availability, before: int) -> Iterator[str]:
-    """Yield a line for each reason of failed calls."""
-    empty = tag("td") * before
-    for problem, count in row.problems.items():
-        text = tag("td", f"{count:,} not served: {escape(problem)}", colspan=len(_HEADINGS))
-        yield tag("tr", empty + text, class_="problem")
-
-
-def _row_css_class(row: Availability) -> str:
-    return "" if row.served == row.calls else "lossy"
+def _problems(row: Availability, prefix: str) -> str:
+    """Return the clients whose calls failed, and a line for each reason; empty if none failed."""
+    if row.served == row.calls:
+        return ""
+    items = "".join(
+        tag("li", f"{count:,} not served: {escape(problem)}")
+        for problem, count in row.problems.items()
+    )
+    name = tag("b", escape(prefix + row.service))
+    return tag("p", f"{name}, failed calls by client: {escape(row.losers)}") + tag("ul", items)

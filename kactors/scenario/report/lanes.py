@@ -83,7 +83,7 @@ def fault_rows(axis: Axis, faults: Sequence[FaultSpan]) -> Iterator[str]:
 
 
 def _fault_label(fault: FaultSpan) -> Label:
-    hosts = " ".join(fault.hosts[:4]) + (" …" if len(fault.hosts) > 4 else "")
+    hosts = " ".join(fault.targets[:4]) + (" …" if len(fault.targets) > 4 else "")
     mark = "" if fault.felt else "○ no effect"
     until = "for good" if fault.end_s is None else f"to {fault.end_s:.6g} s"
     title = f"{fault.fault}\n{fault.begin_s:.6g} s {until}; {mark[2:] or 'it had an effect'}"
@@ -108,7 +108,7 @@ def _step_label(step: Performed) -> Label:
 
 
 def violation_row(axis: Axis, violations: Sequence[Violation]) -> str:
-    """Return the row of violations, marked with their numbers."""
+    """Return the row of violations, the first of each finding, marked with its number."""
     labels = [
         Label(violation.at_s, violation.at_s, f"✗ {number}", violation.text, "broken")
         for number, violation in enumerate(violations, start=1)
@@ -155,7 +155,7 @@ def _goal_result(
     A goal that is not met is no failure if the run ended early, or if only safety is judged.
     """
     if outcome.at_s is not None:
-        at_s = outcome.at_s
+        at_s = outcome.at_s if outcome.false_since_s is None else outcome.became_true_s
         verb = "✓ met" if outcome.met else "✗ broken"
         return f"{verb}, {at_s:.6g} s", "good" if outcome.met else "bad", at_s
     if not outcome.judged and (outcome.met or goal.after > axis.end_s):

@@ -1,6 +1,6 @@
 """HTML and SVG elements of reports, with escaped text."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 from html import escape
 
 from kactors.evidence.verdict import Judgement
@@ -105,17 +105,36 @@ def key(look: str, text: str) -> str:
     return tag("span", tag("i", class_=look) + escape(text), class_="key")
 
 
-def verdict_header(judgement: Judgement, title: str, details: str) -> str:
-    """Return the head of a page: the verdict with a title, its warnings, and further markup."""
+def verdict_header(judgement: Judgement, title: str, details: str, answer: str = "") -> str:
+    """Return the head of a page: the verdict with a title, its warnings, and further markup.
+
+    Args:
+        answer: the result as one sentence, which stands right below the title.
+    """
     mark, look = _VERDICTS[judgement.verdict]
     verdict = tag("span", f"{mark} {judgement.verdict}", class_="verdict")
-    notes = (
-        [tag("b", escape(f"Inconclusive, because {judgement.reason}."))] if judgement.reason else []
-    )
+    has_reason = judgement.reason and judgement.reason not in answer
+    notes = [tag("b", escape(f"Inconclusive, because {judgement.reason}."))] if has_reason else []
     notes += [escape(f"Warning: {warning}") for warning in judgement.warnings]
     listed = tag("ul", "".join(tag("li", note) for note in notes), class_="warnings")
-    parts = (tag("h1", f"{verdict} {escape(title)}"), listed if notes else "", details)
+    sentence = tag("p", escape(answer), class_="answer") if answer else ""
+    parts = (tag("h1", f"{verdict} {escape(title)}"), sentence, listed if notes else "", details)
     return tag("header", "".join(parts), class_=look)
+
+
+def table(headings: Sequence[str], rows: Sequence[str], numbers: Collection[str] = ()) -> str:
+    """Return a table; empty without rows.
+
+    Args:
+        rows: the markup of the cells of each row.
+        numbers: the headings of the columns that are aligned to the right.
+    """
+    head = "".join(
+        tag("th", escape(text), scope="col", class_="number" if text in numbers else "")
+        for text in headings
+    )
+    body = "".join(tag("tr", cells) for cells in rows)
+    return tag("table", tag("thead", tag("tr", head)) + tag("tbody", body)) if rows else ""
 
 
 def heading(text: str) -> str:

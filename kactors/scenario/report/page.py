@@ -1,11 +1,11 @@
-"""The HTML page of a run: verdict, violations, and rows on a common time axis."""
+"""The HTML page of a run: the answer, tables, findings, and rows on a common time axis."""
 
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from html import escape
 from typing import Final
 
-from kactors.scenario.report.availability import availability_table
+from kactors.scenario.report.answer import answer_of, findings_of
 from kactors.scenario.report.axis import Axis, axis_row, overlay
 from kactors.scenario.report.lanes import (
     fault_rows,
@@ -16,13 +16,13 @@ from kactors.scenario.report.lanes import (
     violation_row,
 )
 from kactors.scenario.report.load import load_rows
-from kactors.scenario.report.logs import draw_tails, log_list, log_rows
+from kactors.scenario.report.logs import log_list, log_rows
 from kactors.scenario.report.markup import WIDTH, heading, key, tag, verdict_header
 from kactors.scenario.report.series import Stretch, series_rows, thin, workload_rows
 from kactors.scenario.report.style import PAGE, SCRIPT, STYLE
+from kactors.scenario.report.summary import finding_list, pod_section, summary_tables
 from kactors.scenario.runner.event_list import RunEvent, events_of
 from kactors.scenario.runner.outcome import Outcome
-from kactors.scenario.why.pods import Explanation
 
 
 def draw(outcome: Outcome) -> str:
@@ -35,8 +35,9 @@ def draw(outcome: Outcome) -> str:
         style=STYLE,
         script=SCRIPT,
         head=_draw_header(outcome),
-        violations=_draw_violations(outcome),
-        clients=availability_table(timeline.availability),
+        tables=summary_tables(outcome),
+        violations=finding_list(outcome),
+        facts=_draw_facts(outcome),
         events=_event_list(axis, events_of(outcome)),
         overlay=overlay(
             axis,
@@ -47,7 +48,7 @@ def draw(outcome: Outcome) -> str:
         rows="".join((*_chart_rows(outcome, axis, stretches), *log_rows(axis, outcome.logs))),
         logs=log_list(axis, outcome.logs),
         legend=_draw_legend(),
-        pods=_pod_section((*outcome.explanations, *outcome.pods)),
+        pods=pod_section((*outcome.explanations, *outcome.pods)),
         plan=escape(_draw_storm(outcome)),
         readout=readout(axis, stretches),
     )
@@ -68,14 +69,14 @@ def _chart_rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> l
     timeline, scenario = outcome.timeline, outcome.scenario
     rows = [axis_row(axis, timeline.phases, faults=bool(timeline.faults or scenario.plan))]
     if outcome.violations:
-        rows.append(violation_row(axis, outcome.violations))
-    if outcome.goals:
-        rows += [heading("Goals"), *goal_rows(axis, scenario.goals, outcome)]
+        rows.append(violation_row(axis, [group.violations[0] for group in findings_of(outcome)]))
     rows.append(heading("Faults and commands"))
     rows += fault_rows(axis, timeline.faults)
     if timeline.steps:
         rows.append(step_row(axis, timeline.steps))
     rows += workload_rows(axis, [sample for sample in timeline.samples if axis.shows(sample.at_s)])
+    if outcome.goals:
+        rows += [heading("Goals"), *goal_rows(axis, scenario.goals, outcome)]
     masters = scenario.topology.master_names
     rows += [heading("Hosts"), *host_rows(axis, timeline, masters)]
     rows += [heading("Leaders"), *leader_rows(axis, timeline)]
@@ -85,6 +86,11 @@ def _chart_rows(outcome: Outcome, axis: Axis, stretches: Sequence[Stretch]) -> l
 
 
 def _draw_header(outcome: Outcome) -> str:
+    about = tag("p", escape(outcome.summary), class_="about") if outcome.about else ""
+    return verdict_header(outcome.judgement, outcome.scenario.name, about, answer_of(outcome))
+
+
+def _draw_facts(outcome: Outcome) -> str:
     faults = sum(count.fired for count in outcome.faults.values())
     felt = sum(count.felt for count in outcome.faults.values())
     met = sum(goal.met and goal.judged for goal in outcome.goals)
@@ -107,27 +113,10 @@ def _draw_header(outcome: Outcome) -> str:
             outcome.detail_text,
         ]
     parts = [
-        tag("p", escape(outcome.summary), class_="about") if outcome.about else "",
         tag("p", escape(" · ".join(facts)), class_="facts"),
         tag("p", "Replay: " + tag("code", escape(outcome.again))) if outcome.replay else "",
     ]
-    return verdict_header(outcome.judgement, outcome.scenario.name, "".join(parts))
-
-
-def _draw_violations(outcome: Outcome) -> str:
-    if not outcome.violations:
-        return ""
-    items = [
-        tag(
-            "li",
-            tag("b", escape(violation.text))
-            + tag("small", escape(f"{violation.by}, {violation.at_s:.6g} s"))
-            + _draw_explanations(violation.why)
-            + draw_tails(violation.logs),
-        )
-        for violation in outcome.violations
-    ]
-    return tag("ol", "".join(items), class_="violations")
+    return tag("footer", "".join(parts))
 
 
 def _draw_storm(outcome: Outcome) -> str:
@@ -170,40 +159,6 @@ def _event_item(axis: Axis, event: RunEvent) -> str:
     text = tag("span", escape(event.text))
     position = f"{axis.x(event.at_s) / WIDTH:.4f}"
     return tag("li", time + text, class_=f"e-{event.kind}", data_x=position)
-
-
-def _draw_explanations(explanations: Iterable[Explanation]) -> str:
-    """Return explanations with their causes in order."""
-    return "".join(map(_draw_explanation, explanations))
-
-
-def _draw_explanation(explanation: Explanation) -> str:
-    causes = [
-        tag(
-            "li",
-            tag("time", "" if cause.at_s is None else _time_text(cause.at_s))
-            + tag("span", escape(cause.text), title=f"from: {cause.source}"),
-        )
-        for cause in explanation.causes
-    ]
-    remedy = tag("p", "To do: " + escape(explanation.remedy)) if explanation.remedy else ""
-    listed = tag("ol", "".join(causes)) if causes else ""
-    return tag("div", tag("p", escape(explanation.text)) + listed + remedy, class_="why")
-
-
-def _time_text(at_s: float) -> str:
-    return f"{at_s:.1f} s" if at_s >= 0 else "at first"
-
-
-def _pod_section(explanations: Sequence[Explanation]) -> str:
-    """Return an expandable list of pods that ended, restarted or did not run; empty without any."""
-    if not explanations:
-        return ""
-    count = len({explanation.pod for explanation in explanations})
-    summary = f"Why {count} {'pod' if count == 1 else 'pods'} ended, restarted or did not run"
-    return tag(
-        "details", tag("summary", summary) + _draw_explanations(explanations), class_="plan pods"
-    )
 
 
 def readout(axis: Axis, stretches: Sequence[Stretch]) -> str:

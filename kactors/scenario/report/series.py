@@ -172,7 +172,7 @@ def workload_rows(axis: Axis, samples: Sequence[Sample]) -> Iterator[str]:
             own.append(_Period(begin_s, end_s, *counts))
     if not periods:
         return
-    yield heading("Status of workloads")
+    yield heading("Workloads")
     names = sorted(periods, key=lambda name: (_seconds_in(periods[name], "ready"), name))
     for name in names[:_WORKLOADS_MAX]:
         yield _workload_row(axis, name, periods[name])

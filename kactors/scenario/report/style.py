@@ -21,8 +21,7 @@ $head
 #: The page of one run.
 PAGE: Final = Template(
     _BEGINNING
-    + """$violations
-$clients<div class="tools"><input type="search" id="find" size="28"
+    + """$tables$violations<div class="tools"><input type="search" id="find" size="28"
   placeholder="Search rows, events and logs"
   aria-label="Search rows, events and logs">
 <span id="zoom" role="group" aria-label="Zoom">
@@ -35,6 +34,7 @@ $rows</main></div>
 $events</div>
 <div id="readout" class="readout">Point at the chart or at an event to see that time.</div>
 $legend
+$facts
 $logs$pods
 <details class="plan"><summary>Faults and settings, as Python</summary><pre>$plan</pre></details>
 <script type="application/json" id="data">$readout</script>
@@ -114,7 +114,7 @@ STYLE: Final = (
     + f":root {{ color-scheme: light dark; {_LIGHT} }}\n"
     + f"@media (prefers-color-scheme: dark) {{ :root {{ {_DARK} }} }}\n"
     + """* { box-sizing: border-box; -webkit-print-color-adjust: exact; print-color-adjust: exact; }
-body { margin: 0 auto; padding: 20px 24px 40px; max-width: 1700px; background: var(--page);
+body { margin: 0 auto; padding: 14px 24px 40px; max-width: 1700px; background: var(--page);
   color: var(--ink); font: 14px/1.45 system-ui, sans-serif; }
 h1 { font-size: 24px; margin: 0; }
 h2 { font-size: 12px; letter-spacing: .06em; text-transform: uppercase; color: var(--soft);
@@ -129,6 +129,25 @@ pre { background: var(--band); padding: 12px; overflow-x: auto; border-radius: 6
 .warnings { margin: 10px 0; padding: 8px 14px; list-style: none; background: var(--warn-band);
   border-left: 5px solid var(--orange); border-radius: 4px; overflow-wrap: anywhere; }
 .facts, .soft, small { color: var(--soft); }
+.answer { font-size: 17px; font-weight: 600; margin: 8px 0 2px; overflow-wrap: anywhere; }
+.answer ~ .about { max-width: none; font-size: 14px; margin: 2px 0; color: var(--soft); }
+.answer ~ .warnings { margin: 6px 0; padding: 4px 14px; max-height: 72px; overflow-y: auto; }
+/* Long tables scroll, so that the timeline always begins on a laptop's first screen. */
+.summary { display: flex; flex-wrap: wrap; gap: 6px 36px; margin-top: 8px; font-size: 13px; }
+.summary > div { flex: 1 1 480px; min-width: 0; max-height: 262px; overflow: auto; }
+.summary > div + div { flex-basis: 700px; }
+.summary > div:has(details[open]) { max-height: none; }
+.summary table { width: 100%; max-width: 800px; } .summary .clients { margin: 0 0 8px; }
+.summary th, .summary td { padding: 2px 14px 2px 0; overflow-wrap: anywhere; }
+.summary td.number, .summary .result { white-space: nowrap; }
+td.failed { color: var(--bad); font-weight: 600; } td.held { color: var(--good); }
+summary { cursor: pointer; } footer { margin-top: 12px; }
+.violations summary { white-space: nowrap; overflow: hidden; text-overflow: ellipsis; }
+.violations details[open] > summary { white-space: normal; margin-bottom: 6px; }
+.violations:has(summary) { max-height: 78px; overflow-y: auto; margin: 8px 0 0;
+  padding: 6px 14px 6px 32px; }
+.violations:has(details[open]) { max-height: none; }
+.violations details b { font-size: 14px; }
 .violations { margin: 14px 0 4px; padding: 10px 14px 10px 36px; background: var(--bad-band);
   border-left: 5px solid var(--bad); border-radius: 4px; list-style-position: outside; }
 .violations b { color: var(--bad); font-size: 18px; font-weight: 600; overflow-wrap: anywhere; }
@@ -146,9 +165,8 @@ table { border-collapse: collapse; font-variant-numeric: tabular-nums; }
 th, td { padding: 3px 22px 3px 0; text-align: left; font-weight: 400; vertical-align: top; }
 thead th { color: var(--soft); font-size: 12px; white-space: nowrap; }
 tbody th { font-weight: 600; }
-tbody tr { border-top: 1px solid var(--rule); } td.number { text-align: right; }
-.clients .problem td { border: 0; padding-top: 0; color: var(--soft); white-space: normal; }
-.lossy .share { color: var(--bad); font-weight: 600; }
+tbody tr { border-top: 1px solid var(--rule); } .number { text-align: right; }
+.clients summary, .clients ul { color: var(--soft); margin: 2px 0; }
 .columns { display: grid; grid-template-columns: minmax(0, 1fr); gap: 0 20px; }
 .scroll { overflow-x: auto; min-width: 0; }
 aside ol { list-style: none; margin: 0; padding: 0; max-height: 60vh; overflow-y: auto;
@@ -230,7 +248,8 @@ li[hidden] { display: none; }
 @media (max-width: 700px) { body { padding: 12px 12px 30px; }
   .name { width: 130px; }
   .overlay { left: 130px; } main { min-width: 790px; } }
-@media print { .readout, .tools { display: none; } body { padding: 0; } }
+@media print { .readout, .tools { display: none; } body { padding: 0; }
+  .summary > div, .violations:has(summary), .answer ~ .warnings { max-height: none; } }
 """
 )
 

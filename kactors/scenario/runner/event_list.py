@@ -81,7 +81,7 @@ def _phase_events(outcome: Outcome) -> Iterator[RunEvent]:
 
 def _fault_events(timeline: Timeline) -> Iterator[RunEvent]:
     for fault in timeline.faults:
-        hosts = ", ".join(fault.hosts[:6]) + (", ..." if len(fault.hosts) > 6 else "")
+        hosts = ", ".join(fault.targets[:6]) + (", ..." if len(fault.targets) > 6 else "")
         label = f"{fault.kind} {hosts}".strip()
         felt = "" if fault.felt else " (no effect)"
         if fault.end_s == fault.begin_s:
@@ -165,4 +165,5 @@ def _goals(outcome: Outcome) -> Iterator[RunEvent]:
     for goal in outcome.goals:
         if goal.at_s is not None and f"goal: {goal.name}" not in violated:
             verb = "met" if goal.met else "broken"
-            yield RunEvent(goal.at_s, "goal", f"goal {verb}: {goal.name}")
+            at_s = goal.at_s if goal.false_since_s is None else goal.became_true_s
+            yield RunEvent(at_s, "goal", f"goal {verb}: {goal.name}")

@@ -1,17 +1,37 @@
 """Evaluates the goals of a run in each second."""
 
 from collections.abc import Callable, Iterable, Iterator
+from typing import Final
 
 import attrs
 
+from kactors.scenario.assertions.absence import Gone
+from kactors.scenario.assertions.client_predicates import ApiAnswers, FasterThan, Served
 from kactors.scenario.assertions.goals import Always, Eventually, Goal
-from kactors.scenario.assertions.predicates import Undecided, leaves_of
+from kactors.scenario.assertions.predicates import (
+    Completed,
+    Leads,
+    NodesReady,
+    Pending,
+    Ready,
+    RolloutFailed,
+    Running,
+    Undecided,
+    Waiting,
+    leaves_of,
+)
 from kactors.scenario.errors import GoalRaised
 from kactors.scenario.runner.outcome import Violation
 from kactors.scenario.runner.timeline import GoalOutcome
 from kactors.scenario.runner.view import View
 
 __all__ = ["GoalChecker"]
+
+#: Predicates that only read the present state, or the latest calls.
+_WITHOUT_MEMORY: Final = frozenset({
+    ApiAnswers, Completed, FasterThan, Gone, Leads, NodesReady, Pending, Ready, RolloutFailed,
+    Running, Served, Waiting,
+})  # fmt: skip
 
 
 @attrs.define
@@ -25,6 +45,7 @@ class _Standing:
         missing: the predicate's latest answer; empty if it held.
         unmatched: what the goal names and the run did not have; None until the goal is over.
         vacuous: whether nothing that the goal names has existed, so that it could not fail.
+        true_since_s, false_since_s: as in `GoalOutcome`, but up to now.
     """
 
     goal: Goal
@@ -34,6 +55,17 @@ class _Standing:
     missing: str = ""
     unmatched: tuple[str, ...] | None = None
     vacuous: bool = False
+    true_since_s: float | None = None
+    false_since_s: float | None = None
+
+    def note(self, missing: str, now_s: float) -> None:
+        """Record since when the predicate of an `Eventually` has held, or has not."""
+        if not missing:
+            self.true_since_s = now_s if self.true_since_s is None else self.true_since_s
+        elif not isinstance(missing, Undecided) and (
+            self.true_since_s is not None or self.false_since_s is None
+        ):
+            self.true_since_s, self.false_since_s = None, now_s
 
     def review(self, view: View) -> None:
         """Find out whether the goal has matched anything until now."""
@@ -91,6 +123,8 @@ class GoalChecker:
                 case Eventually() as goal:
                     if standing.met_at_s is None and goal.after <= now_s:
                         self._check_eventually(standing, goal, view)
+                    elif now_s < goal.after and _can_be_asked_early(goal):
+                        standing.note(_evaluate_goal(goal, view, since_s=0.0), now_s)
             # An object that is created after a goal is over was not watched by it.
             until_s = getattr(standing.goal, "until", None)
             is_over = standing.is_over or (until_s is not None and now_s >= until_s)
@@ -111,6 +145,7 @@ class GoalChecker:
         if standing.broken_at_s is not None:
             return
         standing.missing = _evaluate_goal(goal, view)
+        standing.note(standing.missing, view.now_s)
         if not standing.missing:
             standing.met_at_s = view.now_s
         elif goal.is_late(view.now_s):
@@ -196,12 +231,29 @@ class GoalChecker:
                 met, at_s = standing.met_at_s is not None, standing.met_at_s
                 judged = met or broken
             judged = judged and not (met and standing.vacuous)
-            outcomes.append(GoalOutcome(standing.goal.name, met, at_s, judged))
+            outcome = GoalOutcome(standing.goal.name, met, at_s, judged)
+            # A goal that was not asked before its first check may have become true long ago.
+            is_known = standing.false_since_s is not None or _can_be_asked_early(standing.goal)
+            if standing.met_at_s is not None and is_known:
+                outcome = attrs.evolve(
+                    outcome,
+                    true_since_s=standing.true_since_s,
+                    false_since_s=standing.false_since_s,
+                )
+            outcomes.append(outcome)
         return tuple(outcomes)
 
 
-def _evaluate_goal(goal: Goal, view: View) -> str:
-    view.since_s = goal.after
+def _can_be_asked_early(goal: Goal) -> bool:
+    """Return whether a goal's predicate can be evaluated before the goal begins.
+
+    A user's own predicate may rely on its ``after``, and those of logs and restarts count from it.
+    """
+    return all(type(leaf) in _WITHOUT_MEMORY for leaf in leaves_of(goal.predicate))
+
+
+def _evaluate_goal(goal: Goal, view: View, since_s: float | None = None) -> str:
+    view.since_s = goal.after if since_s is None else since_s
     try:
         return goal.predicate.missing(view)
     except Exception as problem:

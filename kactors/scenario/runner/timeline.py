@@ -3,6 +3,7 @@
 All classes can be converted to JSON with `attrs.asdict`. Reports are drawn from these data alone.
 """
 
+import re
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
@@ -14,6 +15,7 @@ from kactors.actors import World
 from kactors.api.meta import is_true
 from kactors.api.objects import field
 from kactors.checking.availability import Availability
+from kactors.cluster.pod_query import workload_of
 from kactors.etcd.server.member_base import MemberBase
 from kactors.faults.injector import Injector
 from kactors.scenario.oracle import Finding
@@ -38,12 +40,23 @@ class GoalOutcome:
         met: whether the goal was reached.
         at_s: scenario time at which it came about, or was first broken; None for neither.
         judged: whether that is known: False if the run ended before, or the goal matched nothing.
+        true_since_s: for an `Eventually` that was met, the first second since which its condition
+            had held, which may be before the goal begins; None if that is not known.
+        false_since_s: the first second of the period before that in which it did not hold; None if
+            it always held.
     """
 
     name: str
     met: bool
     at_s: float | None
     judged: bool = True
+    true_since_s: float | None = None
+    false_since_s: float | None = None
+
+    @property
+    def became_true_s(self) -> float:
+        """The time at which a goal that was met really became true."""
+        return (self.at_s if self.true_since_s is None else self.true_since_s) or 0.0
 
     @property
     def standing(self) -> Literal["yes", "no", "not judged"]:
@@ -118,7 +131,8 @@ class Sample:
         masters: the use of each simulated master, by name.
         load: the requests of each load within the second, by name.
         workloads: the ready and the desired pods of each workload outside ``kube-system``, by its
-            kind and name, such as ``Deployment web``.
+            kind and name, such as ``Deployment web``. Pods on a host that is down are not ready,
+            although their status says so until the node is marked as unreachable.
     """
 
     at_s: float
@@ -165,6 +179,11 @@ class FaultSpan:
     end_s: float | None
     felt: bool
 
+    @property
+    def targets(self) -> tuple[str, ...]:
+        """The hosts; for a fault of pods or of a volume, its query or its claim."""
+        return self.hosts or tuple(re.findall(r"^\w+\('([^']*)'", self.fault))
+
 
 @attrs.define
 class Timeline:
@@ -204,7 +223,7 @@ class Sampler:
         self._pods: dict[str, int] = {}
         self._calls: dict[str, dict[str, int]] = {}
         self._operations = 0
-        self._workloads_changed: list[int] = []
+        self._workloads_changed: list[object] = []
         self._workloads: dict[str, tuple[int, int]] = {}
 
     def sample(self, view: View) -> Sample:
@@ -216,9 +235,12 @@ class Sampler:
             nodes = truth.objects("nodes").values()
             self._nodes_ready = sum(is_true(node, "Ready") for node in nodes)
             self._pods = _pods_by_phase(view)
-        workloads_changed = [truth.changed(resource) for resource in _WORKLOAD_KINDS]
+        down = {name for name, host in view.cluster.world.hosts.items() if not host.machine.up}
+        resources = (*_WORKLOAD_KINDS, *(("pods",) if down else ()))
+        workloads_changed = [down, *map(truth.changed, resources)]
         if workloads_changed != self._workloads_changed:
-            self._workloads_changed, self._workloads = workloads_changed, _ready_by_workload(view)
+            self._workloads_changed = workloads_changed
+            self._workloads = _ready_by_workload(view, down)
         terms = {
             host: status.term
             for host, member in view.cluster.observer.of_kind(MemberBase)
@@ -273,7 +295,12 @@ def _pods_by_phase(view: View) -> dict[str, int]:
     return dict(sorted(counts.items()))
 
 
-def _ready_by_workload(view: View) -> dict[str, tuple[int, int]]:
+def _ready_by_workload(view: View, down: set[str]) -> dict[str, tuple[int, int]]:
+    alive = Counter(
+        (namespace, workload_of(pod))
+        for (namespace, _), pod in (view.truth.objects("pods").items() if down else ())
+        if is_true(pod, "Ready") and field(pod, "spec", "nodeName") not in down
+    )
     counts = {}
     for resource, kind in _WORKLOAD_KINDS.items():
         for (namespace, name), workload in view.truth.objects(resource).items():
@@ -286,6 +313,8 @@ def _ready_by_workload(view: View) -> dict[str, tuple[int, int]]:
                     status.get("numberReady", 0),
                     status.get("desiredNumberScheduled", 0),
                 )
+            if down:
+                ready = min(ready, alive[namespace, f"{kind.lower()}/{name}"])
             qualified = name if namespace == "default" else f"{namespace}/{name}"
             counts[f"{kind} {qualified}"] = ready, desired
     return counts

@@ -1,0 +1,210 @@
+"""The answer of a run in words: one sentence, a result for each goal, and findings by cause.
+
+The terminal and the HTML page both show these, in the same order.
+"""
+
+import re
+from collections.abc import Sequence
+from textwrap import shorten
+from typing import Final
+
+import attrs
+
+from kactors.scenario.runner.outcome import Outcome, Violation
+from kactors.scenario.runner.timeline import GoalOutcome, Sample, Timeline
+
+_NAMED_MAX: Final = 4
+_SENTENCE_MAX: Final = 200
+#: Goals are checked at whole seconds, and a fault at the same second has already struck then.
+_SAME_TIME_S: Final = 1e-6
+
+
+@attrs.frozen
+class Disturbance:
+    """Faults of one kind that began together, such as those of a zone, or one step.
+
+    Attributes:
+        text: such as ``Bounce m1, n1``.
+        faults: the faults as explanations name them, such as ``Bounce('n1')``.
+    """
+
+    at_s: float
+    text: str
+    faults: tuple[str, ...] = ()
+
+
+def disturbances_of(timeline: Timeline) -> list[Disturbance]:
+    """Return the faults and steps of a run in the order of time."""
+    groups: dict[tuple[float, str], list[tuple[str, tuple[str, ...]]]] = {}
+    for span in timeline.faults:
+        named = re.sub(r", (start|end|forever)=.*", ")", span.fault)
+        groups.setdefault((span.begin_s, span.kind), []).append((named, span.targets))
+    disturbances = [
+        Disturbance(
+            at_s,
+            f"{kind} {_listed([name for _, names in faults for name in names])}".strip(),
+            tuple(named for named, _ in faults),
+        )
+        for (at_s, kind), faults in groups.items()
+    ]
+    steps: dict[tuple[float, str], list[str]] = {}
+    for step in timeline.steps:
+        verb, _, target = (step.summary or step.step).partition(" ")
+        steps.setdefault((step.begun_s, verb), []).append(target)
+    disturbances += [
+        Disturbance(at_s, f"{verb} {_listed(targets)}".strip())
+        for (at_s, verb), targets in steps.items()
+    ]
+    return sorted(disturbances, key=lambda disturbance: disturbance.at_s)
+
+
+def _listed(names: Sequence[str]) -> str:
+    unique = list(dict.fromkeys(names))
+    more = f" and {len(unique) - _NAMED_MAX} more" if len(unique) > _NAMED_MAX else ""
+    return ", ".join(unique[:_NAMED_MAX]) + more
+
+
+def _until(disturbances: Sequence[Disturbance], at_s: float) -> list[Disturbance]:
+    return [one for one in disturbances if one.at_s <= at_s + _SAME_TIME_S]
+
+
+def _seconds(value: float) -> str:
+    return f"{round(value, 1) + 0:g} s"
+
+
+def goal_timing(goal: GoalOutcome, disturbances: Sequence[Disturbance]) -> str:
+    """Return when a goal really became true or was broken, counted from the fault or step."""
+    if not goal.judged or goal.at_s is None:
+        return "" if goal.met or not goal.judged else "never became true"
+    if not goal.met:
+        return f"broken at {_seconds(goal.at_s)}{_after(disturbances, goal.at_s, goal.at_s)}"
+    if goal.true_since_s is None:
+        return f"true at its first check, at {_seconds(goal.at_s)}"
+    if goal.false_since_s is None:
+        return f"true all along, until its check at {_seconds(goal.at_s)}"
+    # What broke the condition is what came before it became false, and not a later fault. If it
+    # was false from the start, as before a rollout, the latest step is what made it true.
+    cause_s = goal.false_since_s if _until(disturbances, goal.false_since_s) else goal.true_since_s
+    return (
+        f"true at {_seconds(goal.true_since_s)}{_after(disturbances, cause_s, goal.true_since_s)}"
+    )
+
+
+def _after(disturbances: Sequence[Disturbance], cause_s: float, at_s: float) -> str:
+    earlier = _until(disturbances, cause_s)
+    if not earlier:
+        return ""
+    elapsed_s = max(0.0, at_s - earlier[-1].at_s)
+    return f", {_seconds(elapsed_s) if round(elapsed_s, 1) else 'right'} after {earlier[-1].text}"
+
+
+@attrs.frozen
+class FindingGroup:
+    """The violations that have one cause.
+
+    Attributes:
+        cause: the fault or step that they followed; None if it is not known which one.
+    """
+
+    cause: Disturbance | None
+    violations: tuple[Violation, ...]
+
+    @property
+    def headline(self) -> str:
+        """The cause and what followed, as a sentence without a full stop."""
+        first, *others = self.violations
+        if self.cause is None:
+            return first.text + (f" (and {len(others)} more with the same cause)" if others else "")
+        after = f"After {self.cause.text} at {_seconds(self.cause.at_s)}"
+        if not others:
+            return f"{after}: {first.text}"
+        names = [repr(one.signature.removeprefix("goal: ")) for one in self.violations]
+        return f"{after}, {len(names)} goals failed: {_listed(names)}"
+
+
+def findings_of(outcome: Outcome) -> list[FindingGroup]:
+    """Return the violations of a run grouped by their cause, the earliest first."""
+    disturbances = disturbances_of(outcome.timeline)
+    groups: dict[Disturbance | str | int, list[Violation]] = {}
+    for number, violation in enumerate(outcome.violations):
+        roots = [why.causes[0].text for why in violation.why if why.causes and not why.fine]
+        cause = _cause_of(violation, disturbances) or next(iter(roots), number)
+        groups.setdefault(cause, []).append(violation)
+    return [
+        FindingGroup(cause if isinstance(cause, Disturbance) else None, tuple(violations))
+        for cause, violations in groups.items()
+    ]
+
+
+def _cause_of(violation: Violation, disturbances: Sequence[Disturbance]) -> Disturbance | None:
+    """Return the fault that a failed goal's explanation names, or the only one before it.
+
+    A broken invariant is a bug of its own, whichever fault has brought it out.
+    """
+    if violation.by != "goal":
+        return None
+    earlier = _until(disturbances, violation.at_s)
+    told = "\n".join((violation.text, *violation.details()))
+    named = [one for one in earlier if any(fault in told for fault in one.faults)]
+    return named[-1] if named else earlier[0] if len(earlier) == 1 else None
+
+
+def answer_of(outcome: Outcome) -> str:
+    """Return the result of a run as one sentence."""
+    if findings := findings_of(outcome):
+        count = len(findings) - 1
+        more = f" ({count} more {'finding' if count == 1 else 'findings'} below)" if count else ""
+        return f"{shorten(findings[0].headline, _SENTENCE_MAX, placeholder=' ...')}{more}."
+    if outcome.verdict != "held":
+        reason = outcome.judgement.reason or "the run was cut short"
+        return f"Nothing was violated, but this is inconclusive, because {reason}."
+    met, count = sum(goal.met and goal.judged for goal in outcome.goals), len(outcome.goals)
+    if met < count:
+        held = f"Nothing was violated, and {met} of {count} goals held"
+    else:
+        held = {0: "Nothing was violated", 1: "The goal held"}.get(count, f"All {count} goals held")
+    texts = [one.text for one in disturbances_of(outcome.timeline)]
+    if len(texts) > 2:
+        held += f" through {len(texts)} faults and steps"
+    elif texts:
+        held += f" through {' and '.join(texts)}"
+    rows = [row for row in outcome.timeline.availability if row.calls]
+    if not rows:
+        return f"{held}."
+    worst = min(rows, key=lambda row: row.served / row.calls)
+    if worst.served == worst.calls:
+        return f"{held}, and every call was served."
+    return f"{held}; the lowest share of served calls was {worst.percent}, for {worst.service}."
+
+
+@attrs.frozen
+class WorkloadResult:
+    """The ready pods of one of the user's workloads, from scenario time 0 on.
+
+    Attributes:
+        name: the kind and the name, such as ``Deployment web``.
+        ready, desired: the pods at the end.
+        fewest: the lowest number of ready pods since it first had all of them.
+        down_s: the seconds in which it had no ready pod since then; all, if it never had one.
+    """
+
+    name: str
+    ready: int
+    desired: int
+    fewest: int
+    down_s: int
+
+
+def workloads_of(samples: Sequence[Sample]) -> list[WorkloadResult]:
+    """Return the result of each workload, those that were down longest first."""
+    counts: dict[str, list[tuple[int, int]]] = {}
+    for sample in samples:
+        for name, pair in sample.workloads.items() if sample.at_s >= 0 else ():
+            counts.setdefault(name, []).append(pair)
+    results = []
+    for name, pairs in counts.items():
+        # The first start of a workload is no outage.
+        up = next((n for n, (ready, desired) in enumerate(pairs) if ready >= desired > 0), 0)
+        down_s = sum(not ready and desired > 0 for ready, desired in pairs[up:])
+        results.append(WorkloadResult(name, *pairs[-1], min(pairs[up:])[0], down_s))
+    return sorted(results, key=lambda row: (-row.down_s, row.ready >= row.desired, row.name))

@@ -1,0 +1,101 @@
+"""The answer comes first, goals are timed from their fault, and one cause is one finding."""
+
+import attrs
+import pytest
+
+from kactors.cli.scenarios import show
+from kactors.scenario import (
+    Always,
+    At,
+    Bounce,
+    Eventually,
+    FaultPlan,
+    For,
+    Leads,
+    NodesReady,
+    Predicate,
+    Running,
+    Topology,
+)
+from kactors.scenario.report import draw
+from kactors.scenario.report.answer import (
+    answer_of,
+    disturbances_of,
+    findings_of,
+    goal_timing,
+    workloads_of,
+)
+from kactors.scenario.runner.outcome import Violation
+from tests.scenario.tiny import tiny
+
+
+@attrs.frozen
+class Anything(Predicate):
+    """Always holds."""
+
+    def missing(self, view):
+        assert view.now_s >= 15, "a user's predicate is not asked before its goal begins"
+        return ""
+
+
+@pytest.fixture(scope="module")
+def held():
+    return tiny(
+        topology=Topology.of(3, 1, dns_replicas=0),
+        faults=FaultPlan((Bounce("@leader", start=At(5), end=For(12)),)),
+        goals=tuple(
+            Eventually(name, predicate, after=15)
+            for name, predicate in (
+                ("led", Leads("etcd")),
+                ("up", NodesReady()),
+                ("own", Anything()),
+            )
+        ),
+        chaos_s=18,
+    ).run()
+
+
+@pytest.fixture(scope="module")
+def violated():
+    goals = (Always("one runs", Running("web", 1)), Always("two run", Running("web", 2)))
+    return tiny(goals=goals).run(keep_going=True)
+
+
+def test_a_goal_shows_when_it_really_became_true(held):
+    elected_s = next(one.at_s for one in held.timeline.samples if one.at_s > 5 and one.etcd)
+    disturbances = disturbances_of(held.timeline)
+    assert elected_s < 10
+    assert [goal.at_s for goal in held.goals] == [15, 15, 15]
+    assert [goal_timing(goal, disturbances) for goal in held.goals] == [
+        f"true at {elected_s:g} s, {elected_s - 5:g} s after {disturbances[0].text}",
+        "true all along, until its check at 15 s",
+        "true at its first check, at 15 s",
+    ]
+    assert answer_of(held) == f"All 3 goals held through {disturbances[0].text}."
+
+
+def test_goals_that_fail_after_one_fault_are_one_finding(violated):
+    assert answer_of(violated) == "After Bounce n1 at 2 s, 2 goals failed: 'one runs', 'two run'."
+    bug = Violation("watch", "watch: gap", "an event was skipped", 3.0)
+    with_bug = attrs.evolve(violated, violations=(*violated.violations, bug))
+    assert [len(group.violations) for group in findings_of(with_bug)] == [2, 1]
+    assert answer_of(with_bug).endswith("(1 more finding below).")
+
+
+def test_pods_on_a_host_that_is_down_are_not_ready(violated):
+    (web,) = workloads_of(violated.timeline.samples)
+    assert (web.name, web.ready, web.fewest) == ("Deployment web", 2, 0)
+    assert web.down_s >= 3
+
+
+def test_the_page_and_the_terminal_have_the_same_order(violated, capsys):
+    page = draw(violated).partition("<body>")[2]
+    parts = ('class="answer"', 'class="summary"', "<li><details><summary>After", 'id="chart"')
+    places = [page.index(part) for part in parts]
+    assert places == sorted(places)
+    show(violated)
+    lines = capsys.readouterr().out.splitlines()
+    assert lines[1].strip() == answer_of(violated)
+    assert lines[2].split()[:3] == ["no", "one", "runs"]
+    assert lines[2].index("broken at") == lines[3].index("broken at")
+    assert "2.0 s  one runs: " in lines[4]
