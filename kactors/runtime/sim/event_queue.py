@@ -29,7 +29,7 @@ SPLIT_FROM: Final = 256
 _SLOT_BITS: Final = 27
 """A time slot has two to this power of nanoseconds, which is 134 ms."""
 
-_HUGE_PAGES_EVERY: Final = 100_000
+_HUGE_PAGES_EVERY: Final = 3_000
 """The number of events between two checks whether the process should get huge pages."""
 
 
@@ -160,12 +160,16 @@ class EventQueue:
         self._slot_numbers.clear()
         self._postponed, self.horizon_ns = 0, NEVER
 
-    def _refill(self) -> bool:
-        """Fill the empty heap from the next time slots; return whether any event is left."""
-        heap = self._heap
+    def _check_pages(self) -> None:
+        """Convert new memory to huge pages now and then."""
         if self.sequence >= self._huge_pages_at:
             self._huge_pages_at = self.sequence + _HUGE_PAGES_EVERY
             use_huge_pages()
+
+    def _refill(self) -> bool:
+        """Fill the empty heap from the next time slots; return whether any event is left."""
+        heap = self._heap
+        self._check_pages()
         while not heap:
             if not self._slot_numbers:
                 self.horizon_ns = NEVER

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-_ALLOCATIONS: Final = 50_000
+_ALLOCATIONS: Final = 250_000
 """New containers between two collections.
 
 A simulated world holds millions of containers for long, and hardly any of its garbage is cyclic.
 At Python's own 700 an eighth of the time of a cluster with hundreds of pods goes into looking for
-it; from here on nothing measurable does, and the memory is the same.
+it, and at 50,000 still 3 % of a short run. Such a run now ends before the first collection.
 """
 
 

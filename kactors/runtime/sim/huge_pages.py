@@ -1,21 +1,30 @@
-"""Huge pages for the memory of large simulations, on Linux 6.1 and later.
+"""Huge pages for the memory of simulations, on Linux 6.1 and later.
 
-Each event of a large world touches a few dozen objects that are scattered over gigabytes, and the
-processor cannot keep the addresses of so many pages of 4 KiB. With pages of 2 MiB a cluster of 400
-nodes takes a tenth less CPU time. Python's allocator does not request them, and most systems
-provide them only on request.
+Each event of a world touches a few dozen objects that are scattered over the heap, and the
+processor cannot keep the addresses of so many pages of 4 KiB. With pages of 2 MiB a cluster takes a
+tenth less CPU time, even one of ten nodes. Python's allocator does not request them, and most
+systems provide them only on request.
+
+A forked process shares its pages with its parent, and each write to one splits it up again. So a
+small copy converts its memory anew, which copies it; a large one does not.
 """
 
 import os
 import sys
 from contextlib import suppress
 from pathlib import Path
+from time import process_time  # noqa: TID251 - it decides about pages, which no run can see
 from typing import Final
 
-LEAST_BYTES: Final = 160 << 20
+LEAST_BYTES: Final = 64 << 20
 """A smaller process keeps its pages: it would gain less than the conversion costs."""
 
-_GROWTH_BYTES: Final = 32 << 20
+COPIED_BYTES_MAX: Final = 200 << 20
+"""A larger process ends all conversions when it forks, because they would copy the shared pages."""
+
+#: A copy that ends within so much CPU time would lose more by the conversion than it gains.
+_COPY_SECONDS: Final = 0.3
+_GROWTH_BYTES: Final = 8 << 20
 _HUGE_PAGE_BYTES: Final = 2 << 20
 _MADV_COLLAPSE: Final = 25
 
@@ -30,7 +39,7 @@ def use_huge_pages() -> None:
 
     Where that is not possible, nothing happens.
     """
-    if _HugePageState.next_bytes is None:
+    if _HugePageState.next_bytes is None or process_time() < _COPY_SECONDS:
         return
     resident = _resident_bytes()
     if resident >= _HugePageState.next_bytes:
@@ -70,9 +79,14 @@ def _collapse(ranges: list[range]) -> None:
 
 def _before_fork() -> None:
     """End conversions in a large process and its copies: they would copy the shared pages."""
-    if _HugePageState.next_bytes is not None and _resident_bytes() >= LEAST_BYTES:
+    if _HugePageState.next_bytes is not None and _resident_bytes() >= COPIED_BYTES_MAX:
         _HugePageState.next_bytes = None
 
 
+def _in_copy() -> None:
+    if _HugePageState.next_bytes is not None:
+        _HugePageState.next_bytes = LEAST_BYTES
+
+
 if sys.platform == "linux":
-    os.register_at_fork(before=_before_fork)
+    os.register_at_fork(before=_before_fork, after_in_child=_in_copy)

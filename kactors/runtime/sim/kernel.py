@@ -197,6 +197,7 @@ class Kernel(EventQueue):
         """
         assert self.task is None, "a simulation cannot be run from within itself"
         self._until_ns = until_ns
+        self._check_pages()
         before = current.use(self)
         hooks = sys.get_asyncgen_hooks()
         # Inside trio or asyncio, their hooks would finalize our generators on their own loop.

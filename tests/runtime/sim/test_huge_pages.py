@@ -21,17 +21,24 @@ PROGRAM = """
 import os
 from kactors.runtime.sim import huge_pages
 
-huge_pages._collapse = lambda ranges: print("converted", end=" ")
+def in_copy():
+    if not os.fork():
+        huge_pages.use_huge_pages()
+        os._exit(0)
+    os.wait()
+
+huge_pages._collapse = lambda ranges: print("converted", end=" ", flush=True)
+huge_pages._COPY_SECONDS = 0
 huge_pages.use_huge_pages()
 print("small", end=" ")
 memory = [b"x" * huge_pages.LEAST_BYTES]
 huge_pages.use_huge_pages()
 huge_pages.use_huge_pages()
+print("copy", end=" ", flush=True)
+in_copy()
 print("large", end=" ", flush=True)
-if not os.fork():
-    os._exit(0)
-os.wait()
-memory.append(b"y" * (huge_pages.LEAST_BYTES // 2))
+memory.append(b"y" * huge_pages.COPIED_BYTES_MAX)
+in_copy()
 huge_pages.use_huge_pages()
 """
 
@@ -41,7 +48,7 @@ def test_only_large_private_ranges_without_a_file_are_converted() -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has them")
-def test_pages_are_converted_after_growth_and_never_after_a_fork() -> None:
+def test_pages_are_converted_after_growth_and_in_small_copies_but_not_after_a_large_fork() -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, check=True)
 
-    assert done.stdout.split() == [b"small", b"converted", b"large"]
+    assert done.stdout.split() == [b"small", b"converted", b"copy", b"converted", b"large"]
