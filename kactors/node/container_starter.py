@@ -4,7 +4,7 @@ Source: kubernetes pkg/kubelet/kuberuntime/kuberuntime_container.go (startContai
 pkg/kubelet/images/image_manager.go.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from math import inf
@@ -145,7 +145,7 @@ class ContainerStarter:
         if self._node.config.detailed_events:
             self._node.tell(pod, NORMAL, reason, message)
 
-    def start_over(self, pod: Object, view: PodRuntime) -> float:
+    def start_over(self, pod: Object, view: PodRuntime, lost: Iterable[str] = ()) -> float:
         """Remove all containers of a pod, so that it restarts with its init containers.
 
         Running containers get SIGTERM, and SIGKILL two seconds later; hooks are not executed.
@@ -154,6 +154,7 @@ class ContainerStarter:
 
         Args:
             view: the pod's sandbox and containers in the runtime.
+            lost: the names of containers that have run, and that the runtime no longer has.
 
         Returns:
             In how many seconds to look again.
@@ -166,6 +167,7 @@ class ContainerStarter:
                 self._stopper.stop(status, {}, 0.0)
         if running:
             return self._stopper.advance(view.running)
+        self.waiting |= {name: RESTARTING_ALL for name in lost if name in own}
         for status in self._node.runtime.containers(uid_of(pod)):
             if status.name in own:
                 self.waiting[status.name] = RESTARTING_ALL

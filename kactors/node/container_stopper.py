@@ -1,7 +1,8 @@
 """The termination of containers: preStop hook, SIGTERM, and SIGKILL after the grace period.
 
 The grace period includes the preStop hook. The container has the rest of it between SIGTERM and
-SIGKILL, but at least two seconds. A sidecar gets SIGTERM when the containers before it have ended.
+SIGKILL, but at least two seconds. Without a grace period the hook is skipped.
+A sidecar gets SIGTERM when the containers before it have ended.
 
 Source: kubernetes pkg/kubelet/kuberuntime/kuberuntime_container.go (killContainer,
 executePreStopHook, setTerminationGracePeriod), kuberuntime_termination_order.go.
@@ -89,7 +90,7 @@ class ContainerStopper:
         hook: Object = field(container, "lifecycle", "preStop", default={}) or {}
         seconds = float(field(hook, "sleep", "seconds", default=0))
         stop = self._stops[status.id] = _Stop(current_time(), seconds, grace, tuple(after))
-        if self.run_hook is not None and hook and "sleep" not in hook:
+        if self.run_hook is not None and hook and "sleep" not in hook and grace > 0:
             stop.hook = inf
             self.run_hook(status, hook, partial(_done, stop))
 

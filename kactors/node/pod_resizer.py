@@ -26,6 +26,7 @@ from kactors.node.pods.resize import (
     needs_restart,
     resize_message,
     resources_of,
+    with_pod_limits,
 )
 
 
@@ -79,7 +80,8 @@ class PodResizer:
             if status is None or not status.running:
                 continue
             had = before.get(name) or {}
-            if wanted[name] != had and needs_restart(container, had):
+            effective = {**container, "resources": with_pod_limits(wanted[name], wanted.get(POD))}
+            if needs_restart(effective, with_pod_limits(had, before.get(POD))):
                 self._restarting.setdefault(name, (status.id, had))
                 self._stop(Kill(status, f"Container {name} resize requires restart"))
             elif wanted[name] != had or as_a_whole:

@@ -20,6 +20,8 @@ from collections.abc import Callable, Mapping
 from math import inf
 from typing import Final
 
+import attrs
+
 from kactors.api import costs
 from kactors.api.meta import is_being_deleted, uid_of
 from kactors.api.objects import Object
@@ -33,6 +35,7 @@ from kactors.node.pod_resizer import PodResizer
 from kactors.node.pods.actions import Kill, PodActions, compute_pod_actions
 from kactors.node.pods.admission import Rejection
 from kactors.node.pods.conditions import OWN_CONDITIONS
+from kactors.node.pods.container_status import missing_exit_codes
 from kactors.node.pods.containers import (
     PodRuntime,
     every_container,
@@ -89,6 +92,7 @@ class PodWorker:
         self._reported: dict[str, None] = {}
         self._stopper = ContainerStopper(node.runtime, self._begin_hook)
         self._grace_at_most = inf
+        self._stopped_sandbox = ""
         self._resizer = PodResizer(node, self._stop)
         self._starter = ContainerStarter(node, self._stopper, self._stop_container)
         self._prober = Prober(
@@ -193,7 +197,7 @@ class PodWorker:
         self._prober.follow(self.pod, view)
         self._resizer.advance(self.pod, view)
         status = self._report_status(view)
-        ended = _missing_exit_codes(status, view)
+        ended = missing_exit_codes(status, view)
         # While a resize is pending, a container that starts gets the allocated resources, not the
         # requested ones.
         pod = self.pod if self._resizer.pending is None else self.allocated
@@ -203,7 +207,7 @@ class PodWorker:
             return 0.0
         # Cancelled when the pod has to end, so that a hanging pull or mount does not delay that.
         with cancel_scope() as self._busy:
-            pause = await self._perform_actions(pod, view, actions)
+            pause = await self._perform_actions(pod, view, actions, ended)
         dropped, self._busy = self._busy.cancelled_caught, None
         if dropped or is_being_deleted(self.pod) or self._gone:
             return 0.0
@@ -218,18 +222,30 @@ class PodWorker:
     def _runtime_state(self) -> PodRuntime:
         runtime = self._node.runtime
         state = runtime.sandboxes(self.uid), runtime.containers(self.uid)
-        return PodRuntime.of(*state, runtime.features)
+        view = PodRuntime.of(*state, runtime.features)
+        if view.sandbox is not None and view.sandbox.id == self._stopped_sandbox:
+            return attrs.evolve(view, sandbox=attrs.evolve(view.sandbox, ready=False))
+        return view
 
     def _wall_seconds(self) -> float:
         return self._node.host.clock.wall_ns() / NANOSECONDS
 
     # -- running on ----------------------------------------------------------------------
 
-    async def _perform_actions(self, pod: Object, view: PodRuntime, actions: PodActions) -> float:
+    async def _perform_actions(
+        self, pod: Object, view: PodRuntime, actions: PodActions, ended: Mapping[str, int]
+    ) -> float:
+        if actions.stop_sandbox and view.sandbox is not None:
+            self._stopped_sandbox = view.sandbox.id
         if actions.create_sandbox is not None:
+            if self._stopped_sandbox and view.running:
+                return inf  # the end of each container wakes this worker
+            if self._stopped_sandbox:
+                self._node.runtime.remove_sandbox(self._stopped_sandbox)
+                self._stopped_sandbox = ""
             return await self._prepare(actions.create_sandbox)
         if actions.start_over is not None:
-            return self._starter.start_over(self.pod, view)
+            return self._starter.start_over(self.pod, view, ended)
         for kill in actions.kill:
             self._stop(kill)
         killed = self._killed(view) if self._redefined else []
@@ -454,15 +470,6 @@ class PodWorker:
     def _record_probe_error(self, kind: ProbeKind, reason: str) -> None:
         message = f"{kind.value.capitalize()} probe errored and resulted in unknown state: {reason}"
         self._node.tell(self.pod, WARNING, "Unhealthy", message)
-
-
-def _missing_exit_codes(status: Object, view: PodRuntime) -> dict[str, int]:
-    """Return the exit codes of ended containers that are missing from the runtime."""
-    return {
-        container["name"]: container["state"]["terminated"]["exitCode"]
-        for container in status.get("containerStatuses") or ()
-        if "terminated" in container["state"] and container["name"] not in view.latest
-    }
 
 
 def _mutable_parts(pod: Object) -> tuple[object, ...]:

@@ -142,20 +142,25 @@ class Prober:
                     continue
                 if (spec := probe_of(container, kind)) is None:
                     continue
-                if self._only_readiness and kind is not ProbeKind.READINESS:
-                    continue
                 known = (
                     self._is_adopted(status) and _has_succeeded(pod, status.name, kind)
                     if ready is None
                     else ready(status.name)
                 )
-                self._start_probe(key, container, spec, status, known=known)
+                is_started_already = known and kind is ProbeKind.STARTUP
+                if not self._only_readiness or kind is ProbeKind.READINESS or is_started_already:
+                    self._start_probe(key, container, spec, status, known=known)
 
     def end(self) -> None:
-        """Run only readiness probes from now on: the pod is being terminated."""
+        """Run only readiness probes from now on: the pod is being terminated.
+
+        A container that has passed its startup probe stays started, and so can stay ready.
+        """
         self._only_readiness = True
-        for key in [key for key in self._trackers if key[1] is not ProbeKind.READINESS]:
-            del self._trackers[key]
+        for key, tracker in tuple(self._trackers.items()):
+            has_started = key[1] is ProbeKind.STARTUP and tracker.result is ProbeResult.SUCCESS
+            if key[1] is not ProbeKind.READINESS and not has_started:
+                del self._trackers[key]
 
     def stop(self) -> None:
         """Stop all probes."""

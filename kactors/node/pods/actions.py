@@ -6,7 +6,8 @@ Theory of operation
 The actions are computed each time from the pod and the containers in the runtime, so neither a
 restarted kubelet nor a container that has died meanwhile is a special case. The steps are:
 
-1. *Sandbox*. Containers need a ready one.
+1. *Sandbox*. Containers need a ready one. A pod with the policy ``Never`` gets no second one,
+   whatever its containers' own policies say, unless a rule restarts all of them.
 2. *Init containers*, one after the other; a *sidecar* among them keeps running, and the next may
    start once it has started. The last one that was started determines the next; of those before it
    only sidecars matter. None is started again after a main container was started.
@@ -56,6 +57,7 @@ class PodActions:
         kill: these containers.
         start: these containers, elements of the pod's spec; after their back-off.
         start_over: all containers, because this one has ended.
+        stop_sandbox: the sandbox is given up, but the pod may get another one.
     """
 
     kill_pod: bool = False
@@ -63,6 +65,7 @@ class PodActions:
     kill: tuple[Kill, ...] = ()
     start: tuple[Object, ...] = ()
     start_over: Object | None = None
+    stop_sandbox: bool = False
 
     @property
     def nothing(self) -> bool:
@@ -88,22 +91,20 @@ def compute_pod_actions(
         probes: the probe results of the running containers.
         redefined: the ids of containers that were stopped for a restart, which happens regardless
             of the exit code and the restart policy.
-        ended: the exit codes, by name, of containers that are missing from the runtime.
+        ended: the exit codes, by name, of containers that are missing from the runtime. A real
+            runtime remembers them across a reboot, so they count like those that it has.
     """
-    spec = pod["spec"]
-    sandbox = runtime.sandbox
-    if sandbox is None or not sandbox.ready:
-        if sandbox is not None and not _wanted_anew(pod, runtime):
-            return _OVER
-        return PodActions(create_sandbox=0 if sandbox is None else sandbox.attempt + 1)
-    if (source := restarts_all(pod, runtime)) is not None:
+    spec, ended = pod["spec"], ended or {}
+    if runtime.sandbox is None or not runtime.sandbox.ready:
+        return _without_sandbox(pod, runtime, ended)
+    if (source := restarts_all(pod, runtime, ended)) is not None:
         return PodActions(start_over=source)
     kills: list[Kill] = []
     # They may start before the pod is initialised, and only once.
     starts: list[Object] = [
         container
         for container in spec.get("ephemeralContainers") or ()
-        if container["name"] not in runtime.latest
+        if container["name"] not in runtime.latest and container["name"] not in ended
     ]
     initialised = _init_containers(pod, runtime, probes, kills, starts)
     if initialised is None:
@@ -114,7 +115,7 @@ def compute_pod_actions(
     for container in spec["containers"]:
         status = runtime.current(container["name"])
         if status is None:
-            wanted = _wanted_in_new_sandbox(pod, container, runtime, ended or {})
+            wanted = _wanted_in_new_sandbox(pod, container, runtime, ended)
         elif status.running:
             kill = _kill_reason(pod, container, status, probes)
             kills += [kill] if kill else []
@@ -126,15 +127,45 @@ def compute_pod_actions(
             starts.append(container)
             lives = True
     if not lives:
-        return _OVER
+        return _give_up_sandbox(pod, runtime, kills)
     return PodActions(kill=tuple(kills), start=tuple(starts))
+
+
+def _give_up_sandbox(pod: Object, runtime: PodRuntime, kills: Sequence[Kill]) -> PodActions:
+    """Return the actions for a pod none of whose containers is kept or started.
+
+    That is its end, unless a container that failed its probe has restart rules. They are evaluated
+    only when it has exited, and by then upstream has stopped the sandbox.
+    """
+    killed = [kill.container.name for kill in kills]
+    containers = pod["spec"]["containers"]
+    if any(spec["name"] in killed and spec.get("restartPolicyRules") for spec in containers):
+        return PodActions(kill=_kill_all(runtime), stop_sandbox=True)
+    return _OVER
+
+
+def _kill_all(runtime: PodRuntime) -> tuple[Kill, ...]:
+    return tuple(
+        Kill(status, f"Stopping container {status.name}", restart=False)
+        for status in runtime.running
+    )
+
+
+def _without_sandbox(pod: Object, runtime: PodRuntime, ended: Mapping[str, int]) -> PodActions:
+    """Return the actions for a pod that has no ready sandbox."""
+    sandbox = runtime.sandbox
+    if (runtime.latest or ended) and restarts_all(pod, runtime, ended) is None:
+        if sandbox is not None and not _wanted_anew(pod, runtime):
+            return _OVER
+        if restart_policy(pod) == "Never":
+            # The pod keeps its phase and never runs again, as upstream (shouldRestartOnFailure).
+            return PodActions(kill=_kill_all(runtime))
+    return PodActions(create_sandbox=0 if sandbox is None else sandbox.attempt + 1)
 
 
 def _wanted_anew(pod: Object, runtime: PodRuntime) -> bool:
     """Return whether a pod without a sandbox still has containers to run."""
-    if restart_policy(pod) == "Always" or not runtime.latest:
-        return True
-    return any(
+    return restart_policy(pod) == "Always" or any(
         (status := runtime.latest.get(container["name"])) is None
         or status.running
         or should_restart(pod, container, status.exit_code)
@@ -154,8 +185,10 @@ def _wanted_in_new_sandbox(
     exit_code = ended.get(container["name"]) if before is None else before.exit_code
     if exit_code is None or (before is not None and before.running):
         return True
+    if should_restart(pod, container, exit_code):
+        return True
     if pod["spec"].get("initContainers") or restart_policy(pod) == "Never":
-        return should_restart(pod, container, exit_code)
+        return False
     policy = container.get("restartPolicy") or restart_policy(pod)
     return exit_code != 0 or policy != "OnFailure"
 

@@ -13,7 +13,7 @@ import attrs
 
 from kactors.api.meta import is_being_deleted
 from kactors.api.objects import Object
-from kactors.api.pods import should_restart
+from kactors.api.pods import RESTART_ALL, matching_action, restart_policy, should_restart
 from kactors.api.times import format_time
 from kactors.node.pods.containers import PodRuntime, every_container
 from kactors.node.pods.mounts import mount_statuses
@@ -109,7 +109,9 @@ def next_attempt(runtime: PodRuntime, name: str, old: Mapping[str, Object]) -> i
     return count + 1
 
 
-def mark_lost(init: Sequence[Object], containers: Sequence[Object]) -> None:
+def mark_lost(
+    init: Sequence[Object], containers: Sequence[Object], *, sidecar_started: bool | None = None
+) -> None:
     """Mark containers of an ended pod as terminated if their exit code is unknown.
 
     Containers that were never started still wait: those after its init containers, and init
@@ -118,6 +120,8 @@ def mark_lost(init: Sequence[Object], containers: Sequence[Object]) -> None:
     Args:
         init: the statuses of the init containers, which are changed.
         containers: the statuses of the containers, which are changed.
+        sidecar_started: if the last init container is a sidecar, whether it had started before it
+            was stopped; its exit code says nothing about that.
 
     Source: kubernetes pkg/kubelet/status/status_manager.go (TerminatePod, hasPodInitialized,
     initializedContainers).
@@ -125,6 +129,7 @@ def mark_lost(init: Sequence[Object], containers: Sequence[Object]) -> None:
     last = init[-1] if init else {}
     ends = [(last.get(name) or {}).get("terminated") or {} for name in ("state", "lastState")]
     through = not init or last.get("started") or any(end.get("exitCode") == 0 for end in ends)
+    through = through if sidecar_started is None else sidecar_started
     tried = [position for position, container in enumerate(init, start=1) if _was_tried(container)]
     left = list(init[: max(tried, default=1)])
     if through or any(map(_was_tried, containers)):
@@ -237,6 +242,36 @@ def _was_initialised(pod: Object, container: Object, runtime: PodRuntime) -> boo
     )
 
 
+def _is_replaced(pod: Object, container: Object, exit_code: int) -> bool:
+    """Return whether a container that was lost with its sandbox is started in the next one.
+
+    If its exit restarts all containers, it is reported as ended until they are removed.
+    """
+    return (
+        restart_policy(pod) != "Never"
+        and should_restart(pod, container, exit_code)
+        and matching_action(container, exit_code) != RESTART_ALL
+    )
+
+
+def missing_exit_codes(status: Object, runtime: PodRuntime) -> dict[str, int]:
+    """Return the last exit codes of the containers in a pod's status that the runtime lacks.
+
+    Those that were removed so that all can restart are left out: they count as never started.
+    """
+    codes = {}
+    for part in ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"):
+        for container in status.get(part) or ():
+            if container["name"] in runtime.latest:
+                continue
+            state, last = container["state"], container.get("lastState") or {}
+            end = state.get("terminated") or last.get("terminated") or {}
+            reasons = (end.get("reason"), (state.get("waiting") or {}).get("reason"))
+            if end and RESTARTING_ALL.reason not in reasons:
+                codes[container["name"]] = end["exitCode"]
+    return codes
+
+
 def _without_status(
     result: Object,
     pod: Object,
@@ -268,9 +303,7 @@ def _without_status(
         result["lastState"] = old.get("lastState") or {}
         if _was_initialised(pod, container, runtime):
             result["state"] = {"terminated": _COMPLETED}
-    elif container["name"] in waiting or (
-        lost and should_restart(pod, container, ended["exitCode"])
-    ):
+    elif container["name"] in waiting or (lost and _is_replaced(pod, container, ended["exitCode"])):
         result["state"] = default.state()
         result["lastState"] = state
         result["restartCount"] += lost and not is_being_deleted(pod)

@@ -100,13 +100,22 @@ def every_container(pod: Object) -> list[Object]:
     return [*all_containers(pod), *((pod.get("spec") or {}).get("ephemeralContainers") or ())]
 
 
-def restarts_all(pod: Object, runtime: PodRuntime) -> Object | None:
-    """Return the container whose exit restarts the whole pod; ``None`` if there is none."""
+def restarts_all(
+    pod: Object, runtime: PodRuntime, ended: Mapping[str, int] | None = None
+) -> Object | None:
+    """Return the container whose exit restarts the whole pod; ``None`` if there is none.
+
+    Args:
+        ended: the exit codes, by name, of containers that are missing from the runtime.
+
+    Source: kubernetes pkg/kubelet/container/helpers.go (ShouldAllContainersRestart).
+    """
     for container in all_containers(pod):
-        status = runtime.current(container["name"])
-        if status is None or status.running:
+        status = runtime.latest.get(container["name"])
+        if status is not None and status.running:
             continue
-        if matching_action(container, status.exit_code) == RESTART_ALL:
+        exit_code = (ended or {}).get(container["name"]) if status is None else status.exit_code
+        if exit_code is not None and matching_action(container, exit_code) == RESTART_ALL:
             return container
     return None
 

@@ -224,6 +224,17 @@ def memory_in_use(
     return PendingResize(ERROR, f"cannot decrease memory limits: {text}")
 
 
+def with_pod_limits(resources: Object, of_pod: Object | None) -> Object:
+    """Return a container's resources, with the pod's limits where it has none of its own.
+
+    Source: kubernetes pkg/kubelet/kuberuntime/kuberuntime_manager.go
+    (containerResourcesFromRequirements).
+    """
+    if not (limits := (of_pod or {}).get("limits")):
+        return resources
+    return {**resources, "limits": {**limits, **(resources.get("limits") or {})}}
+
+
 def needs_restart(container: Object, before: Object) -> bool:
     """Return whether a container must be restarted for its new resources."""
     after: Object = container.get("resources") or {}

@@ -164,7 +164,7 @@ def generate_pod_status(
     init, containers, ephemeral = _container_statuses(pod, runtime, probes, old, waiting or {})
     phase = _phase_of(pod, runtime, init, containers, over=over)
     if over:
-        mark_lost(init, containers)
+        mark_lost(init, containers, sidecar_started=_last_sidecar_started(pod, old))
     fails = failure is not None or phase in TERMINAL
     ending = fails and not is_terminal(old) and bool(runtime.running)
     if failure is not None and not (ending and failure.disruption):
@@ -209,6 +209,14 @@ def generate_pod_status(
         condition = condition_of(DISRUPTION, True, why_gone, old, format_time(now_ns))
         status["conditions"] = [*conditions, observed(condition, pod)]
     return status
+
+
+def _last_sidecar_started(pod: Object, old: Object) -> bool | None:
+    """Return whether the last init container had started; None unless it is a sidecar."""
+    specs = pod["spec"].get("initContainers") or ()
+    if not specs or not is_sidecar(specs[-1]):
+        return None
+    return any(status.get("started") for status in (old.get("initContainerStatuses") or [])[-1:])
 
 
 def _container_statuses(

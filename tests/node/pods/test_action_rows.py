@@ -89,7 +89,7 @@ def test_containers(states: str, policy: str, expected: str) -> None:
     [
         ("rrr", ALWAYS, "sandbox"), ("sss", ALWAYS, "sandbox"), ("ssr", ON_FAILURE, "sandbox"),
         ("sfs", ON_FAILURE, "sandbox"), ("sss", ON_FAILURE, "over"), ("sfs", NEVER, "over"),
-        ("---", NEVER, "sandbox"),
+        ("---", NEVER, "sandbox"), ("sf-", NEVER, ""), ("ssr", NEVER, "-c2"), ("s/-", NEVER, ""),
     ],
 )  # fmt: skip
 def test_a_sandbox_that_is_gone(states: str, policy: str, expected: str) -> None:
