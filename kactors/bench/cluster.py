@@ -15,6 +15,7 @@ from typing import Final
 
 from kactors.actors import Address, RequestError, System, World
 from kactors.actors.requester import HostRequester
+from kactors.actors.world_host import WorldHost
 from kactors.apiserver.admission.chain import PLUGINS
 from kactors.apiserver.admission.defaults import TaintNodesByCondition
 from kactors.apiserver.admission.pods import Priority
@@ -22,10 +23,12 @@ from kactors.apiserver.admission.service_account import ServiceAccount
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.authentication.user import KUBE_SCHEDULER, admin_user, component_user
 from kactors.apiserver.config import ApiServerConfig
+from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.messages import Health
 from kactors.apiserver.server import ApiServer
 from kactors.client.config import ClientConfig
 from kactors.client.rest import Client
+from kactors.cluster.http_front import HTTP_FRONT, kubeconfig
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.server.config import MemberConfig
 from kactors.etcd.server.member import MEMBER_POLICY, EtcdMember
@@ -43,6 +46,8 @@ CLIENT: Final = "client"
 _OFF: Final = (Priority, ServiceAccount, TaintNodesByCondition)
 _NEAR: Final = Constant(0.0001)
 _DISK: Final = SsdLatency(sync_min_ns=2_000_000, sync_extra_ns_mean=400_000)
+_INSTANT: Final = Constant(0.000001)
+_INSTANT_DISK: Final = SsdLatency(sync_min_ns=1000, sync_extra_ns_mean=1)
 _ETCD: Final = "etcd"
 _APISERVER: Final = "apiserver"
 
@@ -56,10 +61,11 @@ class _NoDigest(Digest):
         """Ignore an event."""
 
 
-def bench_world(seed: int) -> World:
-    """Return the simulated world for the control plane."""
-    near = same_everywhere(_NEAR, loopback=_NEAR)
-    return World(seed, latency_of=near, disk_latency=_DISK, digest=_NoDigest())
+def bench_world(seed: int, *, instant: bool = False) -> World:
+    """Return the simulated world for the control plane; if ``instant``, almost without delays."""
+    latency, disk = (_INSTANT, _INSTANT_DISK) if instant else (_NEAR, _DISK)
+    near = same_everywhere(latency, loopback=latency)
+    return World(seed, latency_of=near, disk_latency=disk, digest=_NoDigest())
 
 
 class BenchCluster:
@@ -69,7 +75,8 @@ class BenchCluster:
         world: the simulated world.
         masters: the number of nodes, each with a member of etcd and an apiserver.
         seed: the seed of the key that signs tokens.
-        new_core: creates the scheduler's core.
+        new_core: creates the scheduler's core; None for a control plane without a scheduler and
+            without admission, to which another scheduler connects through `serve_http`.
 
     Attributes:
         schedulers: all incarnations of the scheduler, the current one last.
@@ -80,35 +87,54 @@ class BenchCluster:
         world: World,
         masters: int,
         seed: int,
-        new_core: Callable[[SchedulerConfig, int], SchedulerCore],
+        new_core: Callable[[SchedulerConfig, int], SchedulerCore] | None,
     ) -> None:
         names = [f"m{number}" for number in range(1, masters + 1)]
         self._authority = TokenAuthority.from_seed(seed)
         self._members = tuple(Address(name, _ETCD) for name in names)
         self._replicas = tuple(Address(name, _APISERVER) for name in names)
+        self._plugins = [plugin for plugin in PLUGINS if new_core and plugin not in _OFF]
+        self.schedulers: list[Scheduler] = []
         for name in names:
             self._deploy_master(world, name)
+        if new_core is not None:
+            self._deploy_scheduler(world.hosts[names[0]], new_core)
+        world.add_host(CLIENT)
+
+    def _deploy_scheduler(
+        self, host: WorldHost, new_core: Callable[[SchedulerConfig, int], SchedulerCore]
+    ) -> None:
         scheduler = self._authority.for_user(component_user(KUBE_SCHEDULER))
         context = SchedulerContext(
             config=ClientConfig(replicas=self._replicas, token=scheduler), new_core=new_core
         )
-        self.schedulers: list[Scheduler] = []
 
         def scheduler_of_life() -> Scheduler:
             self.schedulers.append(Scheduler(context))
             return self.schedulers[-1]
 
-        world.hosts[names[0]].deploy(scheduler_of_life, "kube-scheduler")
-        world.add_host(CLIENT)
+        host.deploy(scheduler_of_life, "kube-scheduler")
 
     def _deploy_master(self, world: World, name: str) -> None:
         initial = tuple((member.host, f"actor://{member}") for member in self._members)
         member = MemberConfig(name=name, initial=initial)
-        plugins = [plugin for plugin in PLUGINS if plugin not in _OFF]
-        server = ApiServerConfig(etcd=self._members, authority=self._authority, plugins=plugins)
+        server = ApiServerConfig(
+            etcd=self._members, authority=self._authority, plugins=self._plugins
+        )
         host = world.add_host(name)
         host.deploy(lambda: EtcdMember(member), _ETCD, policy=MEMBER_POLICY)
         host.deploy(lambda: ApiServer(server), _APISERVER)
+
+    def serve_http(self, world: World, host: str) -> str:
+        """Let the programs of a host use the API with all permissions; return their kubeconfig."""
+        from kactors.apiserver.http.front import HttpFront  # a tenth of all modules
+
+        token, replica = self._authority.for_user(admin_user()), self._replicas[0]
+        config = HttpFrontConfig(
+            apiserver=replica, authority=self._authority, origins=False, tokens={host: token}
+        )
+        world.hosts[replica.host].deploy(lambda: HttpFront(config), HTTP_FRONT)
+        return kubeconfig(token, f"http://{replica.host}:{config.port}")
 
     async def admin(self, system: System) -> Client:
         """Return a client with all rights, after all apiservers are ready."""

@@ -82,6 +82,7 @@ class Workload:
         selector: selects the result that must exceed the threshold.
         gates: the feature gates in the file.
         scheduler: the scheduler's configuration; None for the default one.
+        scheduler_file: the file of that configuration, for other schedulers.
         notes: the fields of the file that have no effect.
     """
 
@@ -93,6 +94,7 @@ class Workload:
     selector: ThresholdSelector = attrs.field(factory=ThresholdSelector)
     gates: Mapping[str, bool] = attrs.field(factory=dict)
     scheduler: SchedulerConfig | None = None
+    scheduler_file: Path | None = None
     notes: tuple[str, ...] = ()
 
     def warnings(self, opened: frozenset[str] | None = None) -> list[str]:
@@ -215,6 +217,7 @@ class WorkloadEntry:
             raise (params_part or workload).broken(
                 f"the parameters {', '.join(unused)} are used nowhere: leave them out"
             )
+        scheduler_file = _scheduler_file(case)
         return Workload(
             case=self.case,
             name=self.name,
@@ -223,7 +226,8 @@ class WorkloadEntry:
             threshold=self.threshold,
             selector=ThresholdSelector.of(workload, case),
             gates=gates,
-            scheduler=_scheduler_config(case),
+            scheduler=None if scheduler_file is None else read_scheduler_config(scheduler_file),
+            scheduler_file=scheduler_file,
             notes=tuple(notes),
         )
 
@@ -296,15 +300,15 @@ def _test_cases(file: Path) -> Iterator[Part]:
         yield case
 
 
-def _scheduler_config(case: Part) -> SchedulerConfig | None:
-    """Return the scheduler's configuration that a test case refers to, or None."""
+def _scheduler_file(case: Part) -> Path | None:
+    """Return the scheduler's configuration file that a test case refers to, or None."""
     part = case.part("schedulerConfigPath")
     if part is None:
         return None
     folder = part.file.parent
     for base in (folder, folder.parent):
         if (base / str(part.value)).is_file():
-            return read_scheduler_config(base / str(part.value))
+            return base / str(part.value)
     raise part.broken(f"there is no file {part.value!r}: it was looked for in {folder}")
 
 

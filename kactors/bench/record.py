@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterator
+from typing import Final
 
 import attrs
 
@@ -11,6 +12,13 @@ from kactors.bench.data_items import DataItem
 from kactors.bench.histogram import Histogram
 from kactors.bench.plugin_times import PluginTimes
 from kactors.bench.throughput import Throughput
+
+LIVE: Final = "live"
+
+
+def rate_metric(meter: str) -> str:
+    """Return the name of the data item with `Record.rate`."""
+    return "SchedulingThroughputOverall" if meter == LIVE else "SchedulingThroughputPerCPUSecond"
 
 
 @attrs.frozen
@@ -35,9 +43,12 @@ class Record:
     """The results of one run of a workload.
 
     Attributes:
-        meter: the mode, ``algorithm`` or ``end-to-end``.
+        meter: the mode, ``algorithm``, ``end-to-end`` or ``live``.
         throughput: the throughput of the measured pods; None before they are created.
-        cpu_seconds: the CPU time of the measurement.
+        cpu_seconds: the CPU time of the measurement; live, that of the control plane, or 0.
+        meter_cpu_seconds: the CPU time of the live meter itself.
+        events, seconds_with_events: the number of Events that a live meter has seen, and the time
+            until the last of them.
         attempts: the durations of scheduling attempts by result: ``scheduled``,
             ``unschedulable`` or ``error``.
         waits: the times from the creation of each measured pod until its node is reported.
@@ -55,6 +66,9 @@ class Record:
     meter: str
     throughput: Throughput | None = None
     cpu_seconds: float = 0.0
+    meter_cpu_seconds: float = 0.0
+    events: int = 0
+    seconds_with_events: float = 0.0
     attempts: dict[str, Histogram] = attrs.field(factory=lambda: defaultdict(Histogram))
     waits: Histogram = attrs.field(factory=Histogram)
     nodes: list[Object] = attrs.field(factory=list)
@@ -79,6 +93,20 @@ class Record:
             return 0.0
         return self.throughput.count / self.cpu_seconds
 
+    @property
+    def rate(self) -> float:
+        """The throughput by which runs are compared: live per second, otherwise per CPU second."""
+        if self.meter != LIVE:
+            return self.pods_per_cpu_second
+        return 0.0 if self.throughput is None else self.throughput.overall
+
+    @property
+    def rate_with_events(self) -> float:
+        """The pods per second until the last Event was stored; 0 if that was not measured."""
+        if self.throughput is None or not self.seconds_with_events:
+            return 0.0
+        return self.throughput.count / self.seconds_with_events
+
     def items(self) -> Iterator[DataItem]:
         """Yield the results as data items."""
         if self.throughput is None or not self.throughput.count:
@@ -96,6 +124,14 @@ class Record:
         if self.cpu_seconds:
             rate = {"Average": self.pods_per_cpu_second}
             yield data_item("SchedulingThroughputPerCPUSecond", rate, "pods/s")
+        if self.meter == LIVE:
+            yield data_item(rate_metric(LIVE), {"Average": self.rate}, "pods/s")
+        if self.seconds_with_events:
+            rate = {"Average": self.rate_with_events}
+            yield data_item("SchedulingThroughputWithEvents", rate, "pods/s")
+            yield data_item("Events", {"Count": self.events}, "events")
+            times = {"ControlPlane": self.cpu_seconds, "Meter": self.meter_cpu_seconds}
+            yield data_item("CPUTime", {name: time for name, time in times.items() if time}, "s")
         yield data_item("SchedulingDuration", {"Duration": self.throughput.seconds}, "s")
         for result, histogram in sorted(self.attempts.items()):
             buckets = histogram.milliseconds()

@@ -10,7 +10,7 @@ from kactors.bench.end_to_end import EndToEndRun
 from kactors.bench.errors import BenchError
 from kactors.bench.invariants import violations
 from kactors.bench.progress import Progress
-from kactors.bench.record import Record
+from kactors.bench.record import LIVE, Record
 from kactors.bench.settings import Settings
 from kactors.bench.thresholds import missed_thresholds
 
@@ -33,9 +33,20 @@ def _run_end_to_end(
     EndToEndRun(record, progress, seed=seed, masters=masters, settings=settings).run()
 
 
+def _run_live(
+    record: Record, progress: Progress, seed: int, masters: int, settings: Settings
+) -> None:
+    from kactors.bench.live.run import run_live  # other meters need no HTTP
+    from kactors.bench.live.target import LiveTarget
+
+    del seed
+    run_live(record, progress, settings.target or LiveTarget(), masters)
+
+
 METERS: Final[Mapping[str, Callable[[Record, Progress, int, int, Settings], None]]] = {
     "algorithm": _run_algorithm,
     "end-to-end": _run_end_to_end,
+    LIVE: _run_live,
 }
 
 
@@ -71,7 +82,7 @@ def run_workload(
         record: contains the workload, and receives the results even if the run is interrupted.
         progress: called with the progress.
         seed: the seed of all random decisions.
-        masters: the number of control plane nodes, in the mode ``end-to-end``.
+        masters: the number of control plane nodes, in the modes ``end-to-end`` and ``live``.
         settings: the scheduler's configuration and plugins; by default those of the workload.
     """
     problems, workload, settings = [], record.workload, settings or Settings()

@@ -1,8 +1,10 @@
 """The settings of the measured scheduler: its configuration and additional plugins."""
 
+from __future__ import annotations
+
 import importlib
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import attrs
 
@@ -15,6 +17,9 @@ from kactors.scheduler.framework.framework import PluginFactory, Registry
 from kactors.scheduler.framework.plugin import Plugin
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
 from kactors.scheduler.plugins.registry import default_registry
+
+if TYPE_CHECKING:
+    from kactors.bench.live.target import LiveTarget
 
 
 def load_plugin(text: str) -> type[Plugin]:
@@ -43,11 +48,13 @@ class Settings:
         config: replaces the workload's configuration; None to use that.
         plugins: additional plugins, enabled in every profile.
         profile: whether to measure the time of each plugin.
+        target: the cluster and the scheduler of the meter ``live``.
     """
 
     config: SchedulerConfig | None = None
     plugins: Sequence[type[Plugin]] = ()
     profile: bool = False
+    target: LiveTarget | None = None
 
     def config_for(self, workload: Workload) -> SchedulerConfig | None:
         """Return the configuration for a workload, or None for the default one."""

@@ -1,10 +1,12 @@
 """``kactors bench scheduler``: the scheduler's speed, and its decisions on traces."""
 
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
 import click
 
+from kactors.cli.bench_external import remove_leftovers
 from kactors.cli.bench_options import TOLERANCE, BenchOptions
 from kactors.cli.bench_traces import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, compare_on_trace
 from kactors.cli.bench_workloads import NODES, PODS, UPSTREAM_FILTER, measure_workloads
@@ -14,12 +16,18 @@ from kactors.evidence.output_file import printable
 
 #: The names of `kactors.bench.cases.CASES` and `kactors.bench.run.METERS`, which load slowly.
 CASES: Final = ("basic", "node-affinity", "spread", "preemption")
-METERS: Final = ("algorithm", "end-to-end")
+METERS: Final = ("algorithm", "end-to-end", "live")
 #: The parameters that only traces have, and those that they do not have.
 _OF_TRACES: Final = ("policies", "node_size", "speedup", "until", "priorities", "csv_file")
 _OF_WORKLOADS: Final = (
     "case", "config", "workload", "label_filter", "listed", "meter", "masters", "profile",
+    "kubeconfig", "yes", "pids", "remove_leftovers",
 )  # fmt: skip
+#: The parameters that select the meter ``live``, those that it does not have, and those that only a
+#: cluster of --kubeconfig has.
+_OF_LIVE: Final = ("schedulers", "kubeconfig")
+_NOT_OF_LIVE: Final = ("cluster", "plugins", "profile", "seed")
+_OF_KUBECONFIG: Final = ("yes", "pids", "remove_leftovers")
 
 
 @click.group()
@@ -122,18 +130,59 @@ def bench() -> None:
     help="Enable your own scheduler plugin in every profile. Repeatable.",
 )
 @click.option(
+    "--scheduler",
+    "schedulers",
+    multiple=True,
+    metavar="[NAME=]COMMAND",
+    help="Measure this executable, such as kube-scheduler: on a trace in virtual time, where the "
+    "option is repeatable, and otherwise live.",
+)
+@click.option(
+    "--scheduler-name",
+    metavar="NAME",
+    help="The schedulerName of the pods.  [default: the one in the configuration or the flags of "
+    "--scheduler, or default-scheduler]",
+)
+@click.option(
+    "--scheduler-manifests",
+    multiple=True,
+    type=click.Path(exists=True, path_type=Path),
+    help="File or folder with objects that the scheduler needs, such as its CRDs. Repeatable.",
+)
+@click.option(
     "--meter",
     type=click.Choice(METERS),
     default="algorithm",
-    show_default=True,
-    help="Measure only the scheduling algorithm, or the scheduler with API server and etcd.",
+    help="Measure only the scheduling algorithm, the scheduler with a simulated API server and "
+    "etcd, or real processes over HTTPS.  [default: algorithm; live with --scheduler or "
+    "--kubeconfig]",
+)
+@click.option(
+    "--kubeconfig",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Measure the running cluster of this file's current context; $KUBECONFIG is never used.  "
+    "[default: a new control plane of kactors]",
+)
+@click.option("--yes", is_flag=True, help="Do not ask before using the cluster of --kubeconfig.")
+@click.option(
+    "--pid",
+    "pids",
+    multiple=True,
+    type=click.IntRange(min=1),
+    metavar="PID",
+    help="Count the CPU time of this process of the cluster, and of its children. Repeatable.",
+)
+@click.option(
+    "--remove-leftovers",
+    is_flag=True,
+    help="Remove the objects that killed runs have left in the cluster of --kubeconfig, and exit.",
 )
 @click.option(
     "--masters",
     type=click.IntRange(1, 7),
     default=1,
     show_default=True,
-    help="Number of control plane nodes with --meter end-to-end.",
+    help="Number of control plane nodes with --meter end-to-end or live.",
 )
 @seed_option
 @click.option(
@@ -178,7 +227,7 @@ def bench() -> None:
 )
 @click.pass_context
 def scheduler(context: click.Context, /, **values: Any) -> None:
-    """Measure the scheduler's speed, or compare policies on a trace.
+    """Measure a scheduler's speed, or compare policies on a trace.
 
     The results of each workload are checked, such as the placement of the pods, and written to the
     files of --json and --report. Ctrl-C ends the measurement with the results until then.
@@ -187,6 +236,8 @@ def scheduler(context: click.Context, /, **values: Any) -> None:
       kactors bench scheduler --nodes 5000 --pods 10000
       kactors bench scheduler --config performance-config.yaml --workload SchedulingBasic
       kactors bench scheduler --trace jobs.csv --nodes 20 --policy default --policy bin-packing
+      kactors bench scheduler --trace jobs.csv --nodes 20 --scheduler kube-scheduler
+      kactors bench scheduler --nodes 1000 --pods 3000 --kubeconfig test-cluster.yaml
       kactors bench scheduler --rounds 4 --json before.json
       kactors bench scheduler --rounds 4 --baseline before.json --fail-on-regression
 
@@ -197,26 +248,45 @@ def scheduler(context: click.Context, /, **values: Any) -> None:
     """
     from kactors.bench.errors import BenchError
 
+    given = {
+        parameter.name: parameter.opts[0]
+        for parameter in context.command.params
+        if parameter.name
+        and context.get_parameter_source(parameter.name) is click.core.ParameterSource.COMMANDLINE
+    }
+    replays = bool(values["traces"]) or values["generate"] is not None
+    if not replays and "meter" not in given and given.keys() & _OF_LIVE:
+        values["meter"] = "live"
     options = BenchOptions(**values)
-    replays = bool(options.traces) or options.generate is not None
-    for parameter in context.command.params:
-        source = context.get_parameter_source(parameter.name or "")
-        if source is not click.core.ParameterSource.COMMANDLINE:
-            continue
-        if replays and parameter.name in _OF_WORKLOADS:
-            raise click.UsageError(
-                f"{parameter.opts[0]} cannot be combined with --trace or --generate"
-            )
-        if not replays and parameter.name in _OF_TRACES:
-            raise click.UsageError(f"{parameter.opts[0]} needs --trace or --generate")
-    if options.fail_on_regression and options.baseline is None:
-        raise click.UsageError("--fail-on-regression needs --baseline FILE")
-    if options.tolerance is not None and not options.fail_on_regression:
-        raise click.UsageError("--tolerance needs --fail-on-regression")
+    _check_combination(options, given, replays=replays)
     import_from_here()  # plugins
-    if not replays:
-        context.exit(0 if measure_workloads(options) else 1)
     try:
-        context.exit(0 if compare_on_trace(options) else 1)
+        if options.remove_leftovers and options.kubeconfig is not None:
+            remove_leftovers(options, options.kubeconfig)
+            return
+        context.exit(0 if (compare_on_trace if replays else measure_workloads)(options) else 1)
     except BenchError as problem:
         raise click.UsageError(printable(str(problem)), context) from None
+
+
+def _check_combination(options: BenchOptions, given: Mapping[str, str], *, replays: bool) -> None:
+    """Refuse options that would have no effect; ``given`` has the flags by parameter."""
+    is_live, has_cluster = options.meter == "live", options.kubeconfig is not None
+    rules = (
+        (replays, _OF_WORKLOADS, "cannot be combined with --trace or --generate"),
+        (not replays, _OF_TRACES, "needs --trace or --generate"),
+        (not replays and not is_live, _OF_LIVE, f"cannot be combined with --meter {options.meter}"),
+        (is_live, _NOT_OF_LIVE, "cannot be combined with a live measurement"),
+        (not has_cluster, _OF_KUBECONFIG, "needs --kubeconfig"),
+        (has_cluster, ("masters",), "cannot be combined with --kubeconfig"),
+        (
+            not has_cluster and not options.schedulers,
+            ("scheduler_name", "scheduler_manifests"),
+            "needs --scheduler or --kubeconfig",
+        ),
+        (options.baseline is None, ("fail_on_regression",), "needs --baseline FILE"),
+        (not options.fail_on_regression, ("tolerance",), "needs --fail-on-regression"),
+    )
+    for applies, names, complaint in rules:
+        if applies and (flag := next((given[name] for name in names if name in given), None)):
+            raise click.UsageError(f"{flag} {complaint}")

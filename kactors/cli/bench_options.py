@@ -39,6 +39,13 @@ class BenchOptions:
     cluster: Path | None
     scheduler_config: Path | None
     plugins: tuple[str, ...]
+    schedulers: tuple[str, ...]
+    scheduler_name: str | None
+    scheduler_manifests: tuple[Path, ...]
+    kubeconfig: Path | None
+    yes: bool
+    pids: tuple[int, ...]
+    remove_leftovers: bool
     meter: str
     masters: int
     seed: int

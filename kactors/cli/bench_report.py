@@ -8,6 +8,7 @@ from typing import Final
 from kactors.bench.comparison import RateComparison
 from kactors.bench.histogram import PERCENTILES, Histogram
 from kactors.bench.plugin_times import PluginTimes
+from kactors.bench.record import LIVE
 from kactors.bench.rounds import Earlier, Rounds
 from kactors.bench.throughput import Throughput
 from kactors.scenario.report.charts import columns
@@ -35,6 +36,8 @@ def draw_report(results: Sequence[Rounds], earlier: Earlier, problems: Sequence[
     verdict = "✗ invalid results" if problems else "✓ all results are valid"
     head = tag("h1", tag("span", verdict, class_="verdict") + " " + escape(held))
     facts = "Pods per second of CPU time, which other programs on the machine influence little."
+    if any(result.typical.meter == LIVE for result in results):
+        facts = "Pods per second of real time, from the first creation to the last binding."
     head += tag("p", facts, class_="facts")
     wrong = "".join(tag("li", tag("b", escape(problem))) for problem in problems)
     keys = (
@@ -61,7 +64,7 @@ def _draw_workload(result: Rounds, earlier: Earlier) -> Iterator[str]:
     if throughput is None or not throughput.count:
         yield heading(f"{result.workload.title}: nothing was measured")
         return
-    facts = [f"{throughput.count:,} pods", f"{record.pods_per_cpu_second:,.0f} per second"]
+    facts = [f"{throughput.count:,} pods", f"{record.rate:,.0f} per second"]
     if record.workload.threshold is not None:
         facts.append(f"CI threshold: {record.workload.threshold:,.0f}")
     if len(rates) > 1:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from math import isfinite
 from pathlib import Path
@@ -11,13 +11,14 @@ from typing import TYPE_CHECKING, Final
 import attrs
 import click
 
+from kactors.cli.bench_external import external_schedulers
 from kactors.cli.bench_options import BenchOptions
 from kactors.cli.output import echo, write_json, write_text
 from kactors.cli.progress import progress, say_interrupted
 
 if TYPE_CHECKING:
     from kactors.api.objects import Object
-    from kactors.bench.traces.comparing import Comparison
+    from kactors.bench.traces.comparing import Comparison, Contender
     from kactors.bench.traces.events import Trace
 
 NODE_SIZE: Final = "cpu=64,memory=256Gi,gpu=8"
@@ -35,7 +36,9 @@ def compare_on_trace(options: BenchOptions) -> bool:
     from kactors.bench.traces.policies import read_policies
     from kactors.cli.bench_trace_figures import as_text
 
-    policies = read_policies(options.policies, options.settings())
+    has_ours = options.policies or options.plugins or not options.schedulers
+    policies = read_policies(options.policies, options.settings()) if has_ours else []
+    contenders = _with_executables(policies, options)
     baseline, rounds = options.baseline, options.rounds
     until_ns = _until_ns(options.until)
     with _open_trace(options) as whole:
@@ -43,14 +46,15 @@ def compare_on_trace(options: BenchOptions) -> bool:
         earlier = {} if baseline is None else read_baseline(baseline, trace)
         for policy in policies:
             policy.scheduler(trace)  # a mistake in the last one should not wait for the others
-            options.require_rounds(policy.name, len(earlier_rounds(earlier, policy.name)))
+        for contender in contenders:
+            options.require_rounds(contender.name, len(earlier_rounds(earlier, contender.name)))
         for note in trace.notes:
             echo(f"warning: {note}", err=True)
         comparison = Comparison(trace, options.seed, earlier)
         try:
-            with progress("replaying pods", trace.pods * len(policies) * rounds) as shown:
+            with progress("replaying pods", trace.pods * len(contenders) * rounds) as shown:
                 comparison.run(
-                    policies,
+                    contenders,
                     rounds,
                     lambda name, pods: shown.advance(pods - shown.done, name.replace("[", "(")),
                     lambda: None if options.takes_stdout else _write_files(comparison, options),
@@ -71,6 +75,21 @@ def compare_on_trace(options: BenchOptions) -> bool:
     for line in (*(f"warning: {warning}" for warning in comparison.warnings()), *failures):
         echo(line, err=True)
     return comparison.complete and not failures
+
+
+def _with_executables(policies: Sequence[Contender], options: BenchOptions) -> list[Contender]:
+    """Return the policies, followed by the executables of --scheduler."""
+    if not options.schedulers:
+        return list(policies)
+    from kactors.bench.traces.external_replay import ExternalContender
+
+    contenders = [*policies, *map(ExternalContender, external_schedulers(options))]
+    names = [contender.name for contender in contenders]
+    if twice := next((name for name in names if names.count(name) > 1), None):
+        raise click.UsageError(
+            f"two schedulers are called {twice!r}: name one, as in --scheduler 'other=COMMAND'"
+        )
+    return contenders
 
 
 def _write_files(comparison: Comparison, options: BenchOptions) -> None:

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Final
 import attrs
 import click
 
+from kactors.cli.bench_external import live_table, live_targets
 from kactors.cli.bench_options import BenchOptions
-from kactors.cli.output import write_json, write_text
+from kactors.cli.output import echo, write_json, write_text
 from kactors.cli.progress import Progress, progress, say_interrupted
 
 if TYPE_CHECKING:
@@ -45,14 +46,16 @@ def measure_workloads(options: BenchOptions) -> bool:
     """Run the chosen workloads, and show the results; return whether all is well."""
     from kactors.bench.data_items import as_data_items
     from kactors.bench.errors import BenchError
+    from kactors.bench.record import LIVE
     from kactors.bench.rounds import read_earlier
+    from kactors.bench.settings import Settings
     from kactors.cli.bench_report import draw_report
 
     try:
         chosen = _chosen_workloads(options)
         if options.listed:
             return True
-        settings = options.settings()
+        settings = Settings() if options.meter == LIVE else options.settings()
         earlier = {} if options.baseline is None else read_earlier(options.baseline)
     except BenchError as problem:
         raise click.UsageError(str(problem)) from None
@@ -63,7 +66,11 @@ def measure_workloads(options: BenchOptions) -> bool:
             if name.startswith(f"{workload.title}/") and meter == options.meter
         )
         options.require_rounds(workload.title, max(counts, default=0))
-    _name_gates(chosen)
+    if options.meter == LIVE:
+        all_settings = [Settings(target=target) for target in live_targets(options, chosen)]
+    else:
+        all_settings = [settings] * len(chosen)
+        _name_gates(chosen)
 
     def keep(session: _BenchResults) -> None:
         """Write the results so far, replacing earlier files."""
@@ -73,23 +80,15 @@ def measure_workloads(options: BenchOptions) -> bool:
             items = [item for result in session.results for item in result.items()]
             write_json(as_data_items(items), options.json_file)
 
-    session = _run(
-        chosen,
-        options.meter,
-        options.masters,
-        options.seed,
-        options.rounds,
-        settings,
-        keep=None if options.takes_stdout else keep,
-    )
+    session = _run(chosen, all_settings, options, keep=None if options.takes_stdout else keep)
     keep(session)
     if not options.takes_stdout:
-        _show(session, earlier)
+        _show(session, earlier, live_table if options.meter == LIVE else _table)
     failures = list(session.problems)
     if options.fail_on_regression and session.complete:
         failures += _regressions(session.results, earlier, options.tolerated_share)
     for failure in failures:
-        click.echo(failure, err=True)
+        echo(failure, err=True)
     return session.complete and not failures
 
 
@@ -121,11 +120,13 @@ def _regressions(results: Sequence[Rounds], earlier: Earlier, tolerance: float) 
             yield f"regression: {result.workload.title}: {comparison.verdict}"
 
 
-def _show(session: _BenchResults, earlier: Earlier) -> None:
+def _show(
+    session: _BenchResults, earlier: Earlier, table: Callable[[Sequence[Rounds], Earlier], Table]
+) -> None:
     """Print the tables."""
     from rich.console import Console
 
-    Console().print(_table(session.results, earlier))
+    Console().print(table(session.results, earlier))
     if any(result.typical.profile is not None for result in session.results):
         Console().print(_plugin_table(session.results))
 
@@ -215,11 +216,8 @@ def _name_gates(chosen: Sequence[Workload]) -> None:
 
 def _run(
     chosen: Sequence[Workload],
-    meter: str,
-    masters: int,
-    seed: int,
-    rounds: int,
-    settings: Settings,
+    all_settings: Sequence[Settings],
+    options: BenchOptions,
     *,
     keep: Callable[[_BenchResults], None] | None,
 ) -> _BenchResults:
@@ -228,20 +226,20 @@ def _run(
     from kactors.bench.rounds import Rounds
     from kactors.bench.run import run_workload
 
-    session = _BenchResults()
+    session, rounds = _BenchResults(), options.rounds
     try:
-        for workload in chosen:
+        for workload, settings in zip(chosen, all_settings, strict=True):
             result = Rounds(workload)
             session.results.append(result)
             with progress(f"scheduling pods of {workload.title}", workload.pods * rounds) as shown:
                 for number in range(rounds):
-                    record = Record(workload, meter)
+                    record = Record(workload, options.meter)
                     if number:
                         record.baseline = result.records[0].baseline
                     result.records.append(record)
                     tell = partial(_update_progress, shown, number * workload.pods)
                     problems = run_workload(
-                        record, tell, seed=seed, masters=masters, settings=settings
+                        record, tell, seed=options.seed, masters=options.masters, settings=settings
                     )
                     session.problems += [f"{workload.title}: {problem}" for problem in problems]
             warnings = (warning for record in result.records for warning in record.warnings)
@@ -293,17 +291,8 @@ def _table(results: Sequence[Rounds], earlier: Earlier) -> Table:
         )
     if earlier:
         table.caption_justify = "left"
-        table.caption = "\n".join(
-            f"{result.workload.title}, compared with earlier: "
-            f"{_comparison_verdict(result, earlier)}"
-            for result in results
-        )
+        table.caption = "\n".join(result.compared_in_words(earlier) for result in results)
     return table
-
-
-def _comparison_verdict(result: Rounds, earlier: Earlier) -> str:
-    comparison = result.compared(earlier)
-    return "not measured then" if comparison is None else comparison.verdict
 
 
 def _plugin_table(results: Sequence[Rounds]) -> Table:

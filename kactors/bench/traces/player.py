@@ -83,6 +83,10 @@ class Player:
         """Whether the time has come at which the trace is cut off."""
         return self._until_ns is not None and self.now_ns >= self._until_ns
 
+    def is_alive(self, uid: str) -> bool:
+        """Return whether a pod waits or runs."""
+        return uid in self._pods
+
     def next_ns(self) -> int | None:
         """Return the time of the next event or end of a pod; None if there is none."""
         ends = self._ends
@@ -136,9 +140,16 @@ class Player:
 
     def preempted(self, uid: str) -> None:
         """Delete a victim of preemption, and create it again, as its controller would."""
+        self._evict(uid, preempted=True)
+
+    def displaced(self, uid: str) -> None:
+        """Create a pod again that was bound to a node at the moment of its removal."""
+        self._evict(uid, preempted=False)
+
+    def _evict(self, uid: str, *, preempted: bool) -> None:
         pod = self._pods.get(uid)
         if pod is not None:
-            self._meter.pod_evicted(pod.priority, preempted=True)
+            self._meter.pod_evicted(pod.priority, preempted=preempted)
             self._delete(pod)
             self._create(pod)
 

@@ -1,0 +1,1 @@
+"""The meter ``live``: drives a running cluster over HTTPS, as any other client would."""

@@ -1,0 +1,270 @@
+"""Runs a workload against a cluster in real time, and removes its objects afterwards."""
+
+import asyncio
+import secrets  # noqa: TID251 - live-only module
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final, TypeVar
+
+import attrs
+
+from kactors.actors import System
+from kactors.actors.live_world import LiveWorld
+from kactors.api.meta import get_condition, name_of, namespace_of
+from kactors.api.objects import Object, field
+from kactors.bench import process_usage
+from kactors.bench.adapting import PodAdapter, probe_objects
+from kactors.bench.clock import cpu_ns, wall_ns
+from kactors.bench.config import Workload
+from kactors.bench.errors import BenchError, Stuck, first_problem
+from kactors.bench.external import DEFAULT_NAME, takes_no_pods
+from kactors.bench.live.api import EVENTS, PODS, Api, Kind
+from kactors.bench.live.kubeconfig import Endpoint, Kubeconfig
+from kactors.bench.live.owned import LABEL, LEASES, Creator, remove_labelled
+from kactors.bench.live.processes import Child, own_control_plane, scheduler_process
+from kactors.bench.live.target import LiveTarget
+from kactors.bench.pending_pods import Goal
+from kactors.bench.progress import Progress
+from kactors.bench.record import Record
+from kactors.bench.steps import Steps, check_controllers
+from kactors.runtime import Event, current_host, move_on_after, open_nursery, sleep
+from kactors.transport.streams import network_of
+
+ResultT = TypeVar("ResultT")
+
+#: A run fails after this many seconds in which no pod was scheduled.
+_PATIENCE: Final = 60.0
+_POLL_SECONDS: Final = 0.1
+#: The scheduler has written all its Events when none has come for this many polls.
+_QUIET_POLLS: Final = 15
+#: The control plane is idle below this share of a core; it gets some seconds to become so.
+_IDLE_SHARE: Final = 0.2
+_IDLE_POLLS: Final = 20
+
+
+def run_live(record: Record, progress: Progress, target: LiveTarget, masters: int) -> None:
+    """Run a workload; the record has the results so far even if this is interrupted.
+
+    Raises:
+        BenchError: the workload cannot be completed, or its objects cannot be removed.
+    """
+    check_controllers(record.workload, "in a live measurement")
+    record.warnings += _ignored_settings(record.workload, target)
+    run, kinds = secrets.token_hex(4), dict[Kind, None]()
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(TemporaryDirectory(prefix="kactors-bench-")))
+        kubeconfig, pids = target.kubeconfig, list(target.pids)
+        if kubeconfig is None:
+            data = folder / "cluster"
+            plane = own_control_plane(data, masters, with_scheduler=target.scheduler is None)
+            pids.append(stack.enter_context(plane).process.pid)
+            kubeconfig = Kubeconfig.read(data / "kubeconfig")
+        endpoint = kubeconfig.endpoint()
+        if target.kubeconfig is not None:
+            # In a loop of its own, so that it runs however the first one ends.
+            stack.callback(_remove_run, endpoint, kinds, run, target)
+
+        def start_scheduler() -> Child | None:
+            scheduler = target.scheduler
+            if scheduler is None:
+                return None
+            return stack.enter_context(scheduler_process(scheduler, kubeconfig.file, folder))
+
+        live = _LiveRun(record, progress, attrs.evolve(target, pids=tuple(pids)), run)
+        _with_api(endpoint, lambda api: live.run(api, kinds, start_scheduler))
+
+
+def _ignored_settings(workload: Workload, target: LiveTarget) -> Iterator[str]:
+    if workload.gates:
+        yield f"the meter cannot set the cluster's feature gates: {', '.join(workload.gates)}"
+    if workload.scheduler_file is not None and target.scheduler is None:
+        yield f"{workload.scheduler_file.name} is ignored: the cluster's scheduler has its own file"
+
+
+def remove_leftovers(kubeconfig: Kubeconfig) -> int:
+    """Remove the objects of all earlier runs from a cluster; return their number."""
+
+    async def remove(api: Api) -> int:
+        return await remove_labelled(api, await api.all_kinds(), LABEL)
+
+    return _with_api(kubeconfig.endpoint(), remove)
+
+
+def _remove_run(endpoint: Endpoint, kinds: dict[Kind, None], run: str, target: LiveTarget) -> None:
+    if kinds:
+        target.say(f"removing the objects with the label {LABEL}={run}")
+        try:
+            _with_api(endpoint, lambda api: remove_labelled(api, kinds, f"{LABEL}={run}"))
+        except BenchError as problem:
+            raise BenchError(
+                f"objects remain in the cluster, which --remove-leftovers removes: {problem}"
+            ) from problem
+
+
+def _with_api(endpoint: Endpoint, work: Callable[[Api], Awaitable[ResultT]]) -> ResultT:
+    """Run a function with a client, in a new event loop."""
+
+    async def on_host(_system: System) -> ResultT:
+        api = Api(network_of(current_host()), endpoint)
+        try:
+            return await work(api)
+        finally:
+            await api.aclose()
+
+    async def main() -> ResultT:
+        async with LiveWorld() as world:
+            world.add_host("meter")
+            return await world.call("meter", on_host)
+
+    try:
+        return asyncio.run(main())
+    except BaseExceptionGroup as group:
+        raise first_problem(group) from group
+
+
+class _LiveRun(Steps):
+    """The steps of a workload, as requests to an API server."""
+
+    def __init__(self, record: Record, progress: Progress, target: LiveTarget, run: str) -> None:
+        super().__init__(record, progress)
+        self._target = target
+        self._run = run
+        self._pods: dict[str, Object] = {}
+        self._nodes: dict[str, Object] = {}
+        self._pids = set(target.pids)
+        self._events_before = self._meter_began_ns = 0
+
+    async def run(
+        self, api: Api, kinds: dict[Kind, None], start_scheduler: Callable[[], Child | None]
+    ) -> None:
+        """Prepare the cluster, and execute all operations of the workload."""
+        target = self._target
+        adapter = PodAdapter(target.scheduler_name, target.manifests, f"kactors-bench-{self._run}")
+        self._api, self._creator = api, Creator(api, self._run, adapter, kinds)
+        await self._check_cluster()
+        first = ("CustomResourceDefinition", "Namespace")
+        for obj in sorted(target.manifests, key=lambda obj: obj["kind"] not in first):
+            await self._creator.ensure(obj)
+        child = start_scheduler()
+        async with open_nursery() as nursery:
+            if child is not None:
+                self._pids.add(child.process.pid)
+                nursery.start_soon(self._guard, child)
+            await self._await_first_binding(child)
+            self._pids = process_usage.with_descendants(self._pids)
+            listed = Event()
+            selector = f"{LABEL}={self._run}"
+            nursery.start_soon(
+                api.follow, PODS.path(), selector, self._pods, self._watcher, listed.set
+            )
+            await listed.wait()
+            try:
+                await self._run_operations(nursery)
+            finally:
+                self._record.pods = list(self._pods.values())
+                self._record.nodes = list(self._nodes.values())
+            nursery.cancel_scope.cancel()
+
+    async def _check_cluster(self) -> None:
+        target = self._target
+        if (
+            target.scheduler is not None
+            and target.scheduler_name == DEFAULT_NAME
+            and await self._api.get(f"{LEASES}/kube-scheduler")
+        ):
+            raise BenchError(
+                f"the cluster has a scheduler, and {target.scheduler.name} would compete with it "
+                "for all pods: give its profile another schedulerName"
+            )
+        if await self._creator.look_at_cluster():
+            self._record.warnings.append(
+                "the cluster has other nodes, pods or controllers, so the measured pods got a node "
+                "selector and tolerations, which take the scheduler some time"
+            )
+
+    async def _guard(self, child: Child) -> None:
+        """End the run when the scheduler's process ends."""
+        while (status := child.process.poll()) is None:
+            await sleep(5 * _POLL_SECONDS)
+        assert self._target.scheduler is not None, "only another scheduler has a process"
+        raise self._target.scheduler.ended(status, child.output)
+
+    async def _await_first_binding(self, child: Child | None) -> None:
+        """Wait until a pod that is not part of the workload has a node."""
+        node, pod = probe_objects(f"kactors-bench-{self._run}")
+        await self._creator.create(node)
+        await self._creator.create(pod)
+        with move_on_after(_PATIENCE):
+            while not field(pod, "spec", "nodeName"):
+                await sleep(_POLL_SECONDS)
+                pod = await self._api.get(PODS.path_of(pod)) or pod
+        if not field(pod, "spec", "nodeName"):
+            output = "" if child is None else child.output
+            raise takes_no_pods(self._target.scheduler_name, _PATIENCE, pod, output)
+        await self._creator.delete(pod)
+        await self._creator.delete(node)
+
+    async def _store(self, obj: Object) -> None:
+        await self._creator.create(obj)
+        if obj["kind"] == "Node":
+            self._nodes[name_of(obj)] = obj
+
+    async def _remove(self, obj: Object) -> None:
+        await self._creator.delete({"kind": "Pod", **obj})  # the items of a list have no kind
+        if obj.get("kind") == "Node":
+            self._nodes.pop(name_of(obj), None)
+
+    def _pods_in(self, namespace: str) -> Iterable[Object]:
+        return [pod for pod in self._pods.values() if namespace_of(pod) == namespace]
+
+    async def _reach(self, goal: Goal) -> None:
+        while not goal.is_met:
+            before = len(goal.left)
+            with move_on_after(_PATIENCE):
+                await self._watcher.reach(goal)
+            if not goal.is_met and len(goal.left) == before:
+                pod = self._pods.get(next(iter(goal.left)), {})
+                reason = (get_condition(pod, "PodScheduled") or {}).get("message")
+                raise Stuck(
+                    f"no pod was scheduled for {_PATIENCE:g} s, and {before:,} still wait; the "
+                    f"first is {next(iter(goal.left))}: {reason or 'the scheduler gives no reason'}"
+                )
+
+    def _cpu_seconds(self) -> float:
+        return process_usage.cpu_seconds(self._pids)
+
+    async def _count_events(self) -> int:
+        namespaces = self._record.workload.collected.namespaces
+        return sum([await self._api.count(EVENTS.path(name)) for name in namespaces])
+
+    async def _settle(self) -> None:
+        """Wait until the work for the earlier steps is done."""
+        for _ in range(_IDLE_POLLS):
+            before = self._cpu_seconds()
+            await sleep(5 * _POLL_SECONDS)
+            if self._cpu_seconds() - before < 5 * _POLL_SECONDS * _IDLE_SHARE:
+                break
+        self._events_before = await self._count_events()
+        self._meter_began_ns = cpu_ns()
+
+    async def _stop(self) -> None:
+        """Stop the clocks at the last Event, since a scheduler may put off writing them."""
+        record, throughput = self._record, self._record.throughput
+        if throughput is None:
+            return
+        record.meter_cpu_seconds = (cpu_ns() - self._meter_began_ns) / 1e9
+        count, quiet, ended_ns, ended_cpu = -1, 0, 0, 0.0
+        while quiet < _QUIET_POLLS:
+            now_ns, now_cpu, quiet = wall_ns(), self._cpu_seconds(), quiet + 1
+            if (latest := await self._count_events() - self._events_before) > count:
+                count, quiet, ended_ns, ended_cpu = latest, 0, now_ns, now_cpu
+            await sleep(_POLL_SECONDS)
+        self._record_cpu_time(ended_cpu)
+        record.events = count
+        record.seconds_with_events = (ended_ns - throughput.began_ns) / 1e9
+        if count < throughput.count:
+            record.warnings.append(
+                f"only {count:,} Events were written for {throughput.count:,} pods"
+            )
