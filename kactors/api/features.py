@@ -31,6 +31,7 @@ SINCE: Final = {
     "StorageVersionMigrator": 37,
     "VolumeLimitScaling": 37,
     # Upstream has no feature gates for the following.
+    "BalanceChangeScoring": 36,
     "BindingRetries": 37,
     "BindingValidation": 37,
     "CSINodeStatus": 37,

@@ -16,6 +16,7 @@ from kactors.apiserver.audit.event import Notes
 from kactors.apiserver.audit.outputs import Output
 from kactors.apiserver.authentication.user import User
 from kactors.apiserver.flow_control.flow_control import FlowControl, FlowControlConfig, FlowFilter
+from kactors.apiserver.handlers.create_all import create_all
 from kactors.apiserver.handlers.watch import Sink
 from kactors.apiserver.messages import CheckPath
 from kactors.apiserver.request_info import attributes_of
@@ -32,12 +33,15 @@ class Handlers:
         answer: handles resource requests.
         check_path: handles non-resource requests.
         flow_control: the limits that requests are subject to, or None.
+        create_all: handles a request that creates several objects as a whole; None if each of them
+            goes through ``answer``.
     """
 
     answer: Callable[[ApiRequest], Awaitable[ApiResponse]]
     watch: Callable[[ApiWatch, Sink], Awaitable[None]]
     check_path: Callable[[CheckPath], Awaitable[ApiResponse]]
     flow_control: FlowControl | None = None
+    create_all: Callable[[ApiRequest], Awaitable[ApiResponse]] | None = None
 
 
 def filtered(
@@ -62,6 +66,9 @@ def filtered(
             partial(flows.watch, api.watch),
             partial(flows.answer, api.check_path),
             flows.control,
+            partial(flows.answer, partial(create_all, api, api.answer))
+            if flow_control.batches
+            else None,
         )
     if audit is None:
         return handlers

@@ -314,6 +314,8 @@ class ApiServer(Actor):
             return ApiResponse(CALLS_WEBHOOKS)
         try:
             if request.further and request.verb == "create":
+                if self._handlers.create_all is not None:
+                    return await self._handlers.create_all(request)
                 return await create_all(self.api, self._handlers.answer, request)
             response = await self._handlers.answer(request)
         except Exception:

@@ -11,6 +11,9 @@ from kactors.api.objects import Object
 
 VOLCANO: Final = "scheduling.volcano.sh/v1beta1"
 COSCHEDULING: Final = "scheduling.x-k8s.io/v1alpha1"
+#: Volcano's scheduler creates this queue, but takes pods only after a controller has opened it.
+VOLCANO_QUEUE: Final = {"apiVersion": VOLCANO, "kind": "Queue", "metadata": {"name": "default"}}
+OPEN_QUEUE: Final = {"status": {"state": "Open"}}
 _PROBE: Final = "kactors-probe"
 
 

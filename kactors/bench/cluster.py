@@ -16,6 +16,7 @@ from typing import Final
 from kactors.actors import Address, RequestError, System, World
 from kactors.actors.requester import HostRequester
 from kactors.actors.world_host import WorldHost
+from kactors.api.features import MINOR
 from kactors.apiserver.admission.chain import PLUGINS
 from kactors.apiserver.admission.defaults import TaintNodesByCondition
 from kactors.apiserver.admission.pods import Priority
@@ -77,6 +78,7 @@ class BenchCluster:
         seed: the seed of the key that signs tokens.
         new_core: creates the scheduler's core; None for a control plane without a scheduler and
             without admission, to which another scheduler connects through `serve_http`.
+        minor: the second number of the release whose API is served.
 
     Attributes:
         schedulers: all incarnations of the scheduler, the current one last.
@@ -88,7 +90,9 @@ class BenchCluster:
         masters: int,
         seed: int,
         new_core: Callable[[SchedulerConfig, int], SchedulerCore] | None,
+        minor: int = MINOR,
     ) -> None:
+        self._minor = minor
         names = [f"m{number}" for number in range(1, masters + 1)]
         self._authority = TokenAuthority.from_seed(seed)
         self._members = tuple(Address(name, _ETCD) for name in names)
@@ -119,7 +123,7 @@ class BenchCluster:
         initial = tuple((member.host, f"actor://{member}") for member in self._members)
         member = MemberConfig(name=name, initial=initial)
         server = ApiServerConfig(
-            etcd=self._members, authority=self._authority, plugins=self._plugins
+            etcd=self._members, authority=self._authority, plugins=self._plugins, minor=self._minor
         )
         host = world.add_host(name)
         host.deploy(lambda: EtcdMember(member), _ETCD, policy=MEMBER_POLICY)
@@ -131,7 +135,11 @@ class BenchCluster:
 
         token, replica = self._authority.for_user(admin_user()), self._replicas[0]
         config = HttpFrontConfig(
-            apiserver=replica, authority=self._authority, origins=False, tokens={host: token}
+            apiserver=replica,
+            authority=self._authority,
+            minor=self._minor,
+            origins=False,
+            tokens={host: token},
         )
         world.hosts[replica.host].deploy(lambda: HttpFront(config), HTTP_FRONT)
         return kubeconfig(token, f"http://{replica.host}:{config.port}")

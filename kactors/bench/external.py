@@ -43,6 +43,7 @@ class ExternalScheduler:
         words: the command line, without ``--config``.
         scheduler_name: the ``spec.schedulerName`` of the pods that it takes.
         known_flags: the long options that its ``--help`` names.
+        minor: the second number of the release that its ``--version`` names, if that of Kubernetes.
         config: its KubeSchedulerConfiguration, if it has one.
         manifests: objects that must exist before it starts, such as CRDs.
     """
@@ -51,6 +52,7 @@ class ExternalScheduler:
     words: tuple[str, ...]
     scheduler_name: str = DEFAULT_NAME
     known_flags: frozenset[str] = frozenset()
+    minor: int | None = None
     config: Object | None = None
     manifests: tuple[Object, ...] = ()
 
@@ -137,7 +139,7 @@ def read_scheduler(
     name = named[1] if named else Path(command[0]).name
     # A simulated host shows the executable's folder, but not the links that lead to it.
     words[-len(command)] = str(Path(executable).parent.resolve() / Path(executable).name)
-    usage = _usage_of(words)
+    usage = _output_of([*words, "--help"])
     flags = frozenset(re.findall(r"(?<![\w-])--?([a-z][\w-]+)", usage))
     own_file = _value_of(words, "config")
     document = None
@@ -151,11 +153,14 @@ def read_scheduler(
                 f"{name} cannot take {config} as a KubeSchedulerConfiguration with --config: name "
                 "the file in its command instead"
             )
+    version = _output_of([*words, "--version"]) if "version" in flags else ""
+    release = re.search(r"^Kubernetes v1\.(\d+)", version, re.MULTILINE)
     return ExternalScheduler(
         name=name,
         words=tuple(words),
         scheduler_name=scheduler_name or _scheduler_name(words, usage, document),
         known_flags=flags,
+        minor=int(release[1]) if release else None,
         config=document,
         manifests=tuple(manifests),
     )
@@ -167,8 +172,8 @@ def environment_for(kubeconfig: str) -> Mapping[str, str]:
     return {**kept, "KUBECONFIG": kubeconfig}
 
 
-def _usage_of(words: Sequence[str]) -> str:
-    """Return what a command prints for ``--help``."""
+def _output_of(words: Sequence[str]) -> str:
+    """Return what a command with ``--help`` or ``--version`` prints."""
     with TemporaryDirectory(prefix="kactors-") as folder:
         # A program that ignores --help must not reach any cluster. With a missing or empty
         # kubeconfig, clients would try their default server; a malformed one stops them.
@@ -176,7 +181,7 @@ def _usage_of(words: Sequence[str]) -> str:
         kubeconfig.write_text("[no cluster", encoding="utf-8")
         try:
             return subprocess.run(  # noqa: S603 - the user's own program
-                [*words, "--help"],
+                words,
                 env={**environment_for(str(kubeconfig)), "HOME": folder},
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import attrs
 
+from kactors.api.features import MINOR
 from kactors.bench.config import Workload
 from kactors.bench.errors import BenchError
 from kactors.bench.gates import open_gates
@@ -48,12 +49,14 @@ class Settings:
         config: replaces the workload's configuration; None to use that.
         plugins: additional plugins, enabled in every profile.
         profile: whether to measure the time of each plugin.
+        minor: the second number of the release whose scheduler a trace is replayed with.
         target: the cluster and the scheduler of the meter ``live``.
     """
 
     config: SchedulerConfig | None = None
     plugins: Sequence[type[Plugin]] = ()
     profile: bool = False
+    minor: int = MINOR
     target: LiveTarget | None = None
 
     def config_for(self, workload: Workload) -> SchedulerConfig | None:

@@ -10,7 +10,13 @@ from kactors.cli.bench_external import remove_leftovers
 from kactors.cli.bench_options import TOLERANCE, BenchOptions
 from kactors.cli.bench_traces import GENERATED_NODES, GENERATED_PODS, NODE_SIZE, compare_on_trace
 from kactors.cli.bench_workloads import NODES, PODS, UPSTREAM_FILTER, measure_workloads
-from kactors.cli.options import import_from_here, json_file_option, report_option, seed_option
+from kactors.cli.options import (
+    import_from_here,
+    json_file_option,
+    kubernetes_option,
+    report_option,
+    seed_option,
+)
 from kactors.cli.output import OutputPath
 from kactors.evidence.output_file import printable
 
@@ -18,7 +24,15 @@ from kactors.evidence.output_file import printable
 CASES: Final = ("basic", "node-affinity", "spread", "preemption")
 METERS: Final = ("algorithm", "end-to-end", "live")
 #: The parameters that only traces have, and those that they do not have.
-_OF_TRACES: Final = ("policies", "node_size", "speedup", "until", "priorities", "csv_file")
+_OF_TRACES: Final = (
+    "policies",
+    "node_size",
+    "speedup",
+    "until",
+    "priorities",
+    "csv_file",
+    "kubernetes",
+)
 _OF_WORKLOADS: Final = (
     "case", "config", "workload", "label_filter", "listed", "meter", "masters", "profile",
     "kubeconfig", "yes", "pids", "remove_leftovers",
@@ -89,6 +103,7 @@ def bench() -> None:
     help="Replay the trace with this policy: default, bin-packing, a KubeSchedulerConfiguration "
     "file, a plugin as MODULE:CLASS, or several of these joined by '+'. Repeatable.",
 )
+@kubernetes_option
 @click.option(
     "--node-size",
     metavar="RESOURCE=AMOUNT,...",

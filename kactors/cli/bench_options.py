@@ -39,6 +39,7 @@ class BenchOptions:
     cluster: Path | None
     scheduler_config: Path | None
     plugins: tuple[str, ...]
+    kubernetes: str | None
     schedulers: tuple[str, ...]
     scheduler_name: str | None
     scheduler_manifests: tuple[Path, ...]
@@ -68,6 +69,13 @@ class BenchOptions:
         """The share by which a result may be worse than the baseline."""
         return (TOLERANCE if self.tolerance is None else self.tolerance) / 100
 
+    @property
+    def minor(self) -> int:
+        """The second number of the chosen release of Kubernetes."""
+        from kactors.api.features import MINOR
+
+        return MINOR if self.kubernetes is None else int(self.kubernetes.partition(".")[2])
+
     def settings(self) -> Settings:
         """Return the scheduler's configuration and plugins.
 
@@ -82,6 +90,7 @@ class BenchOptions:
             config=None if file is None else read_scheduler_config(file),
             plugins=tuple(map(load_plugin, self.plugins)),
             profile=self.profile,
+            minor=self.minor,
         )
 
     def require_rounds(self, name: str, before: int) -> None:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from kactors.api.objects import Object
     from kactors.bench.traces.comparing import Comparison, Contender
     from kactors.bench.traces.events import Trace
+    from kactors.bench.traces.policies import Policy
 
 NODE_SIZE: Final = "cpu=64,memory=256Gi,gpu=8"
 GENERATED_NODES: Final = 100
@@ -77,13 +78,24 @@ def compare_on_trace(options: BenchOptions) -> bool:
     return comparison.complete and not failures
 
 
-def _with_executables(policies: Sequence[Contender], options: BenchOptions) -> list[Contender]:
+def _with_executables(policies: Sequence[Policy], options: BenchOptions) -> list[Contender]:
     """Return the policies, followed by the executables of --scheduler."""
     if not options.schedulers:
         return list(policies)
     from kactors.bench.traces.external_replay import ExternalContender
 
-    contenders = [*policies, *map(ExternalContender, external_schedulers(options))]
+    schedulers = external_schedulers(options)
+    for scheduler in schedulers if policies and options.kubernetes is None else ():
+        if scheduler.minor is not None and scheduler.minor < options.minor:
+            echo(
+                f"warning: {scheduler.name} is of Kubernetes 1.{scheduler.minor}, and the policies "
+                f"are of 1.{options.minor}: to compare like with like, add --kubernetes "
+                f"1.{scheduler.minor}",
+                err=True,
+            )
+    # An executable tries all waiting pods after each change, so the policies do the same.
+    contenders: list[Contender] = [attrs.evolve(policy, backlog=False) for policy in policies]
+    contenders += [ExternalContender(other, options.minor) for other in schedulers]
     names = [contender.name for contender in contenders]
     if twice := next((name for name in names if names.count(name) > 1), None):
         raise click.UsageError(

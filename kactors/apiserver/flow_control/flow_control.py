@@ -120,12 +120,15 @@ class FlowControlConfig:
             request's timeout.
         objects_per_seat: a list occupies one seat for each of this many objects that it reads.
         width_max: the maximum number of seats for a list.
+        batches: whether a request that creates several objects occupies one seat and writes them
+            together. Otherwise each object waits for a seat, and for a sync of etcd, in turn.
     """
 
     requests_max: int = 0
     wait_seconds: float = 15.0
     objects_per_seat: int = 100
     width_max: int = 10
+    batches: bool = False
 
 
 #: Classifications that are remembered: clients choose the questions.

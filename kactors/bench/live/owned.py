@@ -11,7 +11,7 @@ import orjson
 from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.bench import making
-from kactors.bench.adapting import PodAdapter
+from kactors.bench.adapting import OPEN_QUEUE, VOLCANO, VOLCANO_QUEUE, PodAdapter
 from kactors.bench.errors import BenchError, WorkloadRefused
 from kactors.bench.live.api import EVENTS, NAMESPACES, NODES, PODS, Api, Kind, Refused
 from kactors.bench.steps import concurrently
@@ -84,6 +84,13 @@ class Creator:
         done = self._ensured[key] = Event()
         await self._post(obj, may_exist=True)
         done.set()
+
+    async def open_queue(self) -> None:
+        """Open Volcano's default queue, if it exists and no controller has given it a state."""
+        if self._adapter.group_version == VOLCANO:
+            path = (await self._api.kind_of(VOLCANO_QUEUE)).path_of(VOLCANO_QUEUE)
+            if (queue := await self._api.get(path)) and not field(queue, "status", "state"):
+                await self._api.send("PATCH", f"{path}/status", OPEN_QUEUE)
 
     async def delete(self, obj: Object) -> None:
         """Delete an object of this run, if it still exists."""

@@ -198,6 +198,7 @@ class _LiveRun(Steps):
         await self._creator.create(pod)
         with move_on_after(_PATIENCE):
             while not field(pod, "spec", "nodeName"):
+                await self._creator.open_queue()
                 await sleep(_POLL_SECONDS)
                 pod = await self._api.get(PODS.path_of(pod)) or pod
         if not field(pod, "spec", "nodeName"):

@@ -16,6 +16,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.actors import System, World
+from kactors.api.features import MINOR
 from kactors.api.meta import get_condition, name_of
 from kactors.api.objects import Object, field
 from kactors.bench import process_usage
@@ -49,9 +50,10 @@ _START_SECONDS: Final = 120.0
 
 @attrs.frozen
 class ExternalContender:
-    """An executable in a comparison."""
+    """An executable in a comparison, with the release whose API it gets."""
 
     scheduler: ExternalScheduler
+    minor: int = MINOR
 
     @property
     def name(self) -> str:
@@ -60,7 +62,7 @@ class ExternalContender:
 
     def replay(self, trace: Trace, seed: int = 0, progress: Progress = silent) -> "ExternalReplay":
         """Prepare a replay of a trace."""
-        return ExternalReplay(trace, self.scheduler, seed, progress)
+        return ExternalReplay(trace, self, seed, progress)
 
 
 class ExternalReplay:
@@ -71,11 +73,12 @@ class ExternalReplay:
     """
 
     def __init__(
-        self, trace: Trace, scheduler: ExternalScheduler, seed: int, progress: Progress
+        self, trace: Trace, contender: ExternalContender, seed: int, progress: Progress
     ) -> None:
         self.meter = Meter(trace)
         self._trace = trace
-        self._scheduler = scheduler
+        self._scheduler = scheduler = contender.scheduler
+        self._minor = contender.minor
         self._seed = seed
         self._progress = progress
         self._adapter = PodAdapter(scheduler.scheduler_name, scheduler.manifests, "priority")
@@ -100,7 +103,7 @@ class ExternalReplay:
             TemporaryDirectory(prefix="kactors-") as folder,
             bench_world(self._seed, instant=True) as world,
         ):
-            cluster = BenchCluster(world, 1, self._seed, None)
+            cluster = BenchCluster(world, 1, self._seed, None, self._minor)
             try:
                 world.call(CLIENT, partial(self._main, world, cluster, Path(folder)))
                 self.meter.complete = True
@@ -165,6 +168,7 @@ class ExternalReplay:
         await mirror.flush()
         with move_on_after(_START_SECONDS):
             while not self._reports:
+                await mirror.open_queue()
                 await self._await_report(SECOND)
         if not self._reports:
             stored, output = _stored(pods, "probe"), getattr(self._program, "output", "")

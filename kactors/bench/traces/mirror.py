@@ -14,7 +14,7 @@ from kactors.api.objects import Object, field, replaced
 from kactors.api.registry import REGISTRY
 from kactors.api.times import format_time
 from kactors.bench import making
-from kactors.bench.adapting import PodAdapter
+from kactors.bench.adapting import OPEN_QUEUE, VOLCANO, VOLCANO_QUEUE, PodAdapter
 from kactors.bench.errors import WorkloadRefused
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, GroupVersionResource
@@ -86,6 +86,11 @@ class Mirror:
                 spec = obj["spec"]
                 self._plurals[spec["group"], spec["names"]["kind"]] = spec["names"]["plural"]
                 await sleep(0.1)  # until it is established
+
+    async def open_queue(self) -> None:
+        """Open Volcano's default queue, if there is one."""
+        if self._adapter.group_version == VOLCANO:
+            await self._patch(VOLCANO_QUEUE, OPEN_QUEUE, "status")
 
     async def flush(self) -> bool:
         """Write all changes; return whether there were any.
@@ -198,7 +203,7 @@ class Mirror:
         await self._resource(node).update_status(node)
 
     async def _patch(self, obj: Object, patch: Object, subresource: str = "") -> None:
-        with suppress(NotFound):  # the scheduler has evicted it meanwhile
+        with suppress(NotFound):  # such as a pod that the scheduler has evicted meanwhile
             await self._resource(obj).patch(
                 name_of(obj), patch, namespace_of(obj), content_type=MERGE_PATCH,
                 subresource=subresource,

@@ -26,15 +26,18 @@ class Policy:
 
     Attributes:
         packs: whether NodeResourcesFit prefers the fullest nodes, by all resources of the trace.
+        backlog: whether to leave out attempts that must fail, which can change the order in which
+            waiting pods get their nodes; see `Backlog`.
     """
 
     name: str
     settings: Settings = attrs.field(factory=Settings)
     packs: bool = False
+    backlog: bool = True
 
     def replay(self, trace: Trace, seed: int = 0, progress: Progress = silent) -> Replay:
         """Prepare a replay of a trace."""
-        return Replay(trace, self.scheduler(trace, seed), progress)
+        return Replay(trace, self.scheduler(trace, seed), progress, backlog=self.backlog)
 
     def scheduler(self, trace: Trace, seed: int = 0) -> SchedulerCore:
         """Return a new scheduler for a trace.
@@ -48,7 +51,7 @@ class Policy:
         profiles = tuple(self._adapted(profile, trace) for profile in config.profiles)
         try:
             return SchedulerCore(
-                attrs.evolve(config, profiles=profiles),
+                attrs.evolve(config, profiles=profiles, minor=self.settings.minor),
                 seed=seed,
                 registry=self.settings.registry(),
             )

@@ -8,10 +8,12 @@ holds: so nothing keeps running if the supervisor is killed. Exit status: 0 if i
 stop, 1 otherwise; standard error contains the reason.
 """
 
+import asyncio
 import gc
+import os
 import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime
 from functools import partial
 
@@ -29,6 +31,7 @@ from kactors.cluster.live.desired_faults import until_end_of_input
 from kactors.cluster.live.machines.namespaces import enter
 from kactors.cluster.live.process import Apply, run_process
 from kactors.errors import KactorsError
+from kactors.runtime import Event
 
 
 def log(line: str) -> None:
@@ -64,18 +67,39 @@ async def ordered_to_end(appliers: Sequence[Apply]) -> str:
     return why
 
 
+async def _ordered_to_end_on_asyncio() -> str:
+    """Wait as `ordered_to_end` does, in a process without faults."""
+    loop, ordered, reasons = asyncio.get_running_loop(), Event(), []
+
+    def order(reason: str) -> None:
+        reasons.append(reason)
+        ordered.set()
+
+    def read_input() -> None:
+        if not os.read(sys.stdin.fileno(), 4096):
+            loop.remove_reader(sys.stdin)
+            order("the supervisor has gone")
+
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, order, number.name)
+    loop.add_reader(sys.stdin, read_input)
+    await ordered.wait()
+    return reasons[0]
+
+
 def main(directory: str, process: str, *more: str) -> int:
     """Run a process; return its exit status."""
     appliers: list[Apply] = []
     machine = next((int(argument) for argument in more if argument.isdecimal()), 0)
 
-    async def run() -> str | None:
-        data = DataDirectory(directory)
+    data = DataDirectory(directory)
+
+    async def run(until: Callable[[], Awaitable[str]]) -> str | None:
         return await run_process(
             data,
             process,
             log=log,
-            until=partial(ordered_to_end, appliers),
+            until=until,
             machine=machine,
             take_applier=appliers.append if FAULTS in more else None,
         )
@@ -83,7 +107,11 @@ def main(directory: str, process: str, *more: str) -> int:
     try:
         if machine:
             enter(machine)
-        why = trio.run(run)
+        # Actors run faster on asyncio, but containers and the channel of faults need trio.
+        if not more and process in data.settings().topology.master_names:
+            why = asyncio.run(run(_ordered_to_end_on_asyncio))
+        else:
+            why = trio.run(run, partial(ordered_to_end, appliers))
     except (KactorsError, OSError) as problem:
         why = str(problem)
     log(f"ended: {why}" if why is not None else "stopped")

@@ -103,7 +103,8 @@ async def check_health(access: Access, topology: Topology, *, since_ns: int) -> 
             nursery.start_soon(looks.apiserver, replica)
         for member in etcd_members(topology):
             nursery.start_soon(looks.member, member)
-        nursery.start_soon(looks.list_nodes)
+        if topology.node_names:  # otherwise the list would only hold others' nodes, maybe thousands
+            nursery.start_soon(looks.list_nodes)
     order = topology.master_names
     return Seen(
         etcd_leader=max(looks.leaders)[1] if looks.leaders else "",

@@ -36,6 +36,7 @@ _KNOBS: Final[Mapping[str, Any]] = {
     "etcd.ahead_bytes": 128 * 1024,
     # One process serves them all, on one core: more at once would only wait in there.
     "apiserver.flow_control.requests_max": 60,
+    "apiserver.flow_control.batches": True,
     "kubelet.detailed_events": True,
     "kubelet.secure_keys": True,
 }

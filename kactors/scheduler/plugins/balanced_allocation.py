@@ -5,6 +5,7 @@ Source: kubernetes pkg/scheduler/framework/plugins/noderesources/balanced_alloca
 
 from collections.abc import Sequence
 
+from kactors.api.features import MINOR, enabled
 from kactors.api.objects import Object
 from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.plugin import (
@@ -25,11 +26,14 @@ class NodeResourcesBalancedAllocation(PreScorePlugin, ScorePlugin):
 
     Attributes:
         resources: the resources that determine the score.
+        scores_change: whether the score is the change of a node's balance. Before Kubernetes 1.36
+            it was the balance with the pod.
     """
 
     name = "NodeResourcesBalancedAllocation"
 
-    def __init__(self, args: Object | None = None) -> None:
+    def __init__(self, args: Object | None = None, minor: int = MINOR) -> None:
+        self.scores_change = enabled("BalanceChangeScoring", minor)
         self.resources = scored_resources((args or {}).get("resources"))
 
     def pre_score(
@@ -65,4 +69,6 @@ class NodeResourcesBalancedAllocation(PreScorePlugin, ScorePlugin):
             if there:
                 without.append(min(used / there, 1.0))
                 with_pod.append(min((used + wanted) / there, 1.0))
+        if not self.scores_change:
+            return balance(with_pod)
         return 50 + (50 + balance(with_pod) - balance(without)) // 2

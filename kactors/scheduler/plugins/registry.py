@@ -42,7 +42,9 @@ def default_registry() -> dict[str, PluginFactory]:
         "NodeDeclaredFeatures": _simple_factory(NodeDeclaredFeatures),
         "NodeName": _simple_factory(NodeName),
         "NodePorts": _simple_factory(NodePorts),
-        "NodeResourcesBalancedAllocation": lambda args, _: NodeResourcesBalancedAllocation(args),
+        "NodeResourcesBalancedAllocation": lambda args, handle: NodeResourcesBalancedAllocation(
+            args, handle.minor
+        ),
         "NodeResourcesFit": lambda args, handle: NodeResourcesFit(
             args, handle.view.class_of_resource, partial(_count_devices, handle)
         ),

@@ -115,7 +115,9 @@ def balance_scores(
         without.append((np.minimum(used / whole, 1.0), has_any))
         with_pod.append((np.minimum((used + wanted) / whole, 1.0), has_any))
     if not without:
-        return np.full(len(columns.cpu[rows]), 75.0)
+        return np.full(len(columns.cpu[rows]), 75.0 if plugin.scores_change else 100.0)
+    if not plugin.scores_change:
+        return _balance(with_pod)
     difference = 50.0 + _balance(with_pod) - _balance(without)
     return 50.0 + np.floor(difference / 2.0)
 
