@@ -9,11 +9,10 @@ from typing import Final
 #: The keys of a document, or of the entries of a list. The text is not parsed as YAML, because the
 #: files of ClusterLoader2 are Go templates.
 _TOP_KEY: Final = re.compile(r"""^\ufeff?(?:- +)?["']?([\w-]+)["']?\s*:""", re.MULTILINE)
-_KRKN_PLUGIN: Final = re.compile(r"^(?:- |  )id:.*\n(?:\s*#.*\n)*  config:", re.MULTILINE)
+_KRKN_SETTINGS: Final = re.compile(r"\b(label_selector|delete_count|test_duration|config)\W?:")
 _KRKN_KEYS: Final = frozenset({
-    "kraken", "application_outage", "cluster_shut_down_scenario", "hog-type", "network_chaos",
-    "managedcluster_scenarios", "node_scenarios", "pvc_scenario", "service_target_port",
-    "time_scenarios", "zone_outage",
+    "kraken", "application_outage", "hog-type", "network_chaos", "packet-size",
+    "service_target_port", "zone_outage",
 })  # fmt: skip
 _READ_MAX: Final = 1 << 20
 
@@ -63,8 +62,8 @@ def other_tool_advice(source: Path | bytes | str) -> str:
         return _CHAOS_TOOLKIT
     if (
         _KRKN_KEYS.intersection(keys)
-        or _KRKN_PLUGIN.search(text)
-        or ("scenarios" in keys and re.search(r"\b(label_selector|delete_count)\b", text))
+        or any(key.endswith(("_scenario", "_scenarios")) for key in keys)
+        or (("id" in keys or "scenarios" in keys) and _KRKN_SETTINGS.search(text))
     ):
         return _KRKN
     if "steps" in keys and re.search(r"\b(tuningSets|measurements|phases|module)\W?:", text):

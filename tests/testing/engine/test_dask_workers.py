@@ -141,3 +141,21 @@ def text_and_place(name: str) -> tuple[str, str]:
 def test_a_cluster_that_is_not_there_is_named() -> None:
     with pytest.raises(EngineError, match="start one with 'dask scheduler'"):
         DaskWorkers("127.0.0.1:1").cores()
+
+
+def workload_and_place(path):
+    from kactors.scenario.loader import load
+
+    folder = Path(path).parent / "app"
+    return load(Path(path)).scenario.workload[0]["metadata"]["name"], folder.is_symlink()
+
+
+def test_a_scenario_in_yaml_travels_with_its_manifests(workers, tmp_path):
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app/a.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}")
+    header = "apiVersion: kactors.dev/v1\nkind: Scenario\n"
+    (tmp_path / "s.yaml").write_text(f"{header}name: one\n---\n{header}name: two\nworkload: app\n")
+
+    (done,) = run_jobs(workload_and_place, [(f"{tmp_path}/s.yaml:two",)], workers)
+
+    assert done.result == ("a", False)
