@@ -80,7 +80,10 @@ def test_what_programs_read_has_every_field() -> None:
     assert found["scenario"] == "tiny"
     assert found["faults"] == {"Bounce": {"armed": 1, "fired": 1, "felt": 1}}
     at_s = found["goals"][0]["at_s"]
-    assert found["goals"] == [{"name": "up again", "met": True, "at_s": at_s, "judged": True}]
+    assert found["goals"] == [
+        {"name": "up again", "met": True, "at_s": at_s, "judged": True,
+         "true_since_s": 0.0, "false_since_s": None}
+    ]  # fmt: skip
     assert {"seed", "verdict", "violations", "digest", "events", "virtual_s", "wall_s", "ratio",
             "probes", "replay"} <= found.keys()  # fmt: skip
     assert found["events"] > 100
@@ -127,7 +130,7 @@ def test_a_run_can_go_on_after_its_first_violation() -> None:
     assert ended.timeline.phases["end"] < 6
     assert gone_on.timeline.phases["end"] >= 18
     assert gone_on.verdict == "violated"
-    assert draw(ended).count("○ not judged") == 2
+    assert draw(ended).count("○ not judged</td>") == 2  # in the table of goals
 
 
 def test_callers_are_judged_by_the_time_in_which_a_goal_is() -> None:
