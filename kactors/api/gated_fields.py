@@ -49,6 +49,8 @@ _FIELDS: Final = (
     ),
     ("ResourceSlice", "spec.partitionTypeAttribute", "DRAPartitionableDevicesType"),
     ("ResourceSlice", "spec.skipNodeOperations", "DRAOptionalNodeOperations"),
+    ("CompositePodGroup", "spec.preemptionPolicy", "PodGroupPreemptionPolicy"),
+    ("CompositePodGroup", "spec.schedulingConstraints", "TopologyAwareWorkloadScheduling"),
     ("Job", "spec.scheduling", "WorkloadWithJob"),
     ("CronJob", "spec.jobTemplate.spec.scheduling", "WorkloadWithJob"),
     ("Node", "spec.podPreemptionPolicy", "InPlacePodVerticalScalingSchedulerPreemption"),

@@ -213,7 +213,9 @@ def _read_config(file: Path) -> Object | None:
 
 def _scheduler_name(words: Sequence[str], usage: str, config: Object | None) -> str:
     if config is not None:
-        names = [each.get("schedulerName") or DEFAULT_NAME for each in config.get("profiles") or ()]
+        names = [
+            profile.get("schedulerName") or DEFAULT_NAME for profile in config.get("profiles") or ()
+        ]
         return DEFAULT_NAME if not names or DEFAULT_NAME in names else str(names[0])
     # Volcano's help has the line "--scheduler-name stringArray ... (default [volcano])".
     default = re.search(r"--scheduler-name\b.*\(default \W*([\w.-]+)", usage)

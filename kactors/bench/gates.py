@@ -42,6 +42,7 @@ HONOURED: Final = frozenset(
 #: Gates that are off by default, and that a workload can turn on.
 OPTIONAL: Final = frozenset(
     {
+        "CompositePodGroup",
         "DRADerivedAttributes",
         "DRADeviceCompatibilityGroups",
         "DRAListTypeAttributes",
@@ -79,12 +80,12 @@ def ignored_input(objects: Iterable[Object], opened: frozenset[str]) -> Iterator
                 "is off: turn it on in featureGates" if gate in OPTIONAL else "is not supported"
             )
             yield f"{subject} is ignored, because the feature gate {gate} {reason}"
-        if obj["kind"] == "PodGroup" and "GenericWorkload" in opened:
+        if obj["kind"] in {"PodGroup", "CompositePodGroup"} and "GenericWorkload" in opened:
             for name in ("priority", "priorityClassName", "disruptionMode"):
                 if field(obj, "spec", name) is not None:
                     yield (
-                        f"spec.{name} of a PodGroup is ignored: each pod has its own priority, "
-                        "and is preempted on its own"
+                        f"spec.{name} of a {obj['kind']} is ignored: each pod has its own "
+                        "priority, and is preempted on its own"
                     )
         if obj["kind"] == "ResourceSlice":
             devices = field(obj, "spec", "devices", default=())

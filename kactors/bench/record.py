@@ -66,9 +66,6 @@ class Record:
     meter: str
     throughput: Throughput | None = None
     cpu_seconds: float = 0.0
-    meter_cpu_seconds: float = 0.0
-    events: int = 0
-    seconds_with_events: float = 0.0
     attempts: dict[str, Histogram] = attrs.field(factory=lambda: defaultdict(Histogram))
     waits: Histogram = attrs.field(factory=Histogram)
     nodes: list[Object] = attrs.field(factory=list)
@@ -80,6 +77,9 @@ class Record:
     profile: PluginTimes | None = None
     devices: frozenset[str] = frozenset()
     warnings: list[str] = attrs.field(factory=list)
+    meter_cpu_seconds: float = 0.0
+    events: int = 0
+    seconds_with_events: float = 0.0
 
     @property
     def measured_namespace(self) -> str:

@@ -34,6 +34,7 @@ class ClusterView:
         "CSIDriver",
         "CSINode",
         "CSIStorageCapacity",
+        "CompositePodGroup",
         "DeviceClass",
         "DeviceTaintRule",
         "Namespace",

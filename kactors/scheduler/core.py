@@ -18,7 +18,7 @@ from kactors.scheduler.framework.cycle_state import Handle
 from kactors.scheduler.framework.framework import Framework, Registry, build_framework
 from kactors.scheduler.node_info import NodeFacts
 from kactors.scheduler.plugins.registry import default_registry
-from kactors.scheduler.pod_groups import PodGroups, group_of
+from kactors.scheduler.pod_groups import COMPOSITE, PodGroups, group_of
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.events import (
     ASSIGNED_POD_ADD,
@@ -254,6 +254,8 @@ class SchedulerCore:
             self.view.put(kind, new)
         elif old is not None:
             self.view.remove(kind, old)
+        if kind in {"PodGroup", COMPOSITE}:
+            self.groups.group_changed(kind, old, new)
         event = change_of_object(kind, old, new)
         if event is not None:
             self.queue.move_all(

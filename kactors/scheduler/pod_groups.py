@@ -7,12 +7,16 @@ Sources: KEP-4671, kubernetes pkg/scheduler/framework/plugins/gangscheduling;
 kubernetes-sigs/scheduler-plugins pkg/coscheduling.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
+import attrs
+
+from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.scheduler.pod_info import PodInfo
 
+COMPOSITE: Final = "CompositePodGroup"
 _LABELS: Final = ("scheduling.x-k8s.io/pod-group", "pod-group.scheduling.sigs.k8s.io")
 
 
@@ -31,10 +35,15 @@ def group_named_by(spec: Object, labels: Mapping[str, str]) -> str:
 
 
 def minimum_of(group: Object) -> int:
-    """Return the minimum number of pods in a group; 0 without gang scheduling."""
-    gang = field(group, "spec", "schedulingPolicy", "gang")
-    minimum = (gang or {}).get("minCount") or field(group, "spec", "minMember") or 0
-    return int(minimum)
+    """Return how many pods of a group, or groups of a composite one, must fit; 0 for any."""
+    gang = field(group, "spec", "schedulingPolicy", "gang") or {}
+    minimum = gang.get("minCount") or gang.get("minGroupCount") or field(group, "spec", "minMember")
+    return int(minimum or 0)
+
+
+def parent_of(group: Object) -> str:
+    """Return the name of the CompositePodGroup that contains a group; empty if there is none."""
+    return str(field(group, "spec", "parentCompositePodGroupName") or "")
 
 
 def topology_key_of(group: Object) -> str:
@@ -43,12 +52,65 @@ def topology_key_of(group: Object) -> str:
     return next((str(constraint.get("key") or "") for constraint in constraints), "")
 
 
+@attrs.frozen
+class GroupTree:
+    """A PodGroup with its pods, or a CompositePodGroup with its groups.
+
+    Attributes:
+        minimum, key: see `minimum_of` and `topology_key_of`.
+        members: the pods of a PodGroup, by UID.
+    """
+
+    name: str
+    is_composite: bool
+    minimum: int
+    key: str
+    members: Mapping[str, PodInfo]
+    children: "tuple[GroupTree, ...]"
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether enough pods, or enough complete groups, exist."""
+        have = sum(child.is_complete for child in self.children) + len(self.members)
+        return have >= max(self.minimum, 1)
+
+    def leaves(self) -> "Iterator[GroupTree]":
+        """Yield the PodGroups."""
+        if not self.is_composite:
+            yield self
+        for child in self.children:
+            yield from child.leaves()
+
+
 class PodGroups:
-    """The pods of each group."""
+    """The pods of each group, and the groups of each composite group."""
 
     def __init__(self) -> None:
         self._pods: dict[tuple[str, str], dict[str, PodInfo]] = {}
         self._of_pod: dict[str, tuple[str, str]] = {}
+        self._children: dict[tuple[str, str], dict[tuple[str, str], Object]] = {}
+
+    def group_changed(self, kind: str, old: Object | None, new: Object | None) -> None:
+        """Record the parent of a new, changed or deleted PodGroup or CompositePodGroup."""
+        if old is not None and (key := (namespace_of(old), parent_of(old))) in self._children:
+            self._children[key].pop((kind, name_of(old)), None)
+            if not self._children[key]:
+                del self._children[key]
+        if new is not None and (parent := parent_of(new)):
+            self._children.setdefault((namespace_of(new), parent), {})[kind, name_of(new)] = new
+
+    def tree_of(self, kind: str, group: Object) -> GroupTree:
+        """Return a group with all that is below it; it must not be its own ancestor."""
+        namespace, name, is_composite = namespace_of(group), name_of(group), kind == COMPOSITE
+        children = self._children.get((namespace, name), {}) if is_composite else {}
+        return GroupTree(
+            name,
+            is_composite,
+            minimum_of(group),
+            topology_key_of(group),
+            {} if is_composite else self.members(namespace, name),
+            tuple(self.tree_of(child_kind, child) for (child_kind, _), child in children.items()),
+        )
 
     def see(self, pod: PodInfo) -> None:
         """Add a pod, or replace its state."""

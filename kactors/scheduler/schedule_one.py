@@ -15,6 +15,7 @@ import attrs
 from kactors.scheduler.algorithm import Algorithm, ExtendedCycle, FitError
 from kactors.scheduler.binding import Binding, WaitingPods
 from kactors.scheduler.cache import Cache
+from kactors.scheduler.composite_cycle import CompositeCycle
 from kactors.scheduler.effects import AskExtender, Effect, PatchPodStatus, PodName, RecordEvent
 from kactors.scheduler.errors import CycleError
 from kactors.scheduler.extenders import ExtenderRequest
@@ -23,7 +24,6 @@ from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import Code, PostFilterResult, Status
 from kactors.scheduler.group_cycle import GroupCycle
 from kactors.scheduler.plugins.gang_scheduling import GangScheduling
-from kactors.scheduler.pod_groups import group_of
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.queue.events import ASSIGNED_POD_DELETE, Happening
 from kactors.scheduler.queue.nominator import Nominator, QueuedPod
@@ -148,12 +148,16 @@ class ScheduleOne:
     def _run_group(
         self, framework: Framework, gangs: GangScheduling, first: QueuedPod, now_ns: int
     ) -> list[SchedulingAttempt]:
-        """Schedule the pods of a group together."""
-        pod = first.pod
-        members = framework.handle.groups.members(pod.namespace, group_of(pod))
-        others = (self._queue.take(uid) for uid in tuple(members) if uid != pod.uid)
-        queued = [first, *(other for other in others if other is not None)]
-        return GroupCycle(self, framework, gangs, queued).run(now_ns)
+        """Schedule the pods of a group, or of a composite group, together."""
+        tree, cycles = gangs.tree_of(first.pod), {}
+        for leaf in tree.leaves():
+            others = (self._queue.take(uid) for uid in tuple(leaf.members) if uid != first.pod.uid)
+            queued = [first] if first.pod.uid in leaf.members else []
+            if queued := [*queued, *(other for other in others if other is not None)]:
+                cycles[leaf.name] = GroupCycle(self, framework, gangs, queued)
+        if tree.is_composite:
+            return list(CompositeCycle(framework.handle, tree, cycles).run(now_ns))
+        return cycles[tree.name].run(now_ns)
 
     def choose(
         self, framework: Framework, queued: QueuedPod, pod: PodInfo, state: CycleState

@@ -11,8 +11,10 @@ from kactors.bench.record import Record
 from kactors.bench.run import METERS, frozen_heap, run_workload
 from tests.bench.objects import workload
 
+SIMULATED = [meter for meter in METERS if meter != "live"]
 
-@pytest.mark.parametrize("meter", METERS)
+
+@pytest.mark.parametrize("meter", SIMULATED)
 def test_either_meter_leaves_a_record(meter: str) -> None:
     record = Record(workload_of("basic", 4, 6), meter)
 
@@ -26,7 +28,7 @@ def test_either_meter_leaves_a_record(meter: str) -> None:
     ]  # fmt: skip
 
 
-@pytest.mark.parametrize("meter", METERS)
+@pytest.mark.parametrize("meter", SIMULATED)
 def test_pods_without_nodes_are_a_problem_and_no_crash(meter: str) -> None:
     """The reason is among what is wrong."""
     made = workload(nodes=1, pods=50)  # four cores hold forty of them

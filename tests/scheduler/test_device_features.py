@@ -117,3 +117,30 @@ def test_devices_count_in_the_score_of_their_extended_resource(strategy, best, v
     core.pod_changed(None, pod("p", requests={gpu: "1"}), 0)
 
     assert core.schedule_one(0).binding.pod.node_name == best
+
+
+@pytest.mark.parametrize("plugin", ["NodeResourcesFit", "NodeResourcesBalancedAllocation"])
+def test_both_forms_follow_devices_in_their_scores_while_they_are_taken(plugin):
+    gpu = "example.com/gpu"
+    resources = {"resources": [{"name": "cpu"}, {"name": gpu}]}
+    arguments = {"scoringStrategy": resources} if plugin == "NodeResourcesFit" else resources
+    config = SchedulerConfig(profiles=(Profile(plugin_args={plugin: arguments}),), ties="first")
+
+    def placements(vector, scored):
+        core = SchedulerCore(config if scored else SchedulerConfig(ties="first"), vector=vector)
+        device_class = {"metadata": {"name": "gpu"}, "spec": {"extendedResourceName": gpu}}
+        core.object_changed("DeviceClass", None, device_class)
+        for name, count in (("a", 2), ("b", 9), ("c", 5)):
+            core.node_changed(None, node(name), 0)
+            core.object_changed(
+                "ResourceSlice", None, offer(name, *map(device, "012345678"[:count]))
+            )
+        chosen = ""
+        for number in range(12):
+            core.pod_changed(None, pod(f"p{number}", cpu="300m", requests={gpu: "1"}), 0)
+            chosen += core.schedule_one(0).binding.pod.node_name
+        assert not vector or core.algorithm.counted["scalar"] == 0
+        return chosen
+
+    assert placements(vector=True, scored=True) == placements(vector=False, scored=True)
+    assert placements(vector=True, scored=True) != placements(vector=True, scored=False)

@@ -112,3 +112,11 @@ def test_later_pods_join_the_domain_of_their_group(vector):
     add_group(scheduler, 1, minimum=2, key="rack")
 
     assert nodes(all_attempts(scheduler)) == ["b2"]
+
+
+def test_a_group_takes_the_fullest_domain_that_has_room(vector):
+    scheduler = racks(vector, "a1", "a2", "a3", "b1", "b2", "b3", "c1")
+    scheduler.pod_changed(None, pod("old", cpu="1", node_name="b1"), 0)
+    add_group(scheduler, 2, key="rack")
+
+    assert nodes(all_attempts(scheduler)) == ["b2", "b3"]

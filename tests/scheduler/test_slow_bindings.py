@@ -96,6 +96,28 @@ def test_a_failure_condition_releases_the_device_for_another_attempt(cluster):
     assert place_of(cluster, "p") == (None, "n1")
 
 
+def test_a_device_that_is_not_ready_in_time_is_released():
+    profile = Profile(plugin_args={"DynamicResources": {"bindingTimeout": "30s"}})
+    knobs = {"scheduler.profiles": (profile,)}
+    with SimulatedCluster(
+        Topology.of(masters=1, nodes=1, dns_replicas=0, knobs=knobs), 1
+    ) as cluster:
+
+        def has_timed_out():
+            events = cluster.observer.objects("events", "default")
+            return any("device binding timeout" in event["message"] for event in events)
+
+        cluster.wait_until_ready()
+        cluster.world.run_for(5)
+        wait_for_device(cluster)
+        cluster.world.run_for(12)
+        assert not has_timed_out()
+
+        run_until(cluster, has_timed_out, 15)
+
+        assert place_of(cluster, "p")[0] is None
+
+
 def test_a_pod_is_nominated_while_a_permit_plugin_delays_it():
     class Delay(PermitPlugin):
         name = "Delay"

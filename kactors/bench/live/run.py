@@ -13,7 +13,7 @@ import attrs
 from kactors.actors import System
 from kactors.actors.live_world import LiveWorld
 from kactors.api.meta import get_condition, name_of, namespace_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, field, replaced
 from kactors.bench import process_usage
 from kactors.bench.adapting import PodAdapter, probe_objects
 from kactors.bench.clock import cpu_ns, wall_ns
@@ -210,7 +210,7 @@ class _LiveRun(Steps):
     async def _store(self, obj: Object) -> None:
         await self._creator.create(obj)
         if obj["kind"] == "Node":
-            self._nodes[name_of(obj)] = obj
+            self._nodes[name_of(obj)] = replaced(obj, self._run, "metadata", "labels", LABEL)
 
     async def _remove(self, obj: Object) -> None:
         await self._creator.delete({"kind": "Pod", **obj})  # the items of a list have no kind

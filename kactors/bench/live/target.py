@@ -1,4 +1,4 @@
-"""What a live measurement runs against."""
+"""The target of a live measurement: a cluster and its scheduler."""
 
 from collections.abc import Callable
 

@@ -7,6 +7,7 @@ from functools import lru_cache
 from math import ceil
 from typing import Final
 
+from kactors.api.names import is_qualified_name
 from kactors.bench.traces.events import GPU, SECOND
 
 KIB: Final = 2**10
@@ -24,6 +25,7 @@ _AMBIGUOUS: Final = re.compile(r"[+-]?[1-9]\d{0,2}[,.]\d{3}")
 _CLOCK: Final = re.compile(r"(?:(\d+)(?:-| days?,? ))?(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?)")
 _YEAR_FIRST: Final = re.compile(r"(\d{4})([-/.])(\d\d?)\2(\d\d?)")
 _DAY_FIRST: Final = re.compile(r"(\d\d?)(?:\.(\d\d?)\.|[ -]([A-Za-z]{3})[a-z]*[ -])(\d{4})")
+_SLASHED: Final = re.compile(r"(?<![\w/])(\d\d?)/(\d\d?)/(\d{4})\b")
 _MONTHS: Final = (
     "jan",
     "feb",
@@ -216,3 +218,29 @@ def pairs(text: str) -> dict[str, str]:
             raise ValueError(f"{part!r} is not of the form key=value")
         result[key] = value
     return result
+
+
+def labels(text: str) -> dict[str, str]:
+    """Return `pairs` whose keys are those of labels."""
+    for key in pairs(text):
+        if is_qualified_name(key):
+            raise ValueError(f"{key!r} is not the key of a label: write it as example.com/zone")
+    return pairs(text)
+
+
+def day_comes_first(text: str) -> bool | None:
+    """Return the order of the first date with slashes that has only one reading, if there is one.
+
+    Example:
+        >>> [day_comes_first(text) for text in ("1/2/2026,31/1/2026", "1/31/2026", "1/2/2026")]
+        [True, False, None]
+    """
+    for first, second, _ in _SLASHED.findall(text):
+        if max(int(first), int(second)) > len(_MONTHS):
+            return int(first) > len(_MONTHS)
+    return None
+
+
+def year_first(text: str, *, day_first: bool) -> str:
+    """Return a date with slashes, such as 31/01/2026, with its year first; others unchanged."""
+    return _SLASHED.sub(r"\3-\2-\1" if day_first else r"\3-\1-\2", text, count=1)

@@ -1,8 +1,10 @@
 """The events of a trace, whatever its format. Times are in nanoseconds."""
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
+from zlib import crc32
 
 import attrs
 
@@ -17,6 +19,7 @@ SECOND: Final = 1_000_000_000
 START: Final = -(2**62)
 #: The `gang_size` of a pod whose gang consists of all pods of the trace that name it.
 WHOLE_GANG: Final = -1
+_LABEL_VALUE: Final = re.compile(r"([A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?)?", re.ASCII)
 
 #: Amounts by resource: millicores of CPU, bytes of memory, and pieces of everything else.
 Amounts = tuple[tuple[str, int], ...]
@@ -104,6 +107,25 @@ class Notes:
             yield f"{self._file}: {text}" + (f" ({', '.join(places)})" if places else "")
 
 
+@lru_cache(maxsize=4096)
+def valid_name(text: str, form: re.Pattern[str] = _LABEL_VALUE) -> str:
+    """Return a text if it has a form, by default that of a label's value, or else a substitute.
+
+    Example:
+        >>> valid_name("V100"), valid_name("A100 80GB")[:10]
+        ('V100', 'a100-80gb-')
+    """
+    if form.fullmatch(text):
+        return text
+    letters = re.sub(r"[^a-z0-9]+", "-", text.lower())[:50].strip("-") or "x"
+    return f"{letters}-{crc32(text.encode(errors='replace')):08x}"
+
+
+def _valid_labels(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return labels that Kubernetes accepts; equal values get equal substitutes."""
+    return {key: valid_name(value) for key, value in labels.items()}
+
+
 def _quantities(amounts: Amounts) -> dict[str, str]:
     return {name: f"{amount}m" if name == "cpu" else str(amount) for name, amount in amounts}
 
@@ -127,7 +149,10 @@ def pod_spec(
     }
     spec: Object = {"containers": [container], "priority": priority}
     if selector:
-        terms = [{"key": key, "operator": "In", "values": [*values]} for key, values in selector]
+        terms = [
+            {"key": key, "operator": "In", "values": [*map(valid_name, values)]}
+            for key, values in selector
+        ]
         required = {"nodeSelectorTerms": [{"matchExpressions": terms}]}
         spec["affinity"] = {
             "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}
@@ -146,7 +171,7 @@ def make_pod(
     """Return a pod object."""
     metadata: Object = {"name": name, "namespace": namespace}
     if labels:
-        metadata["labels"] = labels
+        metadata["labels"] = _valid_labels(labels)
     if gang:
         spec = {**spec, "schedulingGroup": {"podGroupName": gang}}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
@@ -163,7 +188,10 @@ def make_node(name: str, capacity: Amounts, labels: Mapping[str, str] | None = N
     return {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, **(labels or {})}},
+        "metadata": {
+            "name": name,
+            "labels": _valid_labels({"kubernetes.io/hostname": name, **(labels or {})}),
+        },
         "spec": {},
         "status": {"capacity": quantities, "allocatable": quantities},
     }

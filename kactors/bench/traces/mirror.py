@@ -2,20 +2,20 @@
 
 import re
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
-from functools import lru_cache, partial
-from typing import Any, Final
-from zlib import crc32
+from functools import partial
+from typing import Final
 
 from kactors.api.errors import AlreadyExists, ApiError, NotFound
 from kactors.api.meta import key_of, labels_of, name_of, namespace_of
-from kactors.api.objects import Object, field, replaced
+from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.api.times import format_time
 from kactors.bench import making
 from kactors.bench.adapting import OPEN_QUEUE, VOLCANO, VOLCANO_QUEUE, PodAdapter
 from kactors.bench.errors import WorkloadRefused
+from kactors.bench.traces.events import valid_name
 from kactors.client.resource_client import ResourceClient
 from kactors.client.resources import MERGE_PATCH, GroupVersionResource
 from kactors.client.rest import Client
@@ -27,34 +27,7 @@ POD_PREFIX: Final = "pod-"
 _WATCH_SECONDS: Final = 0.002
 _DNS_LABEL: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _NODE_NAME: Final = re.compile(r"(?=.{1,63}$)[a-z0-9]+([.-][a-z0-9]+)*")
-_LABEL_VALUE: Final = re.compile(r"([A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?)?", re.ASCII)
 _READY: Final = ({"type": "Ready", "status": "True"},)
-_REQUIRED: Final = ("affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
-
-
-@lru_cache(maxsize=4096)
-def _valid(text: str, form: re.Pattern[str] = _LABEL_VALUE) -> str:
-    """Return a text if the API accepts it, or else a substitute: traces may have any names."""
-    if form.fullmatch(text):
-        return text
-    letters = re.sub(r"[^a-z0-9]+", "-", text.lower())[:50].strip("-") or "x"
-    return f"{letters}-{crc32(text.encode()):08x}"
-
-
-def _valid_labels(labels: Mapping[str, str]) -> dict[str, str]:
-    return {key: _valid(value) for key, value in labels.items()}
-
-
-def _with_valid_values(part: Any) -> Any:
-    """Return a part of a node selector with the same substitutes as the labels of nodes get."""
-    if isinstance(part, list):
-        return [*map(_with_valid_values, part)]
-    if not isinstance(part, dict):
-        return part
-    return {
-        key: [*map(_valid, value)] if key == "values" else _with_valid_values(value)
-        for key, value in part.items()
-    }
 
 
 class Mirror:
@@ -75,6 +48,7 @@ class Mirror:
         self._gang_sizes: dict[str, int] = {}
         self._existing: set[tuple[str, str]] = set()  # namespaces, classes and groups
         self._owned: dict[str, list[Object]] = {}  # each pod, with a group that is its alone
+        self._unwritten_nodes: set[str] = set()
         self._last_kind = ""
 
     async def install(self, manifests: Iterable[Object]) -> None:
@@ -101,6 +75,7 @@ class Mirror:
         had_writes = bool(self._writes)
         while self._writes:
             await self._writes.popleft()()
+        self._unwritten_nodes.clear()
         return had_writes
 
     def put(self, obj: Object) -> None:
@@ -111,6 +86,7 @@ class Mirror:
             node = _api_node(obj)
             write = self._replace_node if name_of(node) in self.nodes else self._create
             self.nodes[name_of(node)] = name_of(obj)
+            self._unwritten_nodes.add(name_of(node))
             self._writes.append(partial(write, node))
         else:
             group, size = self._api_group(obj), obj["spec"]["schedulingPolicy"]["gang"]["minCount"]
@@ -124,13 +100,16 @@ class Mirror:
             self.waiting.pop(obj["metadata"]["uid"], None)
             doomed = self._owned.pop(obj["metadata"]["uid"])
         elif obj["kind"] == "Node":
-            doomed = [_api_node(obj)]
-            del self.nodes[name_of(doomed[0])]
+            doomed = [node := _api_node(obj)]
+            del self.nodes[name_of(node)]
+            if name_of(node) not in self._unwritten_nodes:
+                # Before its pods, or the scheduler would give their room to others.
+                self._writes.appendleft(partial(self._delete, doomed.pop()))
         else:
             group = self._api_group(obj)
             del self._gang_sizes[key_of(group)]
             doomed = [group] if self._adapter.group_version else []
-        self._writes.extend(partial(self._delete, each) for each in doomed)
+        self._writes.extend(partial(self._delete, part) for part in doomed)
 
     def started(self, uid: str) -> None:
         """Report a bound pod as running, as its kubelet would.
@@ -142,25 +121,22 @@ class Mirror:
         self._writes.append(partial(self._patch, self._owned[uid][0], {"status": status}, "status"))
 
     def _put_pod(self, obj: Object) -> None:
-        uid, namespace = obj["metadata"]["uid"], _valid(namespace_of(obj), _DNS_LABEL)
-        labels = _valid_labels(labels_of(obj))
-        metadata = {"name": f"{POD_PREFIX}{uid}", "namespace": namespace, "labels": labels}
+        uid, namespace = obj["metadata"]["uid"], valid_name(namespace_of(obj), _DNS_LABEL)
+        metadata = {"name": f"{POD_PREFIX}{uid}", "namespace": namespace, "labels": labels_of(obj)}
         # Without a kubelet, a victim of preemption would never finish terminating.
         spec = {**obj["spec"], "terminationGracePeriodSeconds": 0}
-        if selector := field(spec, *_REQUIRED):
-            spec = replaced(spec, _with_valid_values(selector), *_REQUIRED)
         gang_size = 0
         if gang := field(spec, "schedulingGroup", "podGroupName"):
-            spec["schedulingGroup"] = {"podGroupName": _valid(gang, _DNS_LABEL)}
-            gang_size = self._gang_sizes[f"{namespace}/{_valid(gang, _DNS_LABEL)}"]
+            spec["schedulingGroup"] = {"podGroupName": valid_name(gang, _DNS_LABEL)}
+            gang_size = self._gang_sizes[f"{namespace}/{valid_name(gang, _DNS_LABEL)}"]
         pod, needed = self._adapter.adapted({**obj, "metadata": metadata, "spec": spec}, gang_size)
         self.waiting[uid] = name_of(obj)
-        self._owned[uid] = [pod, *(each for each in needed if not gang and namespace_of(each))]
-        self._writes.extend(partial(self._ensure, each) for each in needed)
+        self._owned[uid] = [pod, *(part for part in needed if not gang and namespace_of(part))]
+        self._writes.extend(partial(self._ensure, part) for part in needed)
         self._writes.append(partial(self._create, pod))
 
     def _api_group(self, group: Object) -> Object:
-        names = (_valid(name, _DNS_LABEL) for name in (namespace_of(group), name_of(group)))
+        names = (valid_name(name, _DNS_LABEL) for name in (namespace_of(group), name_of(group)))
         return self._adapter.group(*names)
 
     def _resource(self, obj: Object) -> ResourceClient:
@@ -217,5 +193,6 @@ class Mirror:
 
 
 def _api_node(node: Object) -> Object:
-    metadata = {"name": _valid(name_of(node), _NODE_NAME), "labels": _valid_labels(labels_of(node))}
+    """Return a node that is ready, and has a name that the API accepts."""
+    metadata = {"name": valid_name(name_of(node), _NODE_NAME), "labels": labels_of(node)}
     return {**node, "metadata": metadata, "status": {**node["status"], "conditions": [*_READY]}}

@@ -34,7 +34,9 @@ T = TypeVar("T")
 _DELIMITERS: Final = (",", ";", "\t", "|", " ")
 #: The header is looked for in this many lines.
 _HEADER_LINES: Final = 50
-_EMPTY: Final = frozenset({"", "-", "nan", "na", "n/a", "#n/a", "null", "none", "<none>", "\\n"})
+#: These cells say that there was a value, which is not known.
+_UNKNOWN: Final = frozenset({"nan", "na", "n/a", "#n/a"})
+_EMPTY: Final = _UNKNOWN | frozenset({"", "-", "null", "none", "<none>", "\\n"})
 _TOTALS: Final = frozenset({"total", "totals", "grand total", "sum"})
 #: The numbers that spreadsheets have for the days from 2009 to 2036, if they were seconds.
 _DAY_NUMBERS: Final = range(40_000 * SECOND, 50_000 * SECOND)
@@ -64,7 +66,14 @@ def read_table(
     head = list(islice(rest, _HEADER_LINES))
     skipped, delimiter, names, layout = _find_header(head, file, notes)
     reader = csv.reader(chain(head[skipped:], rest), delimiter=delimiter, skipinitialspace=True)
-    rows = _Rows(layout, names, notes, priorities, decimal_comma=delimiter == ";")
+    rows = _Rows(
+        layout,
+        names,
+        notes,
+        priorities,
+        decimal_comma=delimiter == ";",
+        day_first=cells.day_comes_first(" ".join(head[skipped:])),
+    )
     line = skipped + 1
     try:
         rows.check_header()
@@ -124,7 +133,9 @@ class _Rows:
         priorities: Mapping[str, int],
         *,
         decimal_comma: bool,
+        day_first: bool | None,
     ) -> None:
+        self._day_first = day_first
         self._layout = layout
         self._names = names
         self._notes = notes
@@ -189,6 +200,12 @@ class _Rows:
             for index, column in self._used
             if index < len(texts) and texts[index].lower() not in _EMPTY
         }
+        for index, column in self._used if len(self._row) < len(self._used) else ():
+            is_number = column.field in self._resources or column.field in {"duration", "priority"}
+            if is_number and index < len(texts) and texts[index].lower() in _UNKNOWN:
+                self._notes.add(
+                    f"{texts[index]} in column {self._names[index]} counts as empty", line
+                )
         for name in self._layout.required:
             if self._layout.columns[name].field not in self._row:
                 self._notes.add(f"a row without {name} was ignored", line)
@@ -229,6 +246,8 @@ class _Rows:
 
     def _moment(self, field: str) -> int | None:
         def parse(text: str) -> int:
+            if self._day_first is not None:
+                text = cells.year_first(text, day_first=self._day_first)
             at_ns = cells.moment(text, int(self._units[field] or SECOND))
             if self._has_dates not in {None, cells.is_date(text)}:
                 raise ValueError(f"{text!r}: write all times as dates, or none")
@@ -284,7 +303,7 @@ class _Rows:
         at_ns, capacity = self._moment("arrival"), self._amounts()
         if action == "put" and not capacity:
             raise ValueError(f"the node {given} has no resources: fill in cpu, memory or others")
-        labels = dict(self._read("labels", cells.pairs) or {})
+        labels = dict(self._read("labels", cells.labels) or {})
         if "gpu_model" in self._row:
             labels[GPU_MODEL] = self._row["gpu_model"]
         for name in self._names_of_row(given):
@@ -320,7 +339,7 @@ class _Rows:
             self._notes.add("the node of a pod is ignored: the scheduler chooses it", self._line)
         if any(name == "pods" for name, _ in requests):
             raise ValueError("column pods is the capacity of a node: write 'replicas' for pods")
-        selector = dict(self._read("node_selector", cells.pairs) or {})
+        selector = dict(self._read("node_selector", cells.labels) or {})
         if "gpu_model" in row:
             selector[GPU_MODEL] = row["gpu_model"]
         terms = tuple((key, tuple(values.split("|"))) for key, values in selector.items())
@@ -329,7 +348,7 @@ class _Rows:
         size = self._count("gang_size")
         if not gang and (size or (self._layout.gangs and (self._count("replicas") or 1) > 1)):
             gang, size = f"{name}-{self._line}", size or self._count("replicas")
-        labels, namespace = self._read("labels", cells.pairs), row.get("namespace", "default")
+        labels, namespace = self._read("labels", cells.labels), row.get("namespace", "default")
         for replica in self._names_of_row(name):
             pod = make_pod(replica, spec, namespace=namespace, labels=labels, gang=gang)
             yield PodArrival(times[0], pod, *times[1:], (size or WHOLE_GANG) if gang else 0)

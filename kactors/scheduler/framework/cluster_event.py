@@ -66,6 +66,7 @@ class EventResource(enum.StrEnum):
     DEVICE_CLASS = "DeviceClass"
     DEVICE_TAINT_RULE = "DeviceTaintRule"
     POD_GROUP = "PodGroup"
+    COMPOSITE_POD_GROUP = "CompositePodGroup"
     POD_DISRUPTION_BUDGET = "PodDisruptionBudget"
     WILDCARD = "*"
 

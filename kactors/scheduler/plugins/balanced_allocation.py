@@ -15,7 +15,13 @@ from kactors.scheduler.framework.plugin import (
     Status,
 )
 from kactors.scheduler.node_info import NodeInfo
-from kactors.scheduler.plugins.resource_scores import balance, scored_resources
+from kactors.scheduler.plugins.resource_scores import (
+    NO_DEVICES,
+    DeviceCounter,
+    DeviceCounts,
+    balance,
+    scored_resources,
+)
 from kactors.scheduler.pod_info import PodInfo
 
 _SKIP = Status(Code.SKIP)
@@ -26,13 +32,17 @@ class NodeResourcesBalancedAllocation(PreScorePlugin, ScorePlugin):
 
     Attributes:
         resources: the resources that determine the score.
+        counter: counts the devices of extended resources.
         scores_change: whether the score is the change of a node's balance. Before Kubernetes 1.36
             it was the balance with the pod.
     """
 
     name = "NodeResourcesBalancedAllocation"
 
-    def __init__(self, args: Object | None = None, minor: int = MINOR) -> None:
+    def __init__(
+        self, args: Object | None = None, minor: int = MINOR, counter: DeviceCounter = NO_DEVICES
+    ) -> None:
+        self.counter = counter
         self.scores_change = enabled("BalanceChangeScoring", minor)
         self.resources = scored_resources((args or {}).get("resources"))
 
@@ -49,6 +59,10 @@ class NodeResourcesBalancedAllocation(PreScorePlugin, ScorePlugin):
 
     def score(self, _state: CycleState, pod: PodInfo, node: NodeInfo, /) -> int:
         """Return about 75 if the pod leaves the balance unchanged, up to 100 if it improves it."""
+        return self.score_with(pod, node, self.counter.on_node(pod, node, self.resources))
+
+    def score_with(self, pod: PodInfo, node: NodeInfo, devices: DeviceCounts | None = None) -> int:
+        """Return the score of a node, given the counts of its devices."""
         allocatable, requests = node.known.allocatable, pod.needs.requests
         without: list[float] = []
         with_pod: list[float] = []
@@ -62,6 +76,8 @@ class NodeResourcesBalancedAllocation(PreScorePlugin, ScorePlugin):
             elif name == "ephemeral-storage":
                 there, used = allocatable.ephemeral_bytes, node.ephemeral_bytes
                 wanted = requests.ephemeral_bytes
+            elif devices and name in devices:
+                (there, used), wanted = devices[name], requests.scalars[name]
             else:
                 wanted = requests.scalars.get(name, 0)
                 there = allocatable.scalars.get(name, 0) if wanted else 0

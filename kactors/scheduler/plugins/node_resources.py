@@ -19,7 +19,14 @@ from kactors.scheduler.framework.plugin import (
     Status,
 )
 from kactors.scheduler.node_info import NodeFacts, NodeInfo
-from kactors.scheduler.plugins.resource_scores import scored_resources, strategy_of, weighted
+from kactors.scheduler.plugins.resource_scores import (
+    NO_DEVICES,
+    DeviceCounter,
+    DeviceCounts,
+    scored_resources,
+    strategy_of,
+    weighted,
+)
 from kactors.scheduler.pod_info import PodInfo
 from kactors.scheduler.resources import Resources, is_extended
 
@@ -32,6 +39,7 @@ class NodeResourcesFit(FilterPlugin, ScorePlugin):
         resources: the resources that determine the score.
         ignored: extended resources that the filter does not look at.
         ignored_groups: the same by the part of the name before the slash.
+        counter: counts the devices of extended resources.
     """
 
     name = "NodeResourcesFit"
@@ -51,7 +59,9 @@ class NodeResourcesFit(FilterPlugin, ScorePlugin):
             count_devices: returns how many devices of such a resource a node has, and how many of
                 them are in use.
         """
-        self._count_devices = count_devices
+        self.counter = (
+            DeviceCounter(class_of, count_devices) if class_of and count_devices else NO_DEVICES
+        )
         self._class_of = class_of
         args = args or {}
         scoring = args.get("scoringStrategy") or {}
@@ -114,17 +124,11 @@ class NodeResourcesFit(FilterPlugin, ScorePlugin):
 
     def score(self, _state: CycleState, pod: PodInfo, node: NodeInfo, /) -> int:
         """Return the score of a node, from 0 to 100."""
-        count, allocatable = self._count_devices, node.known.allocatable.scalars
-        names = [name for name in self.scored_devices(pod) if not allocatable.get(name)]
-        devices = {name: count(name, node) for name in names} if count else None
-        return weighted(pod, node, self.resources, self.strategy, devices)
+        return self.score_with(pod, node, self.counter.on_node(pod, node, self.resources))
 
-    def scored_devices(self, pod: PodInfo) -> list[str]:
-        """Return the scored resources that the pod requests and that device classes provide."""
-        devices = self.devices(pod)
-        return (
-            [scored.name for scored in self.resources if scored.name in devices] if devices else []
-        )
+    def score_with(self, pod: PodInfo, node: NodeInfo, devices: DeviceCounts | None = None) -> int:
+        """Return the score of a node, given the counts of its devices."""
+        return weighted(pod, node, self.resources, self.strategy, devices)
 
     def events_to_register(self) -> Sequence[PluginEvent]:
         """Subscribe to deleted and shrinking pods, and to new and growing nodes."""

@@ -23,6 +23,7 @@ from kactors.scheduler.plugins.node_unschedulable import NodeUnschedulable
 from kactors.scheduler.plugins.node_volume_limits import NodeVolumeLimits
 from kactors.scheduler.plugins.pod_topology_spread import PodTopologySpread
 from kactors.scheduler.plugins.queueing import DefaultBinder, PrioritySort, SchedulingGates
+from kactors.scheduler.plugins.resource_scores import DeviceCounter
 from kactors.scheduler.plugins.taint_toleration import TaintToleration
 from kactors.scheduler.plugins.volume_binding import VolumeBinding
 from kactors.scheduler.plugins.volume_restrictions import VolumeRestrictions
@@ -43,7 +44,9 @@ def default_registry() -> dict[str, PluginFactory]:
         "NodeName": _simple_factory(NodeName),
         "NodePorts": _simple_factory(NodePorts),
         "NodeResourcesBalancedAllocation": lambda args, handle: NodeResourcesBalancedAllocation(
-            args, handle.minor
+            args,
+            handle.minor,
+            DeviceCounter(handle.view.class_of_resource, partial(_count_devices, handle)),
         ),
         "NodeResourcesFit": lambda args, handle: NodeResourcesFit(
             args, handle.view.class_of_resource, partial(_count_devices, handle)

@@ -7,6 +7,7 @@ Sources: kubernetes pkg/scheduler/framework/plugins/noderesources (``least_alloc
 
 import math
 from collections.abc import Callable, Mapping, Sequence
+from typing import Final
 
 import attrs
 
@@ -17,6 +18,9 @@ from kactors.scheduler.framework.plugin import (
 )
 from kactors.scheduler.node_info import NodeInfo
 from kactors.scheduler.pod_info import PodInfo
+
+DeviceCounts = Mapping[str, tuple[int, int]]
+"""For extended resources that are devices on a node, how many it has and how many are in use."""
 
 Strategy = Callable[[int, int], int]
 """Maps the requested and the allocatable amount of a resource to a score in 0..100."""
@@ -67,6 +71,36 @@ def scored_resources(resources: Sequence[Object] | None) -> tuple[ScoredResource
     return tuple(
         ScoredResource(resource["name"], resource.get("weight") or 1) for resource in resources
     )
+
+
+@attrs.frozen
+class DeviceCounter:
+    """Counts the devices that stand for extended resources, for the plugins that score resources.
+
+    Attributes:
+        class_of: returns the device class that provides a resource; empty if there is none.
+        count: returns how many such devices a node has, and how many of them are in use.
+    """
+
+    class_of: Callable[[str], str]
+    count: Callable[[str, NodeInfo], tuple[int, int]]
+
+    def scored(self, pod: PodInfo, resources: Sequence[ScoredResource]) -> list[str]:
+        """Return those of some resources that a pod requests, and that device classes provide."""
+        wanted = pod.needs.requests.scalars
+        names = (resource.name for resource in resources) if wanted else ()
+        return [name for name in names if wanted.get(name) and self.class_of(name)]
+
+    def on_node(
+        self, pod: PodInfo, node: NodeInfo, resources: Sequence[ScoredResource]
+    ) -> DeviceCounts:
+        """Return the counts of the scored resources that a node does not offer itself."""
+        offered = node.known.allocatable.scalars
+        names = self.scored(pod, resources)
+        return {name: self.count(name, node) for name in names if not offered.get(name)}
+
+
+NO_DEVICES: Final = DeviceCounter(lambda _resource: "", lambda _resource, _node: (0, 0))
 
 
 def least_allocated(requested: int, capacity: int) -> int:
@@ -122,16 +156,12 @@ def weighted(
     node: NodeInfo,
     resources: Sequence[ScoredResource],
     strategy: Strategy,
-    devices: Mapping[str, tuple[int, int]] | None = None,
+    devices: DeviceCounts | None = None,
 ) -> int:
     """Return the weighted mean of the resources' scores.
 
     Containers without requests for CPU and memory count with defaults. Resources that the node does
     not have are ignored, and so are scalar resources that the pod does not request.
-
-    Args:
-        devices: for extended resources that are devices on this node, how many it has and how many
-            of them are in use.
     """
     total = weights = 0
     rounds = isinstance(strategy, RequestedToCapacityRatio)

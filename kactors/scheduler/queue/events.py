@@ -78,6 +78,7 @@ def change_of_object(kind: str, old: object | None, new: object | None) -> Clust
 _KINDS = {
     resource.value: resource
     for resource in (
+        EventResource.COMPOSITE_POD_GROUP,
         EventResource.CSI_DRIVER,
         EventResource.CSI_NODE,
         EventResource.CSI_STORAGE_CAPACITY,

@@ -1,8 +1,8 @@
 """The vector algorithm, which calls plugins without a vector form for single nodes."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
 
 import numpy as np
 from numpy.typing import NDArray
@@ -14,13 +14,15 @@ from kactors.scheduler.framework.cycle_state import CycleState
 from kactors.scheduler.framework.framework import Framework
 from kactors.scheduler.framework.plugin import FilterPlugin
 from kactors.scheduler.node_info import ClusterSnapshot
+from kactors.scheduler.plugins.dynamic_resources import DynamicResources
 from kactors.scheduler.plugins.node_affinity import pinned_nodes
 from kactors.scheduler.pod_info import PodInfo
-from kactors.scheduler.vector.columns import Rows
+from kactors.scheduler.vector.columns import Floats, Rows
 from kactors.scheduler.vector.demands import Demand, has_demands, passes
 from kactors.scheduler.vector.engine import Engine
 from kactors.scheduler.vector.profile import VectorProfile
 from kactors.scheduler.vector.refusals import find_refusals
+from kactors.scheduler.vector.resource_columns import balance_scores, fit_scores
 from kactors.scheduler.vector.shortcut import RowShortcut
 from kactors.scheduler.vector.signature import Signature
 from kactors.scheduler.vector.user_plugins import passing_rows
@@ -174,8 +176,6 @@ class VectorAlgorithm:
             return None
         if not (profile.demanding and has_demands(pod)):
             return ()
-        if profile.fit_score and profile.fit_score[0].scored_devices(pod):
-            return None
         return engine.demands.of(
             profile.demanding, framework, state, pod, engine.topology, engine.columns
         )
@@ -285,6 +285,8 @@ class VectorAlgorithm:
         any.
         """
         totals: Ints = signature.local[rows]
+        if pod.needs.requests.scalars:
+            totals = totals + self._device_scores(pod, profile, rows)
         if signature.taints is not None:
             raw = signature.taints[rows]
             totals = totals + profile.taint_score * (100 - _normalised(raw))
@@ -305,6 +307,34 @@ class VectorAlgorithm:
             columns = self.engine.columns
             totals = totals + profile.users.totals(state, pod, snapshot.nodes, columns, chosen)
         return totals
+
+    def _device_scores(
+        self, pod: PodInfo, profile: VectorProfile, rows: Rows | slice
+    ) -> Ints | int:
+        """Return by how much devices change the scores of resources.
+
+        Devices change without their nodes, so a signature's scores leave them out.
+        """
+        plugin = next(
+            (plugin for plugin in profile.demanding if isinstance(plugin, DynamicResources)), None
+        )
+        change: Ints | int = 0
+        scorers: Sequence[tuple[Any, Callable[..., Floats]]] = (
+            (profile.fit_score, fit_scores),
+            (profile.balance_score, balance_scores),
+        )
+        for weighted, scores in scorers:
+            if plugin is None or weighted is None:
+                continue
+            scorer, weight = weighted
+            if names := scorer.counter.scored(pod, scorer.resources):
+                columns, demands = self.engine.columns, self.engine.demands
+                columns.refresh()
+                chosen = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
+                devices = {name: demands.device_counts(plugin, name, chosen) for name in names}
+                of_rows = partial(scores, scorer, pod.needs, columns, chosen)
+                change = change + weight * (of_rows(devices) - of_rows()).astype(np.int64)
+        return change
 
     def _best(self, totals: Ints) -> int:
         """Return the index of the largest total, as `kactors.scheduler.algorithm.pick` does."""

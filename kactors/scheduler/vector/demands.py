@@ -35,7 +35,14 @@ from kactors.scheduler.plugins.volume_zone import (
     VolumeZone,
 )
 from kactors.scheduler.pod_info import PodInfo
-from kactors.scheduler.vector.columns import UNKNOWN, Columns, Rearrangement, RowAnswers
+from kactors.scheduler.vector.columns import (
+    UNKNOWN,
+    Columns,
+    Floats,
+    Rearrangement,
+    RowAnswers,
+    Rows,
+)
 from kactors.scheduler.vector.node_masks import SelectorMasks
 from kactors.scheduler.vector.spread import SpreadTopology
 from kactors.scheduler.vector.volumes import Attachments, volume_places
@@ -99,6 +106,7 @@ class Demands:
         self._attachments: Attachments | None = None
         self._alike: dict[DynamicResources, _Likeness] = {}
         self._devices: dict[tuple[DynamicResources, bytes, tuple[str, ...]], RowAnswers] = {}
+        self._counts: dict[tuple[DynamicResources, str], Floats] = {}  # see `device_counts`
 
     def begin(self, nodes: Sequence[NodeInfo]) -> None:
         """Replace the list of nodes, and discard all results."""
@@ -106,10 +114,12 @@ class Demands:
         self._attachments = None
         self._alike = {}
         self._devices = {}
+        self._counts = {}
 
     def rearrange(self, change: Rearrangement) -> None:
         """Move the results to the new rows of their nodes."""
         self._nodes = change.nodes
+        self._counts = {}
         self._attachments = None
         for plugin, alike in self._alike.items():
             numbers = alike.numbers[change.take]
@@ -127,6 +137,8 @@ class Demands:
         """Record that a node has changed."""
         for answers in self._devices.values():
             answers.forget(row)
+        for counts in self._counts.values():
+            counts[0, row] = UNKNOWN
 
     def of(
         self,
@@ -213,6 +225,20 @@ class Demands:
         answers.alike = self._likeness(plugin) if by_node else None
         return answers
 
+    def device_counts(
+        self, plugin: DynamicResources, resource: str, rows: Rows
+    ) -> tuple[Floats, Floats]:
+        """Return `DynamicResources.count_devices` for some rows; only changed ones are counted."""
+        plugin.inventory.refresh()
+        if touched := plugin.inventory.take_touched():
+            self._forget(plugin, touched)
+        counts = self._counts.get((plugin, resource))
+        if counts is None:
+            counts = self._counts[plugin, resource] = np.full((2, len(self._nodes)), UNKNOWN, float)
+        for row in rows[counts[0, rows] == UNKNOWN].tolist():
+            counts[:, row] = plugin.count_devices(resource, self._nodes[row])
+        return counts[0, rows], counts[1, rows]
+
     def _likeness(self, plugin: DynamicResources) -> NDArray[np.int64]:
         """Number the rows so that rows with equivalent free devices have equal numbers."""
         known = self._alike.get(plugin)
@@ -230,12 +256,14 @@ class Demands:
         """Discard the results for rows whose devices have changed."""
         snapshot = self._cache.snapshot()
         nodes = [snapshot.get(name) for name in touched if name]
+        rows = [node.row for node in nodes if node is not None and node.row >= 0]
+        for counts in self._counts.values():
+            counts[0, slice(None) if "" in touched else rows] = UNKNOWN
         alike = self._alike.get(plugin)
         if alike is not None:
             if "" in touched:
                 del self._alike[plugin]
             else:
-                rows = [node.row for node in nodes if node is not None and node.row >= 0]
                 alike.numbers[rows] = UNKNOWN
         for (of_plugin, *_), answers in self._devices.items():
             if of_plugin is not plugin:

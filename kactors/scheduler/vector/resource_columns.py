@@ -1,6 +1,6 @@
 """NodeResourcesFit and NodeResourcesBalancedAllocation for many nodes at once."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import cast
 
 import numpy as np
@@ -15,6 +15,9 @@ from kactors.scheduler.plugins.resource_scores import (
 )
 from kactors.scheduler.requirements import Requirements
 from kactors.scheduler.vector.columns import Columns, Floats, Rows, percent
+
+#: For extended resources that are devices, how many each of the rows has and how many are in use.
+DeviceColumns = Mapping[str, tuple[Floats, Floats]]
 
 
 def fit_mask(
@@ -56,7 +59,11 @@ def shortages(needs: Requirements, columns: Columns) -> Iterator[NDArray[np.bool
 
 
 def fit_scores(
-    plugin: NodeResourcesFit, needs: Requirements, columns: Columns, rows: Rows | slice
+    plugin: NodeResourcesFit,
+    needs: Requirements,
+    columns: Columns,
+    rows: Rows | slice,
+    devices: DeviceColumns | None = None,
 ) -> Floats:
     """Return the scores of NodeResourcesFit."""
     least, strategy = plugin.strategy is least_allocated, plugin.strategy
@@ -64,7 +71,7 @@ def fit_scores(
     total: Floats | float = 0.0
     weights: Floats | float = 0.0
     for resource in plugin.resources:
-        there, used, wanted = _amounts(resource, needs, columns, rows, scored=True)
+        there, used, wanted = _amounts(resource, needs, columns, rows, devices, scored=True)
         if there is None:
             continue
         requested = used + wanted
@@ -102,12 +109,13 @@ def balance_scores(
     needs: Requirements,
     columns: Columns,
     rows: Rows | slice,
+    devices: DeviceColumns | None = None,
 ) -> Floats:
     """Return the scores of NodeResourcesBalancedAllocation."""
     without: list[tuple[Floats, NDArray[np.bool_]]] = []
     with_pod: list[tuple[Floats, NDArray[np.bool_]]] = []
     for resource in plugin.resources:
-        there, used, wanted = _amounts(resource, needs, columns, rows, scored=False)
+        there, used, wanted = _amounts(resource, needs, columns, rows, devices, scored=False)
         if there is None:
             continue
         has_any = there > 0
@@ -127,6 +135,7 @@ def _amounts(
     needs: Requirements,
     columns: Columns,
     rows: Rows | slice,
+    devices: DeviceColumns | None,
     *,
     scored: bool,
 ) -> tuple[Floats | None, Floats, float]:
@@ -149,7 +158,11 @@ def _amounts(
             if not amount:
                 return None, np.zeros(0), 0.0
             there, used = columns.scalar(name)
-            return there[rows], used[rows], amount
+            there, used = there[rows], used[rows]
+            if devices and name in devices:
+                count, in_use = devices[name]
+                there, used = np.where(there > 0, there, count), np.where(there > 0, used, in_use)
+            return there, used, amount
 
 
 def _balance(fractions: Sequence[tuple[Floats, NDArray[np.bool_]]]) -> Floats:

@@ -318,10 +318,10 @@ class Signature:
         if fits is not None and fits.filter(_NO_STATE, pod, node) is not None:
             return False, 0
         total = 0
-        if profile.fit_score:
-            total = profile.fit_score[1] * profile.fit_score[0].score(_NO_STATE, pod, node)
+        if profile.fit_score:  # without devices, which `device_scores` adds for each pod
+            total = profile.fit_score[1] * profile.fit_score[0].score_with(pod, node)
         if self._balance:
-            total += self._balance[1] * self._balance[0].score(_NO_STATE, pod, node)
+            total += self._balance[1] * self._balance[0].score_with(pod, node)
         return True, total
 
     def _count_closed(self) -> None:

@@ -55,7 +55,7 @@ def test_compressed_files_are_read(tmp_path, pack):
         PLAIN.replace("\na,", "\n\n,,,,,\n" + PLAIN.partition("\n")[0] + "\na,"),
         (
             'GPUs,Memory (MiB),cpu_milli,Run Time,Name,Submit Time\n1,512,"2,000",1h,b,1m10s\n'
-            "NaN,1024,500,00:01:30,a,10\n"
+            "-,1024,500,00:01:30,a,10\n"
         ),
         (
             "name,arrival,end_time,cpu,memory,gpu\n"
@@ -211,3 +211,23 @@ def test_alibaba_2026_has_gangs_and_spot_jobs(tmp_path):
     result = replayed(tmp_path, jobs, nodes, nodes=())
 
     assert (result["preemptions"], result["never_scheduled"]) == (1, 3)
+
+
+@pytest.mark.parametrize("dates", [("31/01/2026", "1/2/2026"), ("1/31/2026", "02/01/2026")])
+def test_one_date_with_a_single_reading_settles_the_order_of_day_and_month(tmp_path, dates):
+    rows = "".join(f"{date} 9:00,1\n" for date in dates)
+
+    pods, _ = read(tmp_path, f"arrival,duration\n{rows}".encode())
+
+    assert [pod[1] for pod in pods] == [0, 86_400]
+
+
+def test_a_number_that_is_not_known_gives_a_warning(tmp_path):
+    _, notes = read(tmp_path, PLAIN.replace("0.5", "NaN").encode())
+
+    assert "NaN in column cpu counts as empty (line 2)" in notes
+
+
+def test_a_key_that_no_label_can_have_is_an_error(tmp_path):
+    with pytest.raises(TraceError, match=r":2: column node_selector: 'zone!' is not the key"):
+        read(tmp_path, b"arrival,cpu,node_selector\n0,1,zone!=a\n")

@@ -179,6 +179,13 @@ def test_balance() -> None:
     assert balance([0.0, 0.5, 1.0]) == 59
 
 
+def test_before_1_36_the_score_is_the_balance_with_the_pod() -> None:
+    """A pod that takes a quarter of the CPU and no memory leaves a difference of a quarter."""
+    plugin, empty = NodeResourcesBalancedAllocation(minor=35), on_node(node("n", cpu="4"))
+
+    assert plugin.score_with(info(cpu="1", memory=None), empty) == 87
+
+
 def test_a_pod_that_evens_out_is_welcome() -> None:
     """About 75 is neutral; the node that the pod brings into balance gets more."""
     plugin = NodeResourcesBalancedAllocation()

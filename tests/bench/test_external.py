@@ -1,0 +1,180 @@
+"""Schedulers that are not ours: their commands, their pods, and their replays in virtual time."""
+
+import json
+import shlex
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from kactors.bench.adapting import PodAdapter
+from kactors.bench.errors import BenchError
+from kactors.bench.external import read_scheduler
+from kactors.bench.traces.events import make_pod, pod_spec
+from tests.cli.test_bench import run
+
+pytestmark = pytest.mark.usefixtures("young_garbage_only")
+
+POLLING = shlex.join([sys.executable, str(Path(__file__).with_name("polling_scheduler.py"))])
+CONFIG = """
+apiVersion: kubescheduler.config.k8s.io/v1
+kind: KubeSchedulerConfiguration
+clientConnection: {kubeconfig: /etc/kubernetes/scheduler.conf, qps: 7}
+profiles: [{schedulerName: packer}]
+"""
+
+
+@pytest.fixture(autouse=True)
+def _in_own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", [*sys.path])
+
+
+def executable(usage):
+    """Return the command of a program that only prints its help."""
+    Path("sched").write_text(f"#!/bin/sh\necho {shlex.quote(usage)}\n")
+    Path("sched").chmod(0o755)
+    return "./sched"
+
+
+def test_a_scheduler_gets_the_flags_that_it_knows_and_lacks():
+    command = executable("--kubeconfig string\n--leader-elect\n--kube-api-qps float")
+
+    scheduler = read_scheduler(f"mine={command} --kube-api-qps 20")
+
+    assert scheduler.name == "mine"
+    flags = ["--kube-api-qps", "20", "--kubeconfig=/k", "--leader-elect=false"]
+    assert scheduler.command("/k", "/c")[1:] == flags
+
+
+@pytest.mark.parametrize("flag", ["--config=c.yaml", "--config c.yaml"])
+def test_a_configuration_file_cannot_lead_a_scheduler_to_another_cluster(flag):
+    Path("c.yaml").write_text(CONFIG)
+
+    scheduler = read_scheduler(f"{executable('--config string')} {flag}")
+
+    assert scheduler.scheduler_name == "packer"
+    assert scheduler.command("/k", "/c")[1:] == ["--config=/c"]
+    connection = json.loads(scheduler.config_text("/k"))["clientConnection"]
+    assert connection == {"kubeconfig": "/k", "qps": 7, "burst": 5000}
+
+
+@pytest.mark.parametrize(("flags", "name"), [("", "volcano"), ("--scheduler-name=x", "x")])
+def test_the_name_for_pods_comes_from_the_flags_or_their_defaults(flags, name):
+    command = executable("  --scheduler-name stringArray   takes these pods (default [volcano])")
+
+    assert read_scheduler(f"{command} {flags}").scheduler_name == name
+
+
+@pytest.mark.parametrize(
+    ("text", "complaint"),
+    [
+        ("./sched --kubeconfig=other", "names a cluster"),
+        ("./sched --master other", "names a cluster"),
+        ("env KUBECONFIG=other ./sched", "names a cluster"),
+        ("./sched --config missing.yaml", "no configuration file"),
+        ("./sched 'open", "No closing quotation"),
+        ("./missing", "no executable './missing'"),
+        ("name=", "no executable"),
+    ],
+)
+def test_a_command_that_cannot_be_measured_is_refused(text, complaint):
+    executable("")
+
+    with pytest.raises(BenchError, match=complaint):
+        read_scheduler(text)
+
+
+def adapted(crd, gang):
+    manifests = [{"kind": "CustomResourceDefinition", "metadata": {"name": crd}}]
+    pod = make_pod("p", pod_spec((("cpu", 1000),), priority=5), gang=gang)
+    return PodAdapter("other", manifests, "class").adapted(pod, 3 if gang else 0)
+
+
+@pytest.mark.parametrize(("gang", "group", "size"), [("g", "g", 3), ("", "group-of-p", 1)])
+def test_each_pod_of_volcano_has_a_group(gang, group, size):
+    pod, (priority_class, pod_group) = adapted("podgroups.scheduling.volcano.sh", gang)
+
+    assert pod["metadata"]["annotations"] == {"scheduling.k8s.io/group-name": group}
+    assert (priority_class["metadata"]["name"], priority_class["value"]) == ("class-5", 5)
+    assert pod_group["metadata"]["name"] == group
+    assert pod_group["spec"] == {
+        "minMember": size,
+        "queue": "default",
+        "priorityClassName": "class-5",
+    }
+
+
+def test_a_gang_of_the_coscheduling_plugin_is_named_by_a_label():
+    pod, (_, pod_group) = adapted("podgroups.scheduling.x-k8s.io", "g")
+
+    assert pod["metadata"]["labels"] == {"scheduling.x-k8s.io/pod-group": "g"}
+    assert "schedulingGroup" not in pod["spec"]
+    assert (pod_group["apiVersion"], pod_group["spec"]) == (
+        "scheduling.x-k8s.io/v1alpha1",
+        {"minMember": 3},
+    )
+
+
+def replay(trace, *options):
+    Path("t.csv").write_text(trace)
+    result = run("--trace=t.csv", "--json=r.json", *options)
+    written = Path("r.json").exists() and Path("r.json").read_text()
+    return result, json.loads(written)["policies"] if written else []
+
+
+def test_a_year_with_a_slow_scheduler_shows_its_delay_and_skips_idle_time():
+    trace = (
+        "event,name,namespace,arrival,duration,cpu,gpu_model\n"
+        "add-node,Node #1,,0,,4,A100 80GB\n"
+        "pod,First pod,My Team,0,1h,1,A100 80GB\n"
+        "pod,second,,365d,1h,1,\n"
+    )
+
+    result, (ours, theirs) = replay(trace, "--policy=default", f"--scheduler=slow={POLLING}")
+
+    assert result.exit_code == 0, result.output
+    assert (theirs["name"], theirs["pods"]) == ("slow", ours["pods"])
+    assert ours["waiting_s"]["max"] == 0 < theirs["waiting_s"]["max"] <= 1.01
+    assert theirs["makespan_s"] == pytest.approx(365 * 86400 + 3600, abs=1.01)
+
+
+def test_a_scheduler_that_overfills_a_node_fails():
+    result, _ = replay("arrival,cpu,replicas\n0,40,2\n", "--nodes=2", f"--scheduler={POLLING}")
+
+    assert result.exit_code == 1
+    assert "was bound to node-0, which lacks cpu" in result.output
+
+
+@pytest.mark.parametrize(
+    ("options", "complaint"),
+    [
+        ((f"--scheduler={POLLING} --exit 3",), "has exited with status 3"),
+        ((f"--scheduler={POLLING}", "--scheduler-name=x"), "schedulerName x got no node"),
+        ((f"--scheduler={POLLING}", f"--scheduler={POLLING}"), "two schedulers are called"),
+    ],
+)
+def test_a_scheduler_that_cannot_take_part_is_an_error(options, complaint):
+    result, _ = replay("arrival,cpu\n0,1\n", "--nodes=1", *options)
+
+    assert result.exit_code == 2
+    assert complaint in result.output
+
+
+@pytest.mark.skipif(not shutil.which("kube-scheduler"), reason="kube-scheduler is not installed")
+def test_kube_scheduler_and_ours_agree_on_waits_preemptions_and_removed_nodes():
+    trace = (
+        "event,name,arrival,duration,cpu,priority,replicas\n"
+        "add-node,a,0,,8,,\nadd-node,b,0,,4,,\n"
+        "pod,low,0,1h,4,0,3\npod,later,5m,1h,3,0,1\npod,urgent,10m,10m,8,100,1\n"
+        "remove-node,b,30m,,,,\n"
+    )
+
+    result, (ours, theirs) = replay(trace, "--policy=default", "--scheduler=kube-scheduler")
+
+    assert result.exit_code == 0, result.output
+    assert (theirs["preemptions"], theirs["displaced"]) == (2, 2)
+    for figure in ("pods", "preemptions", "displaced"):
+        assert ours[figure] == theirs[figure]
+    assert ours["utilization"] == pytest.approx(theirs["utilization"], rel=0.01)
