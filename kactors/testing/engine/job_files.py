@@ -5,8 +5,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from kactors.wire.documents import MalformedDocument, read_documents
-
 YAML_SUFFIXES: Final = (".yaml", ".yml", ".json")
 #: The keys of a scenario whose values can be paths of manifests.
 _PATH_KEYS: Final = ("workload", "setup", "apply", "manifests", "path", "values")
@@ -27,6 +25,9 @@ def yaml_files_of(argument: str) -> list[Path]:
 
     The list is empty if the argument is not such a file.
     """
+    # Every command imports this module, and `--help` should not wait for the YAML library.
+    from kactors.wire.documents import MalformedDocument, read_documents
+
     files: list[Path] = []
     with suppress(OSError, ValueError, MalformedDocument):  # the worker reports a broken file
         file, _ = split_selector(Path(argument))
