@@ -116,6 +116,7 @@ class World:
         """Add a host that is up, with a simulated disk unless it is given another."""
         drive = self._new_disk(name) if disk is None else disk
         machine = self.simulation.add_host(name, zone=zone, disk=drive)
+        machine.rests_housekeeping = self._shortcuts is not None
         if isinstance(drive, SimDisk):
             machine.on_crash.append(lambda: drive.crash(power=self._power))
         streams = machine.network = self.network.streams(machine)

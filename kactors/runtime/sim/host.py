@@ -31,6 +31,7 @@ class SimHost(HostState):
         limits_met: the sentences of `report_limit`, in the order of their first report.
         asyncio_process: runs the actors that use asyncio; see `kactors.programs.host_loop`.
         kernel_runs: while the host is paused, whether only its processes are (see `stop`).
+        rests_housekeeping: whether the JVM's own periodic threads may be a second late.
     """
 
     def __init__(self, kernel: Kernel, name: str, zone: str, clock: Clock, disk: Disk) -> None:
@@ -41,6 +42,7 @@ class SimHost(HostState):
         self.limits_met: dict[str, None] = {}
         self.asyncio_process: object | None = None
         self.kernel_runs = False
+        self.rests_housekeeping = False
         self._held: list[Task] = []
         self._ties: dict[str, int] = {}
         self.reseed()

@@ -31,6 +31,7 @@ from kactors.runtime.sim.errors import Cancelled, LivelockError, SimulationError
 from kactors.runtime.sim.event_queue import SPLIT_FROM, EventQueue
 from kactors.runtime.sim.garbage import rare_collections
 from kactors.runtime.sim.nursery import RUN_ENDS, Owner, SimNursery
+from kactors.runtime.sim.one_core import leave_core
 from kactors.runtime.sim.task import TIE_FACTOR, TIE_MASK, Entry, Task
 from kactors.runtime.sim.waiter import SimWaiter
 from kactors.runtime.sim.watchdog import watchdog
@@ -210,6 +211,7 @@ class Kernel(EventQueue):
         finally:
             sys.set_asyncgen_hooks(*hooks)
             current.use(before)
+            leave_core()
             if self.on_return is not None:
                 self.on_return()
 

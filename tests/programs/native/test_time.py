@@ -70,3 +70,17 @@ def test_a_copy_of_the_world_goes_on_alike(c_program: Compile) -> None:
 
     assert copies == [said, said]
     assert "the end" in said
+
+
+def test_only_the_housekeeping_of_a_jvm_rests_and_only_at_fast(c_program: Compile) -> None:
+    def wakings(name: str, *, fast: bool) -> int:
+        with World(seed=1) as world:
+            host = world.add_host("a")
+            world.simulation.hosts["a"].rests_housekeeping = fast
+            program = host.run_program(f"{c_program('periodic')} '{name}'")
+            world.run_until(lambda: bool(program.exits), timeout=20)
+            return int(program.output)
+
+    assert wakings("VM Periodic Task Thread", fast=True) <= 11
+    assert wakings("VM Periodic Task Thread", fast=False) >= 180
+    assert wakings("worker", fast=True) >= 180

@@ -108,6 +108,7 @@ void on_futex(struct thread *t) {
       t->futex = r->rdi;
       t->bits = bits;
       park(t, FOR_FUTEX, end);
+      recognise_housekeeping(t);
       return;
     }
     case FUTEX_WAKE: case FUTEX_WAKE_BITSET: answer(t, wake_futex(t->process, r->rdi, most, bits)); return;

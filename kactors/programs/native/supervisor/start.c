@@ -54,6 +54,7 @@ static void read_setting(struct launch *launch, const char *key, char *value) {
   else if (!strcmp(key, "machine")) launch->machine = (uint32_t)strtoul(value, NULL, 10);
   else if (!strcmp(key, "device")) add_device(value);
   else if (!strcmp(key, "bounds")) set_bounds(value);
+  else if (!strcmp(key, "rests_housekeeping")) rests_housekeeping = true;
   else if (!strcmp(key, "trace")) begin_trace();
   else read_container_setting(key, value);
 }

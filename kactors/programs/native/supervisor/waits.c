@@ -206,6 +206,7 @@ static bool is_waiting(const struct thread *t) { return t->state == PARKED || t-
 static int64_t deadline_of(const struct thread *t) {
   int64_t late = SECOND;
   if (t->end == NEVER) return NEVER;
+  if (t->rests && t->end < NEVER - late) return t->end + late;
   if (t->number != processes[t->process].monitor) return t->end + polling_delay(t);
   for (int i = 0; i < thread_count; i++) {
     const struct thread *other = &threads[i];
