@@ -1,7 +1,7 @@
 """The life of one simulated cluster, phase by phase; `benchmarks.scale` runs it as a program.
 
 It uses only released interfaces and no other benchmark, so that other checkouts can run it too:
-``python cluster_life.py NODES MASTERS QPS PHASES`` prints a line of JSON for each phase.
+``python cluster_life.py NODES MASTERS QPS PHASES [FAST LEAN]`` prints JSON for each phase.
 """
 
 import json
@@ -10,7 +10,7 @@ import sys
 import time  # noqa: TID251 - a benchmark measures the machine, not the simulated world
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import Final
+from typing import Any, Final
 
 import attrs
 
@@ -164,10 +164,12 @@ def _is_complete(stored: Object) -> bool:
     )
 
 
-def main(nodes: int, masters: int, qps: int, phases: int) -> None:
+def main(nodes: int, masters: int, qps: int, phases: int, fast: int = 0, lean: int = 0) -> None:
     """Print the first phases of a cluster's life; ``qps`` is 0 for upstream's limits."""
     knobs = {"client.qps": qps, "client.burst": 2 * qps} if qps else {}
-    for phase in islice(life(Topology.of(masters, nodes, knobs=knobs)), phases):
+    # Given only if they are asked for, because older checkouts do not have these fields.
+    level: dict[str, Any] = ({"detail": "fast"} if fast else {}) | ({"lean": True} if lean else {})
+    for phase in islice(life(Topology.of(masters, nodes, knobs=knobs, **level)), phases):
         print(json.dumps(attrs.asdict(phase)), flush=True)
 
 

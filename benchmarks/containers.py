@@ -1,7 +1,8 @@
 """Thirty pods of six real images in virtual time: until they are ready, and an idle minute.
 
 What is measured is CPU time, of all processes. The images are made from this machine's programs:
-Debian's nginx, redis-server, postgresql-15, nodejs and default-jdk-headless, and Go.
+Debian's nginx, redis-server, postgresql-15, nodejs and default-jdk-headless, and Go. A second
+cluster runs three pods of Debian's etcd-server.
 """
 
 import os
@@ -9,13 +10,14 @@ import re
 import shutil
 import subprocess
 import tempfile
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
 import click
 
-from benchmarks.report import Row, command
+from benchmarks.report import Report, Row, machine, show
 from kactors.api.meta import is_true
 from kactors.api.objects import Object
 from kactors.cluster import SimulatedCluster
@@ -39,33 +41,73 @@ JAVA = """public class Web { public static void main(String[] words) throws Exce
 } }"""
 
 
-def rows(quick: bool) -> Iterable[Row]:
-    """Measure five pods of each image; one if ``quick``."""
+def rows(detail: str, *, quick: bool, by_process: bool) -> Iterable[Row]:
+    """Measure five pods of each image, or one if ``quick``; and a cluster of three etcd pods."""
     replicas = 1 if quick else 5
+    # Older checkouts run this file, too, and have no such field.
+    topology = Topology.of(1, 3) if detail == "exact" else Topology.of(1, 3, detail=detail)
     with tempfile.TemporaryDirectory() as folder:
         images = load_images(lay_out(Path(folder)))
-        ready, idle = measure(images, replicas)
-    pods = f"{replicas * len(images)} pods of {len(images)} images"
-    yield Row(what=f"{pods}, until all are ready", ours=ready, unit="CPU s")
-    yield Row(what=f"{pods}, an idle virtual minute", ours=idle, unit="CPU s")
+        manifests = [deployment(image.names[0], replicas) for image in images]
+        cases = [(f"pods of {len(images)} images", images, manifests, replicas * len(images))]
+        if not quick:
+            root = with_programs(Path(folder, "etcd"), program("etcd"))
+            etcd = load_images([Image(names=["etcd"], root=root, entrypoint=[program("etcd")])])
+            cases.append(("pods of etcd", etcd, list(etcd_members()), 3))
+        for name, given, objects, pods in cases:
+            ready, idle, shares = measure(topology, given, objects, pods)
+            yield Row(what=f"{pods} {name}, until all are ready", ours=ready, unit="CPU s")
+            yield Row(what=f"{pods} {name}, an idle virtual minute", ours=idle, unit="CPU s")
+            for process, seconds in shares.most_common() if by_process else ():
+                yield Row(what=f"  of which {process}", ours=seconds, unit="CPU s")
 
 
-def measure(images: Images, replicas: int) -> tuple[float, float]:
-    """Return the CPU seconds until all pods are ready, and those of the minute after that."""
-    with SimulatedCluster(Topology.of(1, 3), seed=1, images=images) as cluster:
+def measure(
+    topology: Topology, images: Images, manifests: Iterable[Object], count: int
+) -> tuple[float, float, Counter[str]]:
+    """Return the CPU seconds until all pods are ready, and those of the minute after that.
+
+    The minute is also returned by process, without those that have ended in it.
+    """
+    with SimulatedCluster(topology, seed=1, images=images) as cluster:
         cluster.wait_until_ready()
         begun = cpu_seconds()
-        cluster.apply(*(deployment(image.names[0], replicas) for image in images))
+        cluster.apply(*manifests)
         for _ in range(300):
             cluster.world.run_for(1)
             pods = cluster.observer.objects("pods", "default")
-            if sum(is_true(pod, "Ready") for pod in pods) == replicas * len(images):
+            if sum(is_true(pod, "Ready") for pod in pods) == count:
                 break
         else:
             raise click.ClickException("the pods are not ready after five virtual minutes")
-        ready = cpu_seconds()
+        ready, before = cpu_seconds(), seconds_by_process(os.getpid())
         cluster.world.run_for(60)
-        return ready - begun, cpu_seconds() - ready
+        return ready - begun, cpu_seconds() - ready, seconds_by_process(os.getpid()) - before
+
+
+def etcd_members() -> Iterator[Object]:
+    """Yield three pods of one etcd cluster, each behind a Service with a fixed address."""
+    urls = {f"etcd-{number}": f"http://10.96.0.{20 + number}" for number in range(3)}
+    peers = ",".join(f"{name}={url}:2380" for name, url in urls.items())
+    for name, url in urls.items():
+        arguments = [
+            *(f"--name={name}", "--data-dir=/tmp/data", f"--initial-cluster={peers}"),
+            "--listen-peer-urls=http://0.0.0.0:2380",
+            "--listen-client-urls=http://0.0.0.0:2379",
+            f"--initial-advertise-peer-urls={url}:2380",
+            f"--advertise-client-urls={url}:2379",
+        ]
+        probe = {"httpGet": {"port": 2379, "path": "/health"}}
+        container = {"name": "etcd", "image": "etcd:1", "args": arguments, "readinessProbe": probe}
+        metadata = {"name": name, "namespace": "default", "labels": {"member": name}}
+        service = {
+            "clusterIP": url.removeprefix("http://"),
+            "selector": {"member": name},
+            "ports": [{"port": 2380}],
+            "publishNotReadyAddresses": True,
+        }
+        for kind, spec in (("Service", service), ("Pod", {"containers": [container]})):
+            yield {"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": spec}
 
 
 def deployment(name: str, replicas: int) -> Object:
@@ -95,6 +137,21 @@ def cpu_seconds(pid: int = 0) -> float:
         own = sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
         return own + sum(cpu_seconds(int(child)) for child in children)
     return 0.0
+
+
+def seconds_by_process(pid: int) -> Counter[str]:
+    """Return the CPU time of a process and its living descendants, by their names."""
+    threads, seconds = list(Path("/proc", str(pid)).glob("task/*")), Counter[str]()
+    with suppress(OSError):  # it has ended
+        for thread in threads:
+            for child in (thread / "children").read_text().split():
+                seconds.update(seconds_by_process(int(child)))
+        name = Path("/proc", str(pid), "comm").read_text().strip()
+        if name.startswith("tracer-"):
+            name = f"the tracers of {next(iter(seconds), 'nothing')}"
+        own_ns = sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads)
+        seconds.update({"the simulation" if pid == os.getpid() else name: own_ns / 1e9})  # type: ignore[dict-item]  # a Counter sums floats, too
+    return seconds
 
 
 def lay_out(folder: Path) -> Iterator[Image]:
@@ -172,7 +229,16 @@ def run(*words: str | Path) -> str:
     return subprocess.run(words, capture_output=True, text=True, check=True, cwd="/").stdout  # noqa: S603
 
 
-main = command("containers", rows, about=__doc__)
+@click.command(name="containers", help=__doc__)
+@click.option("--detail", type=click.Choice(("exact", "fast")), default="exact", help="The level.")
+@click.option("--by-process", is_flag=True, help="Also show each minute by process.")
+@click.option("--quick", is_flag=True, help="One pod of each image, and no etcd: a smoke test.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON instead of a table.")
+def main(*, detail: str, by_process: bool, quick: bool, as_json: bool) -> None:
+    """Measure, and print the rows."""
+    measured = list(rows(detail, quick=quick, by_process=by_process))
+    show(Report("containers", machine(), measured), as_json=as_json)
+
 
 if __name__ == "__main__":
     main()

@@ -27,18 +27,47 @@ _START_PHASES: Final = 2
 
 @attrs.frozen
 class Checkout:
-    """A tree of kactors, with the interpreter that has it installed."""
+    """A tree of kactors, with an interpreter that has its dependencies.
+
+    Attributes:
+        level: further arguments of `cluster_life.main`, which older checkouts do not know.
+    """
 
     name: str
     root: Path
     python: Path
+    level: tuple[int, ...] = ()
+
+    @classmethod
+    def at(cls, root: Path) -> "Checkout":
+        """Return a checkout with its environment in ``.venv``, or else with this interpreter."""
+        root = root.resolve()
+        if not (root / "kactors" / "__init__.py").exists():
+            raise click.BadParameter(f"{root} is no checkout of kactors", param_hint="--against")
+        python = root / ".venv" / "bin" / "python"
+        return cls(root.name, root, python if python.exists() else Path(sys.executable))
+
+    def start(self, *words: object) -> "subprocess.Popen[bytes]":
+        """Start its interpreter with arguments, and with a pipe for the output."""
+        # With -P a program's own folder hides no module, as benchmarks/requests.py would.
+        command = (self.python, "-P", *map(str, words))
+        environment = {**os.environ, "PYTHONPATH": str(self.root)}
+        return subprocess.Popen(command, stdout=subprocess.PIPE, cwd=self.root, env=environment)  # noqa: S603
+
+    def command_seconds(self, *words: object) -> float:
+        """Return the CPU time of a command of kactors, with that of its workers."""
+        with self.start("-m", "kactors", *words) as process:
+            assert process.stdout is not None, "it was given a pipe"
+            process.stdout.read()
+            _, status, usage = os.wait4(process.pid, 0)
+        if status:
+            raise click.ClickException(f"kactors {words[0]} has failed in {self.name}")
+        return usage.ru_utime + usage.ru_stime
 
     def life(self, nodes: int, *settings: int) -> list[Phase]:
         """Return the phases of a cluster, with the further arguments of `cluster_life.main`."""
-        # With -P the program's own folder hides no module, as benchmarks/requests.py would.
-        words = (self.python, "-P", cluster_life.__file__, *map(str, (nodes, *settings)))
         phases = []
-        with subprocess.Popen(words, stdout=subprocess.PIPE, cwd=self.root) as process:  # noqa: S603
+        with self.start(cluster_life.__file__, nodes, *settings, *self.level) as process:
             for line in process.stdout or ():
                 phase = Phase(**json.loads(line))
                 phases.append(phase)
@@ -50,12 +79,7 @@ class Checkout:
 
     def scenario_seconds(self) -> float:
         """Return the CPU time of ``kactors run master-loss --seed 7``, with its start."""
-        words = (self.python, "-m", "kactors", "run", "scenarios/master_loss.py", "--seed", "7")
-        with subprocess.Popen(words, stdout=subprocess.DEVNULL, cwd=self.root) as process:  # noqa: S603
-            _, status, usage = os.wait4(process.pid, 0)
-        if status:
-            raise click.ClickException(f"master-loss has failed in {self.name}")
-        return usage.ru_utime + usage.ru_stime
+        return self.command_seconds("run", "scenarios/master_loss.py", "--seed", 7)
 
 
 Figures = Mapping[tuple[str, str], float]
@@ -133,11 +157,13 @@ def measure(
     default=0,
     help="Requests a second that each client may send.  [default: upstream's limits]",
 )
+@click.option("--detail", type=click.Choice(("exact", "fast")), default="exact", help="The level.")
+@click.option("--lean", is_flag=True, help="Store no Events and no brief statuses.")
 @click.option("--start-only", is_flag=True, help="Stop when all pods are ready.")
 @click.option(
     "--against",
     type=click.Path(exists=True, file_okay=False, path_type=Path),
-    help="Another checkout to compare with, with its environment in .venv.",
+    help="Another checkout to compare with, which runs at exact.",
 )
 @click.option("--quick", is_flag=True, help="One cluster of three nodes: a smoke test.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON instead of a table.")
@@ -146,19 +172,18 @@ def main(
     sizes: Sequence[int],
     masters: int,
     qps: int,
+    detail: str,
+    lean: bool,
     start_only: bool,
     against: Path | None,
     quick: bool,
     as_json: bool,
 ) -> None:
     """Measure large clusters with ten pods a node in virtual time."""
-    checkouts = [Checkout("this checkout", _HERE, Path(sys.executable))]
+    level = (int(detail == "fast"), int(lean))
+    checkouts = [Checkout("this checkout", _HERE, Path(sys.executable), level)]
     if against is not None:
-        root = against.resolve()
-        python = root / ".venv" / "bin" / "python"
-        if not python.exists():
-            raise click.BadParameter(f"{python} is missing: create it", param_hint="--against")
-        checkouts.append(Checkout(root.name, root, python))
+        checkouts.append(Checkout.at(against))
     settings = (masters, qps, _START_PHASES if start_only else _PHASES)
     rows: list[Row] = []
     try:

@@ -38,8 +38,8 @@ def test_another_checkout_is_the_baseline(monkeypatch: pytest.MonkeyPatch) -> No
     assert (growth.ours, growth.baseline) == (1, 4)
 
 
-def test_a_checkout_without_an_environment_is_refused(tmp_path: Path) -> None:
+def test_a_folder_that_is_no_checkout_is_refused(tmp_path: Path) -> None:
     done = CliRunner().invoke(scale.main, ["--against", str(tmp_path)])
 
     assert done.exit_code == 2
-    assert ".venv/bin/python is missing" in done.output
+    assert "is no checkout of kactors" in done.output
