@@ -256,6 +256,7 @@ def is_percent(value: str) -> Faults:
     return (mentioned_pattern(message, _PERCENT, "1%", "93%"),)
 
 
+@lru_cache(maxsize=16384)
 def is_ip(value: str) -> Faults:
     """Return the faults of ``value`` as an IPv4 or IPv6 address."""
     import ipaddress  # a large module, needed for validation only

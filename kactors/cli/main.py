@@ -1,6 +1,7 @@
 """``kactors``: the entry point. The module of a command is imported on use."""
 
 import ast
+import atexit
 import gc
 from collections.abc import Mapping
 from importlib import import_module, resources
@@ -81,6 +82,9 @@ class LazyGroup(click.Group):
             return None
         keep_compiled(cmd_name)
         gc.set_threshold(_ALLOCATIONS)
+        # Taking a cluster apart object by object at the exit would be 3 % of a short run.
+        atexit.unregister(gc.freeze)
+        atexit.register(gc.freeze)
         module, _, name = reference.partition(":")
         with loading_modules():
             command = getattr(import_module(module), name)

@@ -3,8 +3,10 @@
 Source: kubernetes pkg/proxy/endpointslicecache.go, pkg/proxy/endpoint.go.
 """
 
+from collections import deque
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
+from operator import is_
 from typing import Final
 
 import attrs
@@ -60,6 +62,10 @@ def slices_of_family(slices: Sequence[Object], family: str) -> Sequence[Object]:
     )
 
 
+#: The latest results of `endpoints_of`, with their slices and ports.
+_RECENT: deque[tuple[tuple[Object, ...], tuple[str, str], tuple[Endpoint, ...]]] = deque(maxlen=8)
+
+
 def endpoints_of(
     slices: Iterable[Object], port_name: str, protocol: str = "TCP"
 ) -> tuple[Endpoint, ...]:
@@ -69,6 +75,21 @@ def endpoints_of(
     has the address of a terminating one. The endpoint that does not terminate counts, and of
     several such the one in the last slice by name.
     """
+    given = tuple(slices)
+    # The proxies of a simulated cluster share their slices, so one parses them for all.
+    for known, port, parsed in _RECENT:
+        if (
+            port == (port_name, protocol)
+            and len(known) == len(given)
+            and all(map(is_, known, given))
+        ):
+            return parsed
+    parsed = _parse_slices(given, port_name, protocol)
+    _RECENT.appendleft((given, (port_name, protocol), parsed))
+    return parsed
+
+
+def _parse_slices(slices: Iterable[Object], port_name: str, protocol: str) -> tuple[Endpoint, ...]:
     endpoints: dict[tuple[str, int], Endpoint] = {}
     for endpoint_slice in slices:
         for port in endpoint_slice.get("ports") or ():

@@ -49,6 +49,8 @@ class OverCommit(Oracle):
     def _on_change(self, change: Change) -> None:
         if change.resource != "pods":
             return
+        if change.before and change.after and _demand(change.before) == _demand(change.after):
+            return  # as for most changes of a status
         if change.before is not None:
             self._remove_pod(change.before)
         if change.after is not None:
@@ -96,6 +98,11 @@ class OverCommit(Oracle):
     # What was refused or finished gives its room back with the change of its phase, above.
     def finish(self, *, converged: bool) -> None:
         """Do nothing: each change was judged when it happened."""
+
+
+def _demand(pod: Object) -> tuple[object, ...]:
+    """Return all that decides about a pod's load on a node."""
+    return uid_of(pod), field(pod, "status", "phase") in _FINAL, pod["spec"]
 
 
 def _shown(resource: str, amount: int) -> str:
