@@ -155,7 +155,7 @@ _DUMPS: Final = click.Path(exists=True, dir_okay=False, allow_dash=True)
     show_default=True,
     help="Duration of the loss for --lose.",
 )
-@click.option("--drain", metavar="NODE", help="Drain a node; show where its pods go.")
+@click.option("--drain", metavar="NODE", help="Drain a node or a zone; show where its pods go.")
 @click.option(
     "--fit",
     metavar="POD|FILE",

@@ -27,7 +27,7 @@ from kactors.whatif.budgets import Budgets, movable_pods
 from kactors.whatif.dump import Dump
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
 from kactors.whatif.scheduling import place, scheduler_of
-from kactors.whatif.selection import nodes_of, one_node
+from kactors.whatif.selection import nodes_of
 
 #: Time from a pod's creation until it is ready, if its image is present.
 _START_S: Final = 3.0
@@ -150,13 +150,15 @@ def _outages(pods: Sequence[Object], gone: Mapping[str, float]) -> tuple[Workloa
 
 def drain(dump: Dump, node: str, *, patience_s: float = 600.0, seed: int = 0) -> DrainReport:
     """Estimate the course of a drain; see `kactors.whatif.simulation.drain`."""
-    node = one_node(dump, node)
+    names = nodes_of(dump, node)
+    drained = set(names)
     assumptions = Assumptions(dump)
     pods = [assumptions.completed(pod) for pod in movable_pods(dump)]
-    leaving = [pod for pod in pods if pod["spec"].get("nodeName") == node]
-    staying = [pod for pod in pods if pod["spec"].get("nodeName") not in {None, "", node}]
+    leaving = [pod for pod in pods if pod["spec"].get("nodeName") in drained]
+    elsewhere = [pod for pod in pods if pod["spec"].get("nodeName") not in drained]
+    staying = [pod for pod in elsewhere if pod["spec"].get("nodeName")]
     created = [pod for pod in leaving if owner_of_controller(pod) is not None]
-    places = _replacements(dump, [node], staying, created, seed)
+    places = _replacements(dump, names, staying, created, seed)
     budgets = Budgets(dump, [*staying, *leaving], leaving)
     blocked: Counter[str] = Counter()
     time_s, left, starting = 0.0, leaving, [0.0]
@@ -183,7 +185,7 @@ def drain(dump: Dump, node: str, *, patience_s: float = 600.0, seed: int = 0) ->
             time_s = until
             budgets.time_s = time_s
     return DrainReport(
-        node=node,
+        node=names[0] if len(names) == 1 else node,
         pods=len(leaving),
         seconds=None if left else time_s + _START_S,
         blocked=dict(blocked),

@@ -29,7 +29,7 @@ from kactors.whatif.comparison import measured
 from kactors.whatif.errors import UnknownObject, WhatIfError
 from kactors.whatif.reports import DrainReport, EvictedPod, EvictionReport, OutageReport
 from kactors.whatif.scheduling import released
-from kactors.whatif.selection import find_pod, one_node
+from kactors.whatif.selection import find_pod, nodes_of
 from kactors.whatif.simulation import Progress
 from kactors.whatif.table import Table
 from kactors.whatif.trial import Trial
@@ -177,10 +177,10 @@ def drained(
 ) -> DrainReport:
     """Return the course of a drain; see `DumpedCluster.drain`."""
     dump = cluster.dump
-    node = one_node(dump, node)
+    nodes = set(nodes_of(dump, node))
     assumptions = Assumptions(dump)
     pods = [assumptions.completed(pod) for pod in movable_pods(dump)]
-    leaving = [pod for pod in pods if pod["spec"].get("nodeName") == node]
+    leaving = [pod for pod in pods if pod["spec"].get("nodeName") in nodes]
     notes = list(drain_notes(leaving))
     report = None
     if not cluster.is_large and not _has_unready(cluster):

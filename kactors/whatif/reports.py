@@ -48,7 +48,7 @@ class DrainReport:
     """The course of ``kubectl drain``.
 
     Attributes:
-        node: the drained node.
+        node: the drained node; for several, the zone or label that selected them.
         pods: the pods of the node, except for those of DaemonSets.
         seconds: until it was empty; None if it was not.
         blocked: for how many seconds a budget kept pods from being evicted, by its

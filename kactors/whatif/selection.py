@@ -38,18 +38,6 @@ def nodes_of(dump: Dump, selector: str) -> list[str]:
     raise UnknownObject(f"no node is {selector!r}: {there}")
 
 
-def one_node(dump: Dump, selector: str) -> str:
-    """Return the single selected node.
-
-    Raises:
-        UnknownObject: there is none, or there are several.
-    """
-    names = nodes_of(dump, selector)
-    if len(names) > 1:
-        raise UnknownObject(f"{selector!r} means {len(names)} nodes: say one, such as {names[0]}")
-    return names[0]
-
-
 def find_pod(dump: Dump, named: str, namespace: str = "") -> Object:
     """Return the selected pod: ``web-7``, ``pod/web-7`` or ``shop/web-7``.
 

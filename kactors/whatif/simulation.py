@@ -28,7 +28,7 @@ from kactors.scenario.script.steps import Drain
 from kactors.whatif.dump import Dump
 from kactors.whatif.errors import WhatIfError
 from kactors.whatif.reports import DrainReport, OutageReport, WorkloadOutage
-from kactors.whatif.selection import nodes_of, one_node
+from kactors.whatif.selection import nodes_of
 from kactors.whatif.stand_ins import StandIns, stand_ins_of
 
 _SETTLED_WITHIN_S: Final = 600.0
@@ -90,27 +90,30 @@ def drain(
     """Simulate ``kubectl drain --ignore-daemonsets`` for a node, and return its course.
 
     Args:
+        node: a node, or several, such as a zone, which are drained at once; see `nodes_of`.
         patience_s: the time limit of the drain.
         on_progress: called at intervals.
 
     Raises:
         WhatIfError: there is no such node, or the dump cannot be run.
     """
-    node = one_node(dump, node)
+    names = nodes_of(dump, node)
+    node = names[0] if len(names) == 1 else node
     with _running(dump, seed, on_progress) as (cluster, stand_ins):
-        host = stand_ins.names[node]
-        there = _on_node(cluster, host)
+        hosts = [stand_ins.names[name] for name in names]
+        there = _on_nodes(cluster, hosts)
         known = {uid_of(pod) for pod in cluster.observer.objects("pods")}
         start = cluster.world.time
         client = cluster.client()
-        cluster.world.hosts[ADMIN_HOST].machine.spawn(
-            Drain(host, at_s=0.0).perform, client, name="drain"
-        )
+        for host in hosts:
+            cluster.world.hosts[ADMIN_HOST].machine.spawn(
+                Drain(host, at_s=0.0).perform, client, name=f"drain {host}"
+            )
         blocked: Counter[str] = Counter()
         left = there
         while left and cluster.world.time < start + patience_s:
             cluster.world.run_for(1.0)
-            left = _on_node(cluster, host)
+            left = _on_nodes(cluster, hosts)
             waiting = [pod for pod in left if not is_being_deleted(pod)]
             blocked.update(dict.fromkeys(_blocking_budgets(cluster, waiting), 1))
             if on_progress is not None:
@@ -244,12 +247,12 @@ def _ready_pods_by_workload(cluster: SimulatedCluster) -> dict[str, int]:
     return dict(counts)
 
 
-def _on_node(cluster: SimulatedCluster, host: str) -> list[Object]:
+def _on_nodes(cluster: SimulatedCluster, hosts: list[str]) -> list[Object]:
     pods = []
     for pod in cluster.observer.objects("pods"):
         owner = owner_of_controller(pod)
         daemon = owner is not None and owner["kind"] == "DaemonSet"
-        if pod["spec"].get("nodeName") == host and not daemon:
+        if pod["spec"].get("nodeName") in hosts and not daemon:
             pods.append(pod)
     return pods
 

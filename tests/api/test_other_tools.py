@@ -1,12 +1,17 @@
 """Files of other tools are recognized by name wherever manifests or experiments are read."""
 
+from collections import Counter
+
 import pytest
 
 from kactors.api.other_tools import other_tool_advice
+from kactors.bench.document import read_document
+from kactors.cluster.live.kubectl.manifests import read_manifests
 from kactors.errors import KactorsError
 from kactors.scenario import manifests
 from kactors.scenario.loader import load
 from kactors.testing.chaos_manifests import read_fault_file
+from kactors.whatif.additions import read_objects
 from kactors.whatif.dump import read_dump
 
 FILES = [
@@ -25,7 +30,15 @@ FILES = [
 def test_each_reader_names_the_tool(tool, text, tmp_path):
     file = tmp_path / "file.yaml"
     file.write_text(text)
-    for read in (manifests, load, read_dump, lambda _: read_fault_file(text, ("m1",), 60)):
+    for read in (
+        manifests,
+        load,
+        read_dump,
+        read_document,
+        lambda path: read_objects([path], "default", Counter()),
+        lambda path: list(read_manifests(str(path), "default")),
+        lambda _: read_fault_file(text, ("m1",), 60),
+    ):
         with pytest.raises(KactorsError, match=tool):
             read(file)
 

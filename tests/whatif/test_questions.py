@@ -10,7 +10,7 @@ from click.testing import CliRunner, Result
 
 from kactors.cli.explain import explain
 from kactors.cli.whatif import whatif
-from kactors.whatif import BadDump, DumpedCluster, WhatIfError
+from kactors.whatif import BadDump, DumpedCluster, WhatIfError, forecast, simulation
 from kactors.whatif.dump import Dump
 from tests.whatif.dumps import budget, node, pod, write_json, write_yaml
 
@@ -221,6 +221,17 @@ def test_a_drain_names_the_new_node_of_each_pod(tmp_path: Path) -> None:
     ]  # fmt: skip
     assert "no controller creates shop/alone anew" in found.stderr
     assert computed.moves == {"shop/web-0": "n3", "shop/alone": ""}
+
+
+@pytest.mark.parametrize("way", [simulation, forecast])
+def test_a_zone_is_lost_and_drained_by_its_name(way) -> None:
+    nodes = [node("n1", "east"), node("n2", "east"), node("n3", "west")]
+    dump = cluster_of(*nodes, pod("web-0", "n1", "web"), pod("db-0", "n2", "db")).dump
+
+    drained = way.drain(dump, "east")
+
+    assert (drained.node, drained.moves) == ("east", {"shop/web-0": "n3", "shop/db-0": "n3"})
+    assert way.lose(dump, "east", 10).nodes == ("n1", "n2")
 
 
 def test_a_budget_that_never_allows_an_eviction_says_so(tmp_path: Path) -> None:
