@@ -6,6 +6,7 @@ from kactors.api.meta import is_true
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.traffic import Target
 from kactors.faults import At, Constant, For, PodDelay, PodLoss, PodPartition, PodThrottle
+from kactors.node.proxy.dataplane import POD_NETWORK_FAULT
 from kactors.testing.chaos_manifests import read_chaos_manifests
 from tests.node.test_program_routes import Network, pod
 
@@ -86,6 +87,17 @@ def test_a_partition_with_peers_leaves_other_connections_and_probes_alone(networ
     assert not reaches(network, "cart-http", "far")
     assert reaches(network, "neighbour", "cart")
     assert not unready(network)
+
+
+def test_a_call_that_times_out_records_the_fault_as_its_cause(network):
+    network.world.inject(PodPartition("default/cart", start=At(0), end=For(5)))
+    traffic = network.cluster.add_traffic(
+        Target(name=network.address("cart"), from_pods="default/far")
+    )
+    network.world.run_for(2)
+    traffic.stop()
+    network.world.run_for(5)
+    assert {call.attempt.problem for call in traffic.failures} == {POD_NETWORK_FAULT}
 
 
 def test_a_partition_like_a_network_policy_lets_probes_pass(network):

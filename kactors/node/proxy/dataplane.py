@@ -302,9 +302,12 @@ class DataPlane:
             attempt.problem = f"{join_endpoint(destination.ip, destination.port)} does not answer"
             return await self._time_out(endpoint, attempt.problem, until)
         links = self._life.runtime.networks.faulty_links if local else None
-        if links is not None and not await self._passes(links, sent, end, until):
+        if links is not None:
+            # Noted before the wait, because the caller's own deadline may end it.
             attempt.problem = POD_NETWORK_FAULT
-            return await self._time_out(endpoint, attempt.problem, until)
+            if not await self._passes(links, sent, end, until):
+                return await self._time_out(endpoint, attempt.problem, until)
+            attempt.problem = ""
         if end.outcome != "connected":
             self.count("refused")
             end_point = join_endpoint(destination.ip, destination.port)
