@@ -31,15 +31,15 @@ from kactors.testing.engine.dask_workers import Workers
 if TYPE_CHECKING:
     from kactors.cli.failure_files import FailureFiles
     from kactors.evidence.forked_process import Death
+    from kactors.operators import Found, Workload
+    from kactors.operators.plans import Perturbed
     from kactors.scenario.loader import LoadedScenario
-    from kactors.scenario.perturbation import Found, Workload
-    from kactors.scenario.perturbation.plans import Perturbed
     from kactors.scenario.runner.outcome import Outcome
     from kactors.scenario.scenario import Scenario
 
 __all__ = ["PATTERNS", "as_json", "perturb"]
 
-#: A copy of the patterns of `kactors.scenario.perturbation`, which is imported late.
+#: A copy of the patterns of `kactors.operators`, which is imported late.
 PATTERNS: Final = ("crash", "stale", "unseen", "reordered", "late", "slow", "conflict", "leaders")
 _FOR_SAMPLES: Final = ("deployment", "cert_manager", "upgrade_from", "workload")
 
@@ -135,8 +135,8 @@ def perturb(
       3  inconclusive: no plan was run, a run is missing, or the campaign was interrupted
     """
     from kactors.cli.failure_files import FailureFiles
+    from kactors.operators import perturb as perturb_scenario
     from kactors.scenario.loader import located
-    from kactors.scenario.perturbation import perturb as perturb_scenario
 
     _check_usage(context, jobs, subject)
     _check_programs(context, subject)
@@ -229,7 +229,7 @@ def _of_samples(
     subject: dict[str, Any],
 ) -> tuple[Sequence[Workload], str, dict[str, LoadedScenario], list[str]]:
     """Return the first workloads, the program's name, all workloads' files, and unused input."""
-    from kactors.scenario.perturbation.samples import Samples
+    from kactors.operators.samples import Samples
 
     samples = Samples(
         subject["program"],

@@ -11,8 +11,8 @@ from kactors.cli.output import echo
 
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
-    from kactors.scenario.perturbation import Found, Perturbation
-    from kactors.scenario.perturbation.findings import Line
+    from kactors.operators import Found, Perturbation
+    from kactors.operators.findings import Line
 
 _LINE_MAX: Final = 200
 

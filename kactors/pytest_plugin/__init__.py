@@ -14,7 +14,7 @@ import pytest
 from kactors.pytest_plugin.verdicts import Verdicts
 
 if TYPE_CHECKING:
-    from kactors.pytest_plugin.cluster import Cluster
+    from kactors.operators.scripted.cluster import Cluster
 
 MARKER = "kactors"
 
@@ -92,7 +92,7 @@ def pytest_unconfigure() -> None:
     import gc
     import sys
 
-    prepared = sys.modules.get("kactors.pytest_plugin.prepared")
+    prepared = sys.modules.get("kactors.operators.scripted.prepared")
     if prepared is not None:
         prepared.close()
         gc.freeze()  # else Python searches through all of it for garbage before it ends

@@ -21,9 +21,10 @@ from _pytest.skipping import evaluate_skip_marks
 from kactors.errors import KactorsError
 from kactors.evidence.forked_process import Copy, Death
 from kactors.evidence.verdict import Coverage, judge
-from kactors.pytest_plugin import prepared
+from kactors.operators.scripted import prepared
+from kactors.operators.scripted.options import Options, options_of
+from kactors.operators.scripted.schedule import Aim, Replay
 from kactors.pytest_plugin.examples import has_examples
-from kactors.pytest_plugin.options import Options, options_of
 from kactors.pytest_plugin.progress import Progress, say_first
 from kactors.pytest_plugin.regression_test import regression_test
 from kactors.pytest_plugin.run import Run, replay_command, run_once
@@ -33,7 +34,6 @@ from kactors.pytest_plugin.runs import (
     leave_signals_to_parent,
     result_of,
 )
-from kactors.pytest_plugin.schedule import Aim, Replay
 from kactors.pytest_plugin.verdicts import mark_reports
 from kactors.testing.engine import Subject, items_of, shrink
 

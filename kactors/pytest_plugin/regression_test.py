@@ -11,26 +11,14 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-import attrs
 import pytest
+
+from kactors.operators.scripted.schedule import FaultsOfPart
 
 _LOOPS: Final = (ast.For, ast.AsyncFor, ast.While, ast.FunctionDef, ast.AsyncFunctionDef)
 #: Tests in classes inside of classes are left out.
 _DEPTH: Final = 2
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
-
-
-@attrs.frozen
-class FaultsOfPart:
-    """The faults of one part of a test.
-
-    Attributes:
-        line: the line of the test's file with which the part began; 0 if it is not known.
-        faults: the source code of each fault.
-    """
-
-    line: int
-    faults: tuple[str, ...]
 
 
 def regression_test(

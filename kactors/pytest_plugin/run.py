@@ -13,18 +13,17 @@ import pytest
 from _pytest.runner import runtestprotocol
 
 from kactors.evidence.verdict import Coverage
-from kactors.pytest_plugin.cluster import Cluster, ProgramFails
+from kactors.operators.scripted.cluster import Cluster, ProgramFails
+from kactors.operators.scripted.injected_faults import FaultWithoutEffect
+from kactors.operators.scripted.options import Options, options_of
+from kactors.operators.scripted.prepared import installed_modules
+from kactors.operators.scripted.report import html
+from kactors.operators.scripted.schedule import Aim, FaultsOfPart, Place, Replay, aim_at
 from kactors.pytest_plugin.examples import fork_examples, has_examples
-from kactors.pytest_plugin.injected_faults import FaultWithoutEffect
-from kactors.pytest_plugin.options import Options, options_of
-from kactors.pytest_plugin.prepared import installed_modules
-from kactors.pytest_plugin.regression_test import FaultsOfPart
-from kactors.pytest_plugin.report import html
-from kactors.pytest_plugin.schedule import Aim, Place, Replay, aim_at
 from kactors.scenario.runner.run_environment import RunEnvironment
 
 if TYPE_CHECKING:
-    from kactors.pytest_plugin.live import LiveCluster
+    from kactors.operators.scripted.live import LiveCluster
 
 
 @attrs.frozen
@@ -241,7 +240,7 @@ def cluster_of(item: pytest.Item) -> "Generator[Cluster | LiveCluster]":
     marker = item.get_closest_marker("kactors")
     assert marker is not None, "the fixture has looked"
     if marker.kwargs.get("live"):
-        from kactors.pytest_plugin.live import live_cluster
+        from kactors.operators.scripted.live import live_cluster
 
         with live_cluster(options_of((), dict(marker.kwargs)), Path(item.path).parent) as live:
             yield live

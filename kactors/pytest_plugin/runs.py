@@ -14,8 +14,8 @@ import pytest
 
 from kactors.errors import KactorsError
 from kactors.evidence.forked_process import Copy, Death
+from kactors.operators.scripted.schedule import Replay
 from kactors.pytest_plugin.run import Run
-from kactors.pytest_plugin.schedule import Replay
 
 _PAUSE_S: Final = 0.05
 #: The parent's captures, which its copies neither use nor close.

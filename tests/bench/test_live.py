@@ -17,7 +17,7 @@ from kactors.bench.live.target import LiveTarget
 from kactors.bench.record import Record
 from kactors.bench.run import run_workload
 from kactors.bench.settings import Settings
-from kactors.pytest_plugin.live import LiveApi
+from kactors.operators.scripted.live import LiveApi
 from tests.bench.test_external import POLLING
 from tests.cli.test_bench import run
 

@@ -21,7 +21,7 @@ from kactors.cli.shrinking import Smaller
 from kactors.cli.store import as_json as store_json
 from kactors.cli.up_display import EVENT_NAMES
 from kactors.evidence.verdict import Judgement
-from kactors.scenario.perturbation import Perturbation
+from kactors.operators import Perturbation
 from kactors.scenario.runner.run import run
 from kactors.testing.engine.campaign import Campaign
 from tests.scenario.tiny import tiny

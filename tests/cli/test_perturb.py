@@ -55,7 +55,7 @@ def test_a_replay_file_has_the_program_that_was_tested(
         sources.append(replay_source(progress.args[0], scenario, 0))
         raise InvalidScenario("seen")
 
-    monkeypatch.setattr("kactors.scenario.perturbation.perturb", keep)
+    monkeypatch.setattr("kactors.operators.perturb", keep)
     path = tmp_path / "tiny.py"
     path.write_text(LINES)
     CliRunner().invoke(main, ["perturb", str(path), "--program", "python -m this"])

@@ -11,7 +11,7 @@ from kactors.bench.run import METERS
 from kactors.cli import bench, etcdctl_keys, perturb
 from kactors.cli.main import COMMANDS, main
 from kactors.etcd.messages import CompareTarget, SortTarget
-from kactors.scenario.perturbation import PATTERNS
+from kactors.operators import PATTERNS
 
 #: Of these each takes a part of a second.
 SLOW = ("cryptography", "google", "numpy", "trio", "yaml", "kactors.api", "kactors.etcd.messages",

@@ -9,7 +9,7 @@ import pytest
 
 from kactors.cli import hunting, perturb
 from kactors.faults import At, FaultPlan, For, Pause, to_yaml
-from kactors.scenario.perturbation import campaign
+from kactors.operators import campaign
 from kactors.testing.engine.dask_workers import SchedulerLost
 from kactors.testing.engine.workers import JobResult
 from tests.cli.test_run import FAILING, call

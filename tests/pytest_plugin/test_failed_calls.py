@@ -7,10 +7,10 @@ import pytest
 
 from kactors.evidence.forked_process import in_copy
 from kactors.faults import At, Bounce, Crash, Cut, For, KillActor, Pause
-from kactors.pytest_plugin import prepared
-from kactors.pytest_plugin.cluster import Cluster
-from kactors.pytest_plugin.options import Options
-from kactors.pytest_plugin.schedule import Replay
+from kactors.operators.scripted import prepared
+from kactors.operators.scripted.cluster import Cluster
+from kactors.operators.scripted.options import Options
+from kactors.operators.scripted.schedule import Replay
 from kactors.scenario import deployment, service
 
 

@@ -29,11 +29,11 @@ from kactors.faults import (
     VolumeLost,
     When,
 )
-from kactors.pytest_plugin import prepared
-from kactors.pytest_plugin.cluster import Cluster
-from kactors.pytest_plugin.injected_faults import FaultWithoutEffect
-from kactors.pytest_plugin.options import Options
-from kactors.pytest_plugin.schedule import Replay
+from kactors.operators.scripted import prepared
+from kactors.operators.scripted.cluster import Cluster
+from kactors.operators.scripted.injected_faults import FaultWithoutEffect
+from kactors.operators.scripted.options import Options
+from kactors.operators.scripted.schedule import Replay
 
 
 class Forgetful(Controller):

@@ -8,8 +8,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from kactors.pytest_plugin import prepared
-from kactors.pytest_plugin.options import Options
+from kactors.operators.scripted import prepared
+from kactors.operators.scripted.options import Options
 
 pytest_plugins = "pytester"
 

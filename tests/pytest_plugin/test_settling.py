@@ -2,7 +2,7 @@
 
 import pytest
 
-from kactors.pytest_plugin.settling import Delay, Delays, is_heartbeat
+from kactors.operators.scripted.settling import Delay, Delays, is_heartbeat
 from kactors.scenario.runner.ground_truth import Change
 
 EARLIER, LATER = "2026-01-01T00:00:00Z", "2026-01-01T00:01:00.25+00:00"

@@ -15,11 +15,11 @@ import attrs
 
 from kactors.evidence.output_file import replace_file
 from kactors.evidence.planting_modules import planting_modules
+from kactors.operators import perturb
 from kactors.scenario.campaigns.shrink import RUNS_MAX, Minimise, shrink
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import NothingPlanted
 from kactors.scenario.loader import load
-from kactors.scenario.perturbation import perturb
 from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, run

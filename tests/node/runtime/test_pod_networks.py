@@ -12,10 +12,10 @@ from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.traffic import CallOutcome, Target
 from kactors.evidence.forked_process import in_copy
 from kactors.images import Image
-from kactors.pytest_plugin import prepared
-from kactors.pytest_plugin.cluster import Cluster
-from kactors.pytest_plugin.options import Options
-from kactors.pytest_plugin.schedule import Replay
+from kactors.operators.scripted import prepared
+from kactors.operators.scripted.cluster import Cluster
+from kactors.operators.scripted.options import Options
+from kactors.operators.scripted.schedule import Replay
 from kactors.runtime import current_host, sleep
 from kactors.scenario import service
 from kactors.transport.http.client import HttpClient

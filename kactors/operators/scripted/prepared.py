@@ -12,7 +12,7 @@ import attrs
 
 from kactors.cluster.http_front import serve_http
 from kactors.errors import KactorsError
-from kactors.pytest_plugin.options import Options
+from kactors.operators.scripted.options import Options
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 

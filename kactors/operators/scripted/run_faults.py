@@ -9,10 +9,9 @@ from kactors.faults.fault import SYMBOL, Fault
 from kactors.faults.injector import FiredFault, Injector
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
-from kactors.pytest_plugin.injected_faults import InjectedFaults
-from kactors.pytest_plugin.options import CONTROLLER, Options
-from kactors.pytest_plugin.regression_test import FaultsOfPart
-from kactors.pytest_plugin.schedule import Aim, Place, Replay, drawn
+from kactors.operators.scripted.injected_faults import InjectedFaults
+from kactors.operators.scripted.options import CONTROLLER, Options
+from kactors.operators.scripted.schedule import Aim, FaultsOfPart, Place, Replay, drawn
 from kactors.runtime.clock import NANOSECONDS
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.storms.program_faults import Writer

@@ -6,11 +6,11 @@ from functools import partial
 
 import attrs
 
+from kactors.operators.component import component_of
+from kactors.operators.observation import Observation, Observed
 from kactors.scenario.build import build_id
 from kactors.scenario.oracles import ORACLES
 from kactors.scenario.oracles.end_state import References, SameEnd
-from kactors.scenario.perturbation.component import component_of
-from kactors.scenario.perturbation.observation import Observation, Observed
 from kactors.scenario.runner.end_differences import Difference
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.outcome import Outcome

@@ -10,6 +10,8 @@ import pytest
 from kactors.api.meta import name_of
 from kactors.client.resources import JSON_PATCH
 from kactors.cluster.cert_manager import cert_manager_definitions
+from kactors.operators.installation import Installation
+from kactors.operators.samples import Samples, changes_of
 from kactors.programs.native import NativeUnavailable, check_available
 from kactors.scenario import (
     Apply,
@@ -25,8 +27,6 @@ from kactors.scenario import (
     service,
 )
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.perturbation.installation import Installation
-from kactors.scenario.perturbation.samples import Samples, changes_of
 from kactors.transport.latency import Uniform
 
 RBAC = "rbac.authorization.k8s.io"

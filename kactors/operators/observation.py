@@ -19,7 +19,7 @@ from kactors.cluster.addresses import APISERVER
 from kactors.cluster.stale_caches import accepts_any_age, client_host
 from kactors.faults.watcher import tag_of
 from kactors.faults.when import matches_address
-from kactors.scenario.perturbation.component import Component
+from kactors.operators.component import Component
 from kactors.scenario.runner.end_state import LEADER_RECORD
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.run_environment import RunEnvironment

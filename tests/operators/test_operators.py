@@ -8,9 +8,9 @@ import pytest
 from click.testing import CliRunner, Result
 
 from kactors.cli.main import main
+from kactors.operators import Workload, perturb
 from kactors.scenario import Scenario, Topology, deployment
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.perturbation import Workload, perturb
 
 
 def kactors(*words: str) -> Result:

@@ -12,7 +12,7 @@ import attrs
 
 from kactors.errors import KactorsError
 from kactors.faults.plan import FaultPlan
-from kactors.pytest_plugin.options import CONTROLLER, Options
+from kactors.operators.scripted.options import CONTROLLER, Options
 from kactors.scenario.storms.aimed_faults import Case, aimed_cases
 from kactors.scenario.storms.program_faults import Writer, program_faults
 from kactors.scenario.storms.program_steps import ProgramStep
@@ -62,6 +62,19 @@ class Replay:
             return cls(int(seed))
         pairs = [entry.split(".") for entry in places.split(",") if entry]
         return cls(int(seed), tuple((int(part), int(position)) for part, position in pairs))
+
+
+@attrs.frozen
+class FaultsOfPart:
+    """The faults of one part of a test.
+
+    Attributes:
+        line: the line of the test's file with which the part began; 0 if it is not known.
+        faults: the source code of each fault.
+    """
+
+    line: int
+    faults: tuple[str, ...]
 
 
 @attrs.frozen

@@ -17,12 +17,12 @@ import attrs
 from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object
 from kactors.cluster.cert_manager import GROUP
+from kactors.operators.campaign import Workload
+from kactors.operators.installation import Installation
+from kactors.operators.observation import Observed
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario, load
 from kactors.scenario.manifest_files import leaves_of, texts_in
-from kactors.scenario.perturbation.campaign import Workload
-from kactors.scenario.perturbation.installation import Installation
-from kactors.scenario.perturbation.observation import Observed
 from kactors.scenario.script.steps import Apply, Delete, Patch, Step
 
 FieldPath = tuple[str | int, ...]
@@ -79,7 +79,7 @@ _SOURCE: Final = """\
 {summary!r}
 
 from kactors.scenario import Apply, Delete, NodePool, Patch, Scenario, Topology  # noqa: F401
-from kactors.scenario.perturbation.installation import Installation
+from kactors.operators.installation import Installation
 
 OPERATOR = Installation({installation})
 SAMPLES = {samples}

@@ -12,9 +12,9 @@ from typing import Final
 import attrs
 
 from kactors.evidence.verdict import Coverage, Judgement, judge
-from kactors.scenario.perturbation.observation import Observed
-from kactors.scenario.perturbation.plans import Perturbed
-from kactors.scenario.perturbation.stage import Trial
+from kactors.operators.observation import Observed
+from kactors.operators.plans import Perturbed
+from kactors.operators.stage import Trial
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.script.etcd_steps import AnyStep
 from kactors.scenario.script.steps import Patch

@@ -6,14 +6,14 @@ import attrs
 
 from kactors.cluster.custom_components import CustomProgram
 from kactors.faults.plan import FaultPlan
-from kactors.pytest_plugin.schedule import Replay
+from kactors.operators.scripted.schedule import Replay
 from kactors.scenario.report import draw
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.runner.timeline import fault_spans
 
 if TYPE_CHECKING:
-    from kactors.pytest_plugin.cluster import Cluster
+    from kactors.operators.scripted.cluster import Cluster
 
 
 @attrs.frozen(kw_only=True)

@@ -19,20 +19,20 @@ from kactors.evidence.forked_process import Death, in_copies, in_copy
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
-from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.oracles.end_state import VARIANTS, References
-from kactors.scenario.perturbation.component import component_of
-from kactors.scenario.perturbation.findings import (
+from kactors.operators.component import component_of
+from kactors.operators.findings import (
     Found,
     Perturbation,
     evidence_of,
     lasting_error,
     readable,
 )
-from kactors.scenario.perturbation.moments import Rank
-from kactors.scenario.perturbation.observation import Observed
-from kactors.scenario.perturbation.plans import PATTERNS, Perturbed, Planner
-from kactors.scenario.perturbation.stage import Stage, Trial, second_replica, started
+from kactors.operators.moments import Rank
+from kactors.operators.observation import Observed
+from kactors.operators.plans import PATTERNS, Perturbed, Planner
+from kactors.operators.stage import Stage, Trial, second_replica, started
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.oracles.end_state import VARIANTS, References
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.scenario import Scenario

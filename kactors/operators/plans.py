@@ -20,9 +20,9 @@ from kactors.faults.message import Hold
 from kactors.faults.plan import FaultPlan
 from kactors.faults.services import StaleCaches
 from kactors.faults.when import At, For, Messages, Sent, Start, Until, When
-from kactors.scenario.perturbation.component import STORED_S, Component
-from kactors.scenario.perturbation.moments import Moment, Rank, Reversal, reversals, usual_words_of
-from kactors.scenario.perturbation.observation import ObjectEvent, Observed, Written
+from kactors.operators.component import STORED_S, Component
+from kactors.operators.moments import Moment, Rank, Reversal, reversals, usual_words_of
+from kactors.operators.observation import ObjectEvent, Observed, Written
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.aimed_faults import conflicts, late_caches, late_watches, written
 

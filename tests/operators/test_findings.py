@@ -1,7 +1,7 @@
 """The evidence of a finding has the lines of the log and the history that explain it."""
 
-from kactors.scenario.perturbation.findings import _around, _history, _panic, readable
-from kactors.scenario.perturbation.observation import ObjectEvent, Observed
+from kactors.operators.findings import _around, _history, _panic, readable
+from kactors.operators.observation import ObjectEvent, Observed
 
 
 def test_after_a_restart_the_log_shows_the_work_and_unusual_lines_instead_of_the_banner() -> None:

@@ -7,7 +7,7 @@ from enum import IntEnum
 
 import attrs
 
-from kactors.scenario.perturbation.observation import ObjectEvent, Observed, Written
+from kactors.operators.observation import ObjectEvent, Observed, Written
 from kactors.scenario.runner.end_state import CLAIMS, HOLD_DATA
 
 

@@ -25,14 +25,14 @@ from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.injector import Injector
 from kactors.faults.plan import FaultPlan
+from kactors.operators.manifests import read_manifests
+from kactors.operators.scripted.failed_calls import FailedCalls
+from kactors.operators.scripted.options import CONTROLLER, Options
+from kactors.operators.scripted.run_faults import RunFaults
+from kactors.operators.scripted.schedule import Aim, Replay
+from kactors.operators.scripted.settling import Settling
+from kactors.operators.scripted.text_timeline import TextTimeline
 from kactors.programs.endings import ends_at_every_start
-from kactors.pytest_plugin.failed_calls import FailedCalls
-from kactors.pytest_plugin.manifests import read_manifests
-from kactors.pytest_plugin.options import CONTROLLER, Options
-from kactors.pytest_plugin.run_faults import RunFaults
-from kactors.pytest_plugin.schedule import Aim, Replay
-from kactors.pytest_plugin.settling import Settling
-from kactors.pytest_plugin.text_timeline import TextTimeline
 from kactors.runtime.random import stream
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.runner.coverage import coverage_of

@@ -16,7 +16,7 @@ from kactors.faults.message import Drop, Hold
 from kactors.faults.plan import FaultPlan
 from kactors.faults.reasons import OF_HOSTS, why_no_effect, why_not_started
 from kactors.faults.when import ActorDied, ActorStarted, At, Messages, ProbeHit, When
-from kactors.pytest_plugin.near_misses import NearMisses
+from kactors.operators.scripted.near_misses import NearMisses
 from kactors.runtime.clock import NANOSECONDS
 
 

@@ -6,9 +6,9 @@ In the order of reading: `campaign`, `stage` (one run), `observation` (its recor
 Source: Sieve (OSDI 2022), which tests controllers by perturbing their view of the cluster's state.
 """
 
-from kactors.scenario.perturbation.campaign import Workload, perturb
-from kactors.scenario.perturbation.component import UnknownComponent
-from kactors.scenario.perturbation.findings import Found, Perturbation
-from kactors.scenario.perturbation.plans import PATTERNS
+from kactors.operators.campaign import Workload, perturb
+from kactors.operators.component import UnknownComponent
+from kactors.operators.findings import Found, Perturbation
+from kactors.operators.plans import PATTERNS
 
 __all__ = ["PATTERNS", "Found", "Perturbation", "UnknownComponent", "Workload", "perturb"]

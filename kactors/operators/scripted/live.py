@@ -27,9 +27,9 @@ import attrs
 from kactors.api.meta import is_true, labels_of
 from kactors.api.objects import Object
 from kactors.errors import KactorsError
-from kactors.pytest_plugin.cluster import NotSettled
-from kactors.pytest_plugin.manifests import read_manifests
-from kactors.pytest_plugin.options import Options
+from kactors.operators.manifests import read_manifests
+from kactors.operators.scripted.cluster import NotSettled
+from kactors.operators.scripted.options import Options
 from kactors.runtime.random import stream
 
 _START_S: Final = 60.0

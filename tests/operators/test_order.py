@@ -6,13 +6,13 @@ from pathlib import Path
 
 import attrs
 
+from kactors.operators import perturb
+from kactors.operators.component import Component
+from kactors.operators.findings import lasting_error
+from kactors.operators.observation import Effect, ObjectEvent, Observed, Written
+from kactors.operators.plans import Perturbed, Planner
+from kactors.operators.samples import Samples
 from kactors.scenario import Delete, Scenario
-from kactors.scenario.perturbation import perturb
-from kactors.scenario.perturbation.component import Component
-from kactors.scenario.perturbation.findings import lasting_error
-from kactors.scenario.perturbation.observation import Effect, ObjectEvent, Observed, Written
-from kactors.scenario.perturbation.plans import Perturbed, Planner
-from kactors.scenario.perturbation.samples import Samples
 from kactors.scenario.runner.run import prepare
 
 OPERATOR = Component("manager", "manager", "", "*", "*", "program")
