@@ -63,8 +63,7 @@ class World:
         roles: symbolic targets of faults such as ``@leader``, each with a function that returns
             the host in that role now.
         services: services outside of all hosts, by the types of faults that they support.
-        unused_disks: the hosts whose disks nothing uses at this level of detail; a fault on one
-            of them is refused, because it would have no effect.
+        fault_checks: called with each fault of a plan; they raise if this world cannot have it.
         given_up: the hosts on which a root supervisor has given up, with the reasons; this ends the
             host's process like a crash.
     """
@@ -97,7 +96,7 @@ class World:
         self.lives = LifecycleListeners()
         self.roles: dict[str, Callable[..., str | None]] = {}
         self.services: dict[type, Any] = {}
-        self.unused_disks: set[str] = set()
+        self.fault_checks: list[Callable[[Any], None]] = []
         self.given_up: list[tuple[str, str]] = []
         self._expect_crashes = expect_crashes
         self._shortcuts = Shortcuts(self, shortcuts) if shortcuts else None

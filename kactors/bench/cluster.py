@@ -29,6 +29,9 @@ from kactors.apiserver.messages import Health
 from kactors.apiserver.server import ApiServer
 from kactors.client.config import ClientConfig
 from kactors.client.rest import Client
+from kactors.cluster.detail import SHORTCUTS
+from kactors.cluster.fast_etcd.member import FastMember
+from kactors.cluster.fast_etcd.shared_store import SharedStore
 from kactors.cluster.http_front import HTTP_FRONT, kubeconfig
 from kactors.etcd.client import EtcdClient
 from kactors.etcd.server.config import MemberConfig
@@ -63,10 +66,14 @@ class _NoDigest(Digest):
 
 
 def bench_world(seed: int, *, instant: bool = False) -> World:
-    """Return the simulated world for the control plane; if ``instant``, almost without delays."""
+    """Return the simulated world for the control plane; if ``instant``, almost without delays.
+
+    Such a world is for replays of traces, whose cluster is at the level of detail ``fast``.
+    """
     latency, disk = (_INSTANT, _INSTANT_DISK) if instant else (_NEAR, _DISK)
     near = same_everywhere(latency, loopback=latency)
-    return World(seed, latency_of=near, disk_latency=disk, digest=_NoDigest())
+    shortcuts = SHORTCUTS if instant else ()
+    return World(seed, latency_of=near, disk_latency=disk, digest=_NoDigest(), shortcuts=shortcuts)
 
 
 class BenchCluster:
@@ -79,6 +86,7 @@ class BenchCluster:
         new_core: creates the scheduler's core; None for a control plane without a scheduler and
             without admission, to which another scheduler connects through `serve_http`.
         minor: the second number of the release whose API is served.
+        fast: whether the members of etcd share one store.
 
     Attributes:
         schedulers: all incarnations of the scheduler, the current one last.
@@ -91,8 +99,12 @@ class BenchCluster:
         seed: int,
         new_core: Callable[[SchedulerConfig, int], SchedulerCore] | None,
         minor: int = MINOR,
+        *,
+        fast: bool = False,
     ) -> None:
         self._minor = minor
+        self._fast = fast
+        self._shared: SharedStore | None = None
         names = [f"m{number}" for number in range(1, masters + 1)]
         self._authority = TokenAuthority.from_seed(seed)
         self._members = tuple(Address(name, _ETCD) for name in names)
@@ -126,7 +138,11 @@ class BenchCluster:
             etcd=self._members, authority=self._authority, plugins=self._plugins, minor=self._minor
         )
         host = world.add_host(name)
-        host.deploy(lambda: EtcdMember(member), _ETCD, policy=MEMBER_POLICY)
+        if self._fast:
+            shared = self._shared = self._shared or SharedStore(world, member)
+            host.deploy(lambda: FastMember(member, shared), _ETCD, policy=MEMBER_POLICY)
+        else:
+            host.deploy(lambda: EtcdMember(member), _ETCD, policy=MEMBER_POLICY)
         host.deploy(lambda: ApiServer(server), _APISERVER)
 
     def serve_http(self, world: World, host: str) -> str:

@@ -8,6 +8,7 @@ from typing import IO, TYPE_CHECKING, Any, Final
 
 import click
 
+from kactors.cli.detail import at_detail, detail_option
 from kactors.cli.interrupts import interrupts
 from kactors.cli.options import json_option, replay_seed_option
 from kactors.cli.output import echo, is_stdout, write_json
@@ -38,6 +39,7 @@ _LONG: Final = 200
     help="Program to run as the scheduler, such as ./kube-scheduler.",
 )
 @replay_seed_option
+@detail_option
 @click.option(
     "--kind",
     "kinds",
@@ -53,6 +55,7 @@ def compare(
     controllers: str,
     scheduler: str,
     seed: int | None,
+    detail: str | None,
     kinds: tuple[str, ...],
     json_file: IO[str] | None,
 ) -> None:
@@ -83,7 +86,7 @@ def compare(
     if not controllers and not scheduler:
         raise click.UsageError("give --controllers COMMAND, --scheduler COMMAND, or both", context)
     with broken_files_end(context):
-        loaded = load(scenario)
+        loaded = at_detail(load(scenario), detail, None)
         comparison: Comparison | str
         chosen = seed if seed is not None else loaded.seed or 0
         with interrupts() as interrupted, StatusLine() as line:
@@ -128,7 +131,7 @@ def _show(comparison: Comparison) -> None:
     for name, outcome in (("built-in", comparison.ours), ("programs", comparison.theirs)):
         if outcome is not None:
             times = f"{outcome.virtual_s:.0f} virtual s in {outcome.wall_s:.1f} s"
-            echo(f"  {name}: {outcome.verdict}, {times}")
+            echo(f"  {name}: {outcome.verdict}, {times}; {outcome.detail_text}")
     objects: dict[tuple[str, str, str], list[str]] = {}
     for difference in comparison.differences:
         key = (difference.field, _value_text(difference.ours), _value_text(difference.theirs))

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from kactors.cli.detail import detail_options
 from kactors.cli.options import kubernetes_option
 from kactors.cli.play_commands import COMMANDS, play_data_option
 from kactors.cli.scenarios import images_option
@@ -82,6 +83,7 @@ def play() -> None:
     help="Number of worker nodes.",
 )  # fmt: skip
 @kubernetes_option
+@detail_options
 @click.option(
     "--speed",
     metavar="FACTOR|idle",
@@ -131,12 +133,21 @@ def start(
     *,
     stopped: bool,
     storm: bool,
+    detail: str | None,
+    lean: bool | None,
 ) -> None:
     """Start a cluster and run it until Ctrl-C."""
     from kactors.cli.play_session import Session
     from kactors.errors import KactorsError
     from kactors.play.incidents import rehearsal
-    from kactors.play.opening import opened, plain_cluster, with_images, with_release, with_storm
+    from kactors.play.opening import (
+        at_detail,
+        opened,
+        plain_cluster,
+        with_images,
+        with_release,
+        with_storm,
+    )
     from kactors.play.pace import IDLE
     from kactors.play.world_process import WorldSettings
 
@@ -152,6 +163,7 @@ def start(
             opening = plain_cluster(masters, nodes)
         if kubernetes is not None:
             opening = with_release(opening, kubernetes)
+        opening = at_detail(opening, detail, lean)
         if storm:
             opening = with_storm(opening)
         if images:

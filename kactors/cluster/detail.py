@@ -1,26 +1,37 @@
 """The levels of detail: which cheaper parts a simulated cluster gets at ``fast``."""
 
+from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Any, Final
 
 import attrs
 
 from kactors.actors import World
 from kactors.api.requests import ApiRequest, ApiWatch
+from kactors.cluster.addresses import ETCD
 from kactors.cluster.components import etcd_config
 from kactors.cluster.fast_etcd.shared_store import SharedStore
 from kactors.cluster.plan import Blueprint
 from kactors.cluster.topology import EXACT, FAST, Topology
 from kactors.etcd.messages import Range, Txn, Watch
+from kactors.etcd.server.membership import HasStarted, PeerMessages, Publish
+from kactors.faults.disk import DiskFault, LoseDisk
+from kactors.faults.errors import UnsupportedFaultError
+from kactors.faults.fault import SYMBOL, Fault
+from kactors.faults.when import Messages, matches, matches_address
 from kactors.node.dns.records import DnsQuery
 from kactors.node.proxy.dataplane import Connect
+from kactors.wire import tag_of
 
 #: The requests of which a cluster sends most. Nobody changes them or their answers.
-_SHORTCUTS: Final = (ApiRequest, ApiWatch, Range, Txn, Watch, Connect, DnsQuery)
+SHORTCUTS: Final = (ApiRequest, ApiWatch, Range, Txn, Watch, Connect, DnsQuery)
 #: The settings of etcd that the shared store follows; the others concern Raft's log and disks.
 _STORE_KNOBS: Final = frozenset({
     "tick_seconds", "election_ticks", "heartbeat_ticks", "progress_seconds", "quota_bytes",
     "request_bytes_max", "txn_ops_max", "watches_max",
 })  # fmt: skip
+#: The messages between members of etcd, which a shared store does not send.
+_PEER_TAGS: Final = tuple(map(tag_of, (PeerMessages, HasStarted, Publish)))
 
 
 def exact_knobs(topology: Topology) -> list[str]:
@@ -35,6 +46,55 @@ def exact_setting(topology: Topology) -> str:
     return next((f"the knob {name}" for name in exact_knobs(topology)), "")
 
 
+def exact_fault(fault: Fault, masters: tuple[str, ...]) -> str:
+    """Return a name for a fault that ``fast`` cannot express; empty for all others."""
+    if _strikes_disk(fault, masters):
+        return f"the fault {fault.kind} on a master"
+    patterns = (part for part in parts_of(fault) if isinstance(part, Messages))
+    if any(_matches_raft(pattern, masters) for pattern in patterns):
+        return f"the fault {fault.kind}, whose pattern matches Raft's messages"
+    return ""
+
+
+def _refuse_exact_fault(masters: tuple[str, ...], fault: Fault) -> None:
+    if name := exact_fault(fault, masters):
+        raise UnsupportedFaultError(
+            f"this cluster runs at the level of detail fast, which cannot express {name}: start it "
+            'with detail="exact"'
+        )
+
+
+def _strikes_disk(fault: Fault, masters: tuple[str, ...]) -> bool:
+    """Return whether a fault may change the disk of a master."""
+    return isinstance(fault, DiskFault | LoseDisk) and (
+        fault.host in masters
+        or (fault.host.startswith(SYMBOL) and not fault.host.startswith("@pod:"))
+    )
+
+
+def _matches_raft(pattern: Messages, masters: tuple[str, ...]) -> bool:
+    """Return whether a pattern may match a message from one member of etcd to another."""
+    return any(matches(pattern.tag, tag) for tag in _PEER_TAGS) and any(
+        matches_address(pattern.source, source, ETCD)
+        and matches_address(pattern.target, target, ETCD)
+        for source in masters
+        for target in masters
+        if source != target
+    )
+
+
+def parts_of(value: object) -> Iterator[object]:
+    """Yield a value and all that it consists of, such as triggers and nested conditions."""
+    yield value
+    if isinstance(value, tuple):
+        parts: Iterable[object] = value
+    else:
+        kind = type(value)
+        parts = attrs.astuple(value, recurse=False) if attrs.has(kind) else ()  # type: ignore[arg-type]  # `has` has checked it
+    for part in parts:
+        yield from parts_of(part)
+
+
 def at_possible_detail(topology: Topology) -> Topology:
     """Return a topology at ``exact`` if one of its settings needs that; otherwise as it is."""
     if topology.detail == FAST and exact_setting(topology):
@@ -44,7 +104,7 @@ def at_possible_detail(topology: Topology) -> Topology:
 
 def shortcuts_of(topology: Topology) -> dict[str, Any]:
     """Return the options of a `World` for a topology's level of detail."""
-    return {"shortcuts": _SHORTCUTS} if topology.detail == FAST else {}
+    return {"shortcuts": SHORTCUTS} if topology.detail == FAST else {}
 
 
 def with_store(blueprint: Blueprint, world: World) -> Blueprint:
@@ -52,6 +112,6 @@ def with_store(blueprint: Blueprint, world: World) -> Blueprint:
     topology = blueprint.topology
     if topology.detail != FAST:
         return blueprint
-    world.unused_disks.update(topology.master_names)
+    world.fault_checks.append(partial(_refuse_exact_fault, topology.master_names))
     shared = SharedStore(world, etcd_config(blueprint, topology.master_names[0]))
     return attrs.evolve(blueprint, shared_store=shared)

@@ -106,13 +106,10 @@ class SimTarget(WorldTarget):
         self.rules: LinkRules = world.network.rules
         self.hooks: MessageHooks = world.network
 
-    def disk(self, host: str) -> FaultyDisk | None:
-        """See `WorldTarget.disk`. Raises: `UnsupportedFaultError`, if nothing uses the disk."""
-        if host in self._world.unused_disks:
-            raise UnsupportedFaultError(
-                f'etcd has no disk on {host} at the level of detail fast: give detail="exact"'
-            )
-        return super().disk(host)
+    def check_fault(self, fault: Any) -> None:
+        """Raise `UnsupportedFaultError` if the world's level of detail cannot express a fault."""
+        for check in self._world.fault_checks:
+            check(fault)
 
     def resolve(self, symbol: str) -> str | None:
         """Return the host that plays a part such as ``@leader`` now, if one does.

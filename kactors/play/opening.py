@@ -10,6 +10,7 @@ import attrs
 
 from kactors.cluster.topology import Topology
 from kactors.scenario.clients import Calls
+from kactors.scenario.detail import with_detail
 from kactors.scenario.loader import LoadedScenario, load
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.steps import Apply, Patch, Step
@@ -92,6 +93,11 @@ def with_release(opening: Opening, kubernetes: str) -> Opening:
     """Return a copy with another release of Kubernetes."""
     topology = attrs.evolve(opening.scenario.topology, kubernetes=kubernetes)
     return attrs.evolve(opening, scenario=attrs.evolve(opening.scenario, topology=topology))
+
+
+def at_detail(opening: Opening, detail: str | None, lean: bool | None) -> Opening:
+    """Return a copy with another level of detail; None keeps that of the topology."""
+    return attrs.evolve(opening, scenario=with_detail(opening.scenario, detail, lean))
 
 
 def with_images(opening: Opening, images: Sequence[str]) -> Opening:

@@ -299,9 +299,12 @@ class PlayedCluster:
         try:
             world = self.environment.world
             plan.check((*self.scenario.hosts, *world.roles, *world.zones))
-            return plan.of_hosts(world.zones)
+            plan = plan.of_hosts(world.zones)
+            for fault in plan:
+                SimTarget(world).check_fault(fault)
         except FaultError as problem:
             raise CannotPlay(str(problem)) from problem
+        return plan
 
     def _inject_plan(self, plan: FaultPlan) -> None:
         if plan:

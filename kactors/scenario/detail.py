@@ -9,22 +9,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 import attrs
 
-from kactors.cluster.addresses import ETCD
-from kactors.cluster.detail import exact_knobs, exact_setting
+from kactors.cluster.detail import exact_fault, exact_knobs, exact_setting, parts_of
 from kactors.cluster.topology import EXACT, FAST, Topology
-from kactors.etcd.server.membership import HasStarted, PeerMessages, Publish
-from kactors.faults.disk import DiskFault, LoseDisk
-from kactors.faults.fault import SYMBOL, Fault
-from kactors.faults.when import Messages, matches, matches_address
-from kactors.wire import tag_of
 
 if TYPE_CHECKING:
     from kactors.scenario.scenario import Scenario
 
 #: In a hunt at ``fast``, one of so many seeds is exact.
 EXACT_ONE_IN: Final = 20
-#: The messages between members of etcd, which a shared store does not send.
-_PEER_TAGS: Final = tuple(map(tag_of, (PeerMessages, HasStarted, Publish)))
 
 
 def with_detail(scenario: "Scenario", detail: str | None, lean: bool | None = None) -> "Scenario":
@@ -93,50 +85,14 @@ def _made_exact(scenario: "Scenario", reason: str) -> "Scenario":
 def _exact_parts(scenario: "Scenario", oracles: Iterable[object]) -> Iterator[str]:
     """Yield a name for each fault, step, goal and oracle that needs ``exact``."""
     masters = scenario.topology.master_names
-    for fault in scenario.plan:
-        if _strikes_disk(fault, masters):
-            yield f"the fault {fault.kind} on a master"
-        for part in _parts_of(fault):
-            if isinstance(part, Messages) and _matches_raft(part, masters):
-                yield f"the fault {fault.kind}, whose pattern matches Raft's messages"
+    yield from filter(None, (exact_fault(fault, masters) for fault in scenario.plan))
     for step in scenario.script:
         if getattr(step, "needs_exact", False):
             yield f"the step {type(step).__name__}"
     for goal in scenario.goals:
-        if any(getattr(part, "needs_exact", False) for part in _parts_of(goal)):
+        if any(getattr(part, "needs_exact", False) for part in parts_of(goal)):
             yield f"the goal {goal.name!r}"
     for oracle in oracles:
         kind: Any = getattr(oracle, "func", oracle)
         if getattr(kind, "needs_exact", False):
             yield f"the oracle {kind.name!r}"
-
-
-def _strikes_disk(fault: Fault, masters: tuple[str, ...]) -> bool:
-    """Return whether a fault may change the disk of a master."""
-    return isinstance(fault, DiskFault | LoseDisk) and (
-        fault.host in masters
-        or (fault.host.startswith(SYMBOL) and not fault.host.startswith("@pod:"))
-    )
-
-
-def _matches_raft(pattern: Messages, masters: tuple[str, ...]) -> bool:
-    """Return whether a pattern may match a message from one member of etcd to another."""
-    return any(matches(pattern.tag, tag) for tag in _PEER_TAGS) and any(
-        matches_address(pattern.source, source, ETCD)
-        and matches_address(pattern.target, target, ETCD)
-        for source in masters
-        for target in masters
-        if source != target
-    )
-
-
-def _parts_of(value: object) -> Iterator[object]:
-    """Yield a value and all that it consists of, such as triggers and nested conditions."""
-    yield value
-    if isinstance(value, tuple):
-        parts: Iterable[object] = value
-    else:
-        kind = type(value)
-        parts = attrs.astuple(value, recurse=False) if attrs.has(kind) else ()  # type: ignore[arg-type]  # `has` has checked it
-    for part in parts:
-        yield from _parts_of(part)

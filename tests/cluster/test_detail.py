@@ -215,9 +215,9 @@ def test_a_lean_cluster_stores_no_events_and_no_status_of_a_pod_that_starts_quic
 
 def test_a_fault_on_the_disk_of_a_master_is_refused_at_fast():
     with SimulatedCluster(Topology.of(1, 0, detail="fast")) as cluster:
-        cluster.world.inject(SlowDisk("m1", 10, start=At(1), end=For(1)))
-        with pytest.raises(UnsupportedFaultError, match='give detail="exact"'):
-            cluster.world.run_for(2)
+        with pytest.raises(UnsupportedFaultError, match="SlowDisk on a master: start it with"):
+            cluster.world.inject(SlowDisk("m1", 10, **WHEN))
+        cluster.world.inject(Bounce("m1", **WHEN))
 
 
 def test_a_setting_that_needs_real_members_makes_a_cluster_exact():

@@ -103,7 +103,7 @@ class ExternalReplay:
             TemporaryDirectory(prefix="kactors-") as folder,
             bench_world(self._seed, instant=True) as world,
         ):
-            cluster = BenchCluster(world, 1, self._seed, None, self._minor)
+            cluster = BenchCluster(world, 1, self._seed, None, self._minor, fast=True)
             try:
                 world.call(CLIENT, partial(self._main, world, cluster, Path(folder)))
                 self.meter.complete = True

@@ -28,8 +28,6 @@ from kactors.transport.link import HELD, Link
 #: Links key their random streams by the kind of a message; no envelope has this one.
 _PEER_KIND: Final = 100
 _HEARTBEAT_BYTES: Final = 50
-#: The mean time that `kactors.storage.disk_faults.SsdLatency` takes for a sync.
-SYNC_NS: Final = 120_000
 
 
 class Seat:

@@ -13,7 +13,7 @@ from collections import deque
 from typing import Any, Final, NamedTuple, Protocol
 
 from kactors.actors.world import World
-from kactors.cluster.fast_etcd.quorum import SYNC_NS, Quorum, Seat
+from kactors.cluster.fast_etcd.quorum import Quorum, Seat
 from kactors.etcd.errors import EtcdError, LeaderChanged, NoLeader, NotLeader
 from kactors.etcd.lease.keeper import EXPIRED_PER_ENTRY, Expiry
 from kactors.etcd.messages.cluster import Member
@@ -24,8 +24,10 @@ from kactors.etcd.server.upkeep import SCRUBBED_PER_TURN
 from kactors.replication.applier import Proposer
 from kactors.replication.reads import Reader
 from kactors.runtime import Waiter, waiter
+from kactors.runtime.random import stream
 from kactors.runtime.sim.host import SimHost
 from kactors.runtime.sim.task import Entry
+from kactors.storage.disk_faults import DiskOperation, SsdLatency
 
 #: Requests and watches of a member without a leader fail after this many election timeouts.
 _LEADERLESS_ELECTIONS: Final = 2
@@ -106,6 +108,14 @@ class StoreAccess:
             raise NoLeader
 
 
+def _usual_sync_ns(world: World) -> int:
+    """Return the time that a write waits for the disks of a world."""
+    latency = world.disk_latency
+    if isinstance(latency, SsdLatency):
+        return latency.sync_min_ns + latency.sync_extra_ns_mean
+    return latency.draw_ns(DiskOperation.SYNC, 0, stream(world.seed, "sync of the shared store"))
+
+
 class SharedStore:
     """The one store of a simulated cluster at the level of detail ``fast``.
 
@@ -126,6 +136,7 @@ class SharedStore:
             self.store.membership.put(Member(member.id, member.name, urls, urls))
         self.expiry = Expiry(self.store.lessor, config.expiry)
         self.applied_bytes = 0
+        self._sync_ns = _usual_sync_ns(world)
         self._hosts = world.simulation.hosts
         self._accesses: dict[Seat, StoreAccess] = {}
         self._uncommitted: deque[_Write] = deque()
@@ -162,7 +173,7 @@ class SharedStore:
         """Schedule the commit of all uncommitted writes; without a quorum, a tick tries again."""
         delay_ns = self.quorum.replicate_ns(leader, size_bytes)
         if delay_ns is not None:
-            at_ns = self.kernel.now_ns + delay_ns + SYNC_NS
+            at_ns = self.kernel.now_ns + delay_ns + self._sync_ns
             self.kernel.call_at(at_ns, self._commit, (leader.term, leader.received))
 
     def _commit(self, position: tuple[int, int]) -> None:
