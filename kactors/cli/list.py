@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import textwrap
 from collections.abc import Sequence
 from difflib import get_close_matches
@@ -79,7 +80,7 @@ def show_list(
     elif topic == "schema":
         from kactors.scenario.yaml_format import json_schema
 
-        write_text(json_schema(), json_file or click.get_text_stream("stdout"))
+        write_text(json_schema(), json_file or sys.stdout)
     elif topic is not None:
         _show_topic(topic, names, json_file)
     else:
