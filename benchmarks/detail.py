@@ -22,6 +22,8 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options
 
 _HERE: Final = Path(__file__).parents[1]
+#: As many as ``kactors corpus`` tries.
+_BUG_SEEDS: Final = 20
 _LEVELS: Final = ("fast", "exact")
 
 
@@ -118,7 +120,7 @@ def bug_rows(only: Sequence[str], count: int, problems: list[str]) -> Iterator[R
 @click.option("--bug", "only", multiple=True, help="Search only for this bug; may be repeated.")
 @click.option("--bugs", "all_bugs", is_flag=True, help="Search only for the planted bugs.")
 @click.option(
-    "--seeds", type=click.IntRange(1), default=10, show_default=True, help="Number of seeds."
+    "--seeds", type=click.IntRange(1), default=10, show_default=True, help="Seeds of each scenario."
 )
 @click.option("--quick", is_flag=True, help="One bug: a smoke test.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON instead of a table.")
@@ -141,7 +143,7 @@ def main(
     problems: list[str] = []
     is_all = not (paths or only or all_bugs)
     if only or all_bugs or is_all:
-        rows += bug_rows(only, seeds, problems)
+        rows += bug_rows(only, _BUG_SEEDS, problems)
     if paths or is_all:
         rows += verdict_rows(paths or [_HERE / "scenarios"], seeds, problems)
     ours_s, exact_s = sum(row.ours for row in rows), sum(row.baseline or 0 for row in rows)

@@ -84,6 +84,8 @@ def large_rows(checkouts: dict[str, Checkout], nodes: int) -> Iterator[Row]:
     for name, phases in zip(checkouts, lives, strict=True):
         label = f"{nodes:,} nodes and {nodes * PODS_PER_NODE:,} pods, {name}"
         yield Row(label, sum(phase.cpu_s for phase in phases), "CPU s")
+        yield from (Row(f"  of which {phase.name}", phase.cpu_s, "CPU s") for phase in phases)
+        yield Row("  memory", phases[-1].memory_mb, "MB")
 
 
 _PARTS: Final = ("run", "hunt", "pods", "large", "large-exact")

@@ -350,17 +350,11 @@ class TrafficClient(Actor):
             traffic.end(ticket)
         attempt = None if outcome is CallOutcome.SERVED else dialer.attempt
         took_s = current_time() - began
-        call = Call(began_s, took_s, source, target.name, outcome, attempt=attempt)
+        answered = ("", "", "", "")
         if connection is not None:
             end = connection.end
-            call = attrs.evolve(
-                call,
-                service=connection.service,
-                pod=f"{end.namespace}/{end.pod}",
-                pod_uid=end.pod_uid,
-                node=end.node,
-            )
-        traffic.record(call)
+            answered = (connection.service, f"{end.namespace}/{end.pod}", end.pod_uid, end.node)
+        traffic.record(Call(began_s, took_s, source, target.name, outcome, *answered, attempt))
 
     async def _connect_once(
         self, dialer: Dialer, target: Target

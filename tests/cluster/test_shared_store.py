@@ -7,19 +7,24 @@ that end neither early nor late, and progress after the faults.
 import attrs
 import pytest
 
+from kactors.actors.requester import HostRequester
 from kactors.cluster.fast_etcd.member import FastMember
 from kactors.cluster.fast_etcd.quorum import Quorum
 from kactors.cluster.fast_etcd.shared_store import SharedStore
 from kactors.cluster.fast_etcd.watches import LaggingWatches
+from kactors.etcd.client import EtcdClient
+from kactors.etcd.client_errors import OutcomeUnknown
 from kactors.etcd.messages import Put, Range, Txn, Watch
 from kactors.etcd.server.member import MEMBER_POLICY
 from kactors.faults import FaultPlan
 from kactors.faults.disk import DiskFault, LoseDisk
 from kactors.raft.messages import Entry
 from kactors.testing.etcd.cluster import Cluster
+from kactors.testing.etcd.knobs import Knobs
 from kactors.testing.etcd.run import run
-from kactors.testing.etcd.schedule import Work
+from kactors.testing.etcd.schedule import CLIENT_HOST, Work
 from kactors.testing.etcd.subject import nth_schedule
+from kactors.transport.link import LinkRule
 from kactors.wire import encode
 
 
@@ -77,6 +82,42 @@ def test_the_shared_store_keeps_the_promises_of_etcd_in_a_storm(number):
     outcome = outcome_of(number)
     assert outcome.violation is None
     assert outcome.answered > 0
+
+
+@pytest.fixture
+def cluster():
+    cluster = FastCluster(Knobs(), seed=1)
+    cluster.world.run_for(5)
+    yield cluster
+    cluster.close()
+
+
+@pytest.mark.parametrize(("direction", "is_applied"), [("to", True), ("from", False)])
+def test_a_write_with_an_unknown_outcome_survives_if_it_has_reached_the_next_leader(
+    cluster, direction, is_applied
+):
+    leader = cluster.leader()
+    others = [name for name in cluster.names if name != leader]
+
+    async def write(system):
+        client = EtcdClient(HostRequester(system), cluster.addresses())
+        await client.put(b"before", b"")
+        link = (others, leader) if direction == "to" else (leader, others)
+        cluster.world.network.rules.set("test", *link, LinkRule(cut=True))
+        with pytest.raises(OutcomeUnknown):
+            await client.put(b"key", b"")
+
+    cluster.world.call(CLIENT_HOST, write)
+    cluster.world.run_for(5)
+    assert cluster.leader() in others
+    assert (cluster.shared.store.mvcc.get(b"key") is not None) == is_applied
+
+
+def test_a_leader_that_is_stopped_in_order_hands_over_without_an_election_timeout(cluster):
+    leader = cluster.leader()
+    cluster.world.hosts[leader].undeploy("etcd")
+    cluster.world.run_for(0.2)
+    assert cluster.leader() not in {leader, None}
 
 
 def first_violation():

@@ -17,6 +17,7 @@ from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.interface import current
 from kactors.runtime.sim.cancel import SimCancelScope
 from kactors.runtime.sim.errors import Cancelled
+from kactors.runtime.sim.kernel import Kernel
 from kactors.runtime.sim.waiter import SimWaiter
 from kactors.transport.envelope import Address, Envelope, Kind
 from kactors.wire import DEFAULT_LIMITS, tag_of
@@ -215,7 +216,7 @@ class _AsyncServer:
 
 def _server_of(bound: BoundHandler) -> _LaterServer | _AsyncServer | None:
     """Return a new server for a handler; None if its requests need the ordinary way."""
-    if not bound.has_admission:
+    if not bound.has_admission and isinstance(bound.life.runtime, Kernel):
         if isinstance(bound, AsyncRequests):
             bound.shortcut = _AsyncServer(bound)
         elif isinstance(bound, LaterRequests):

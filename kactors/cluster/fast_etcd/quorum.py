@@ -130,6 +130,7 @@ class Quorum:
     def hand_over(self, seat: Seat) -> None:
         """Transfer the leadership of a member that is stopped in order, if it leads."""
         if seat is self.leader:
+            self.start_clock()
             for heir in self._others(seat):
                 if self.one_way_ns(seat, heir) is not None and self._wins(heir, forced=True):
                     heir.received = seat.received

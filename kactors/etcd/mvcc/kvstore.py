@@ -170,7 +170,10 @@ class Mvcc:
 
     def position(self, revision: int) -> int:
         """Return the position in the log of the first change at or after ``revision``."""
-        return bisect_left(self.log, revision, key=_mod_revision_of)
+        log = self.log
+        if len(log) > 1 and log[-2][0].mod_revision < revision <= log[-1][0].mod_revision:
+            return len(log) - 1  # those who follow the store mostly ask for its latest change
+        return bisect_left(log, revision, key=_mod_revision_of)
 
     # Compaction -------------------------------------------------------------------------------
 

@@ -19,6 +19,7 @@ from kactors.runtime import Event, move_on_after
 from kactors.transport.envelope import Address
 
 _SYNC_SECONDS = 5.0
+_RECORD_TYPES: Final = {kind.value: kind for kind in RecordType}
 
 
 class DnsServer(Actor):
@@ -80,8 +81,7 @@ class DnsServer(Actor):
 
 def answer_from(index: DnsIndex, query: DnsQuery) -> DnsAnswer:
     """Return the answer of an index to a question."""
-    kind = next((kind for kind in RecordType if kind.value == query.type), None)
-    answer = index.answer(query.name, kind)
+    answer = index.answer(query.name, _RECORD_TYPES.get(query.type))
     records = tuple(
         DnsRecord(record.name, record.type.value, record.value, record.port, record.ttl)
         for record in answer.records
