@@ -116,6 +116,7 @@ class AlgorithmRun:
             self._stop_collecting()
             self._record.nodes = list(self._model.nodes.values())
             self._record.pods = list(self._model.pods.values())
+            self._record.resized = frozenset(self._model.resized)
             self._record.devices = frozenset(self._model.device_resources())
             self._cpu_profile.stop()
 

@@ -21,8 +21,10 @@ Amounts = Counter[str]
 def violations(record: Record) -> list[str]:
     """Return descriptions of all violations at the end of a run."""
     nodes, pods = record.nodes, record.pods
+    # No kubelet refuses a resize that does not fit, and the scheduler is not to blame for it.
+    unresized = [pod for pod in pods if _node_of(pod) not in record.resized]
     problems = [
-        *over_committed(nodes, pods, record.devices),
+        *over_committed(nodes, unresized, record.devices),
         *misplaced(nodes, pods),
         *uneven(nodes, pods),
         *needless_evictions(nodes, pods, record.evicted),

@@ -37,11 +37,13 @@ class ModelCluster:
 
     Attributes:
         nodes, pods: the latest objects; pods by UID.
+        resized: the nodes on which the workload has resized a pod.
     """
 
     def __init__(self, core: SchedulerCore, now_ns: Callable[[], int]) -> None:
         self.nodes: dict[str, Object] = {}
         self.pods: dict[str, Object] = {}
+        self.resized: set[str] = set()
         self._core = core
         self._now_ns = now_ns
         self._others: dict[str, dict[str, Object]] = {}
@@ -116,6 +118,7 @@ class ModelCluster:
             }
             if "resize" in subresources:
                 changed["spec"] = {**before["spec"], "containers": obj["spec"]["containers"]}
+                self.resized.add(field(before, "spec", "nodeName", default=""))
         else:
             changed = {**before, **obj, "metadata": metadata}
             if obj["kind"] == "Pod" and (node := field(before, "spec", "nodeName")):

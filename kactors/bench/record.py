@@ -60,6 +60,7 @@ class Record:
         devices: extended resources that DeviceClasses provide.
         profile: the time of each plugin, if it was measured.
         warnings: the input that was ignored, and the parts that were not measured.
+        resized: the nodes on which the workload has resized a pod.
     """
 
     workload: Workload
@@ -80,6 +81,7 @@ class Record:
     meter_cpu_seconds: float = 0.0
     events: int = 0
     seconds_with_events: float = 0.0
+    resized: frozenset[str] = frozenset()
 
     @property
     def measured_namespace(self) -> str:

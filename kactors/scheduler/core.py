@@ -193,7 +193,9 @@ class SchedulerCore:
                 self._left_place(known, now_ns)
         elif not pod.terminating:
             self.queue.add(pod, now_ns)
-            if self._has_gangs and group_of(pod):
+            # Until a pod completes its gang it helps nobody, and gangs have thousands of pods.
+            gangs = self.frameworks[pod.needs.scheduler_name].gangs
+            if gangs is not None and group_of(pod) and gangs.pre_enqueue(pod) is None:
                 self.queue.move_all(Happening(UNSCHEDULED_POD_ADD, None, pod), now_ns)
 
     def _left_place(self, pod: PodInfo, now_ns: int) -> None:

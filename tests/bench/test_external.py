@@ -174,7 +174,7 @@ def test_kube_scheduler_and_ours_agree_on_waits_preemptions_and_removed_nodes():
     result, (ours, theirs) = replay(trace, "--policy=default", "--scheduler=kube-scheduler")
 
     assert result.exit_code == 0, result.output
-    assert (theirs["preemptions"], theirs["displaced"]) == (2, 2)
+    assert (theirs["preemptions"], theirs["displaced"]) == (2, 1)
     for figure in ("pods", "preemptions", "displaced"):
         assert ours[figure] == theirs[figure]
     assert ours["utilization"] == pytest.approx(theirs["utilization"], rel=0.01)

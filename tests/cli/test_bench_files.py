@@ -178,3 +178,29 @@ def test_a_cpu_profile_covers_the_steps_between_its_start_and_its_stop(config, t
 
     functions = {name for _, _, name in pstats.Stats(str(tmp_path / "cpu.prof")).stats}
     assert ("schedule_one" in functions, "node_changed" in functions) == (True, False)
+
+
+@pytest.mark.parametrize(("groups", "status"), [(1, 0), (2, 1)])
+def test_the_gate_composite_pod_group_makes_a_group_wait_for_its_siblings(config, groups, status):
+    gates = {"GenericWorkload": True, "CompositePodGroup": True}
+    parent = "opcode: createCompositePodGroups, namespace: a, templatePath: parent.yaml"
+    file = config(NODES, parent, GANG[0], GANG[1].replace("cpu: 3", "cpu: 1"), featureGates=gates)
+    child = GROUP.replace("spec: {", "spec: {parentCompositePodGroupName: g, ")
+    composite = GROUP.replace("PodGroup", "CompositePodGroup")
+    file.with_name("group.yaml").write_text(child)
+    file.with_name("parent.yaml").write_text(
+        composite.replace("minCount: 4", f"minGroupCount: {groups}")
+    )
+
+    result = bench(file)
+
+    assert result.exit_code == status, result.output
+    assert "warning" not in result.output
+
+
+def test_a_resize_that_overfills_a_node_is_no_mistake_of_the_scheduler(config):
+    resize = "opcode: updateAny, namespace: a, templatePath: pod.yaml, subresources: [resize]"
+    file = config(NODES, MEASURED.replace("5", "1"), f"{resize}, templateParams: {{cpu: 99}}")
+    file.with_name("pod.yaml").write_text(POD.replace("generateName: p-", "name: p"))
+
+    assert bench(file).exit_code == 0

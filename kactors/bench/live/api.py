@@ -101,7 +101,8 @@ class Api:
                     break
                 await sleep(tries * _PAUSE_SECONDS)
         except (StreamError, HttpError, TooSlowError) as problem:
-            raise BenchError(f"the API server does not answer: {problem or 'timeout'}") from problem
+            reason = str(problem) or f"no answer in {_TIMEOUT_SECONDS:g} s"
+            raise BenchError(f"the API server cannot be reached: {reason}") from problem
         finally:
             self._idle.append(client)
         if response.status >= HTTPStatus.MULTIPLE_CHOICES:

@@ -196,16 +196,17 @@ async def _delete(api: Api, path: str, obj: Object) -> bytes:
 
 async def _remove_namespaces(api: Api, selector: str) -> int:
     namespaces = await api.objects(NAMESPACES.path(), selector)
-    has_controller = namespaces and await api.get(f"{LEASES}/kube-controller-manager")
     for namespace in namespaces:
         path = NAMESPACES.path_of(namespace)
+        # A controller manager has created this in the namespace, and will also empty it.
+        has_controller = await api.get(f"{path}/configmaps/kube-root-ca.crt")
         terminating = await _delete(api, path, namespace)
         if terminating and not has_controller:
             # Do the controller's work: only the scheduler's Events are left in the namespace.
             events = await api.objects(EVENTS.path(name_of(namespace)))
             await concurrently(events, partial(_remove, api, EVENTS))
             finalized = {**orjson.loads(terminating), "spec": {"finalizers": []}}
-            with suppress(Refused):  # a controller without a Lease was faster
+            with suppress(Refused):  # a controller was there after all, and faster
                 await api.send("PUT", f"{path}/finalize", finalized)
             await _delete(api, path, namespace)
     deadline = current_time() + _NAMESPACE_SECONDS

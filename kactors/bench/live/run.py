@@ -64,7 +64,7 @@ def run_live(record: Record, progress: Progress, target: LiveTarget, masters: in
         endpoint = kubeconfig.endpoint()
         if target.kubeconfig is not None:
             # In a loop of its own, so that it runs however the first one ends.
-            stack.callback(_remove_run, endpoint, kinds, run, target)
+            stack.callback(_remove_run, kubeconfig, kinds, run, target)
 
         def start_scheduler() -> Child | None:
             scheduler = target.scheduler
@@ -92,10 +92,13 @@ def remove_leftovers(kubeconfig: Kubeconfig) -> int:
     return _with_api(kubeconfig.endpoint(), remove)
 
 
-def _remove_run(endpoint: Endpoint, kinds: dict[Kind, None], run: str, target: LiveTarget) -> None:
+def _remove_run(
+    kubeconfig: Kubeconfig, kinds: dict[Kind, None], run: str, target: LiveTarget
+) -> None:
     if kinds:
         target.say(f"removing the objects with the label {LABEL}={run}")
         try:
+            endpoint = kubeconfig.endpoint()  # again, since a plugin's token may have expired
             _with_api(endpoint, lambda api: remove_labelled(api, kinds, f"{LABEL}={run}"))
         except BenchError as problem:
             raise BenchError(
@@ -223,9 +226,9 @@ class _LiveRun(Steps):
     async def _reach(self, goal: Goal) -> None:
         while not goal.is_met:
             before = len(goal.left)
-            with move_on_after(_PATIENCE):
+            with move_on_after(_PATIENCE) as timeout:
                 await self._watcher.reach(goal)
-            if not goal.is_met and len(goal.left) == before:
+            if timeout.cancelled_caught and len(goal.left) == before:
                 pod = self._pods.get(next(iter(goal.left)), {})
                 reason = (get_condition(pod, "PodScheduled") or {}).get("message")
                 raise Stuck(
