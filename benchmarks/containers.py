@@ -150,7 +150,7 @@ def seconds_by_process(pid: int) -> Counter[str]:
         if name.startswith("tracer-"):
             name = f"the tracers of {next(iter(seconds), 'nothing')}"
         own_ns = sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads)
-        seconds.update({"the simulation" if pid == os.getpid() else name: own_ns / 1e9})  # type: ignore[dict-item]  # a Counter sums floats, too
+        seconds.update({"the simulation" if pid == os.getpid() else name: own_ns / 1e9})
     return seconds
 
 

@@ -50,7 +50,7 @@ class Checkout:
     def start(self, *words: object) -> "subprocess.Popen[bytes]":
         """Start its interpreter with arguments, and with a pipe for the output."""
         # With -P a program's own folder hides no module, as benchmarks/requests.py would.
-        command = (self.python, "-P", *map(str, words))
+        command = (str(self.python), "-P", *map(str, words))
         environment = {**os.environ, "PYTHONPATH": str(self.root)}
         return subprocess.Popen(command, stdout=subprocess.PIPE, cwd=self.root, env=environment)  # noqa: S603
 

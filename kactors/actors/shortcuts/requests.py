@@ -165,9 +165,10 @@ class _LaterServer:
 class _AsyncServer:
     """Serves calls with an async handler, like `AsyncRequests`; a task serves many in turn."""
 
-    def __init__(self, bound: BoundHandler) -> None:
+    def __init__(self, bound: BoundHandler, kernel: Kernel) -> None:
         self.life = bound.life
         self._bound = bound
+        self._kernel = kernel
         self._idle: list[SimWaiter] = []
 
     def take(self, call: Call) -> None:
@@ -178,9 +179,9 @@ class _AsyncServer:
 
     async def _serve(self, call: Call) -> None:
         """Serve calls until one is cancelled, or enough other tasks are idle."""
-        life, bound, kernel = self.life, self._bound, current.runtime
+        life, bound, kernel = self.life, self._bound, self._kernel
         system, handle, wants_sender = life.system, bound.method, bound.wants_sender
-        with SimCancelScope(kernel) as scope:  # type: ignore[arg-type]  # shortcuts are simulated
+        with SimCancelScope(kernel) as scope:
             while True:
                 header, serving = call.header, call.peer.serving
                 if header[7] >= 0:
@@ -209,16 +210,17 @@ class _AsyncServer:
                 if scope.cancelled or len(self._idle) >= _IDLE_MAX:
                     return
                 scope.announce_deadline(inf)
-                waiter = kernel.waiter()
+                waiter = SimWaiter(kernel)
                 self._idle.append(waiter)
                 call = await waiter.wait()
 
 
 def _server_of(bound: BoundHandler) -> _LaterServer | _AsyncServer | None:
     """Return a new server for a handler; None if its requests need the ordinary way."""
-    if not bound.has_admission and isinstance(bound.life.runtime, Kernel):
+    kernel: object = bound.life.runtime
+    if not bound.has_admission and isinstance(kernel, Kernel):
         if isinstance(bound, AsyncRequests):
-            bound.shortcut = _AsyncServer(bound)
+            bound.shortcut = _AsyncServer(bound, kernel)
         elif isinstance(bound, LaterRequests):
             bound.shortcut = _LaterServer(bound)
     return bound.shortcut  # type: ignore[no-any-return]  # it was set just now, or is None
@@ -233,7 +235,7 @@ class ShortOutgoing(Outgoing):
         self._ways = shortcuts.ways_from(system.host.name)
         self._incarnation = system.incarnation
 
-    def request(  # type: ignore[override]  # not async itself, which saves a frame for every request
+    def request(  # not async itself, which saves a frame for every request
         self, source: Address, target: Address, message: Any, *, timeout: float | None = None
     ) -> Coroutine[Any, Any, Any]:
         """See `Outgoing.request`."""
