@@ -98,7 +98,9 @@ def _chosen_workloads(options: BenchOptions) -> list[Workload]:
     if options.config is None:
         if options.workload is not None or options.label_filter is not None or options.listed:
             raise click.UsageError("--workload, --label-filter and --list need --config FILE")
-        return [_workload(cluster, case or "basic", nodes, pods or PODS)]
+        workload = _workload(cluster, case or "basic", nodes, pods or PODS)
+        # The built-in thresholds are those of upstream's CI machines, not of the user's cluster.
+        return [attrs.evolve(workload, threshold=None) if options.meter == "live" else workload]
     if (nodes, pods, case, cluster) != (None, None, None, None):
         raise click.UsageError(
             "--config cannot be combined with --nodes, --pods, --case or --cluster"

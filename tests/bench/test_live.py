@@ -204,3 +204,18 @@ def test_options_without_effect_are_refused(options, complaint):
 
     assert result.exit_code == 2
     assert complaint in result.output
+
+
+def test_a_built_in_case_has_no_threshold_in_a_live_measurement(monkeypatch):
+    thresholds = []
+
+    def note(record, *_, **__):
+        thresholds.append(record.workload.threshold)
+        return []
+
+    monkeypatch.setattr("kactors.bench.run.run_workload", note)
+    for meter in ("algorithm", "live"):
+        run("--nodes=5000", f"--meter={meter}")
+
+    assert thresholds[0] > 0
+    assert thresholds[1] is None

@@ -76,6 +76,7 @@ class ExternalReplay:
         self, trace: Trace, contender: ExternalContender, seed: int, progress: Progress
     ) -> None:
         self.meter = Meter(trace)
+        self.meter.detail = "fast"
         self._trace = trace
         self._scheduler = scheduler = contender.scheduler
         self._minor = contender.minor

@@ -54,6 +54,7 @@ class Meter:
         complete: whether the replay has reached the end of the trace.
         problems: descriptions of invalid results.
         notes: warnings about this replay.
+        detail: the level of detail of the simulated API server; None for a replay without one.
     """
 
     def __init__(self, trace: Trace) -> None:
@@ -64,6 +65,7 @@ class Meter:
         self.complete = False
         self.problems: list[str] = []
         self.notes: list[str] = []
+        self.detail: str | None = None
         self.arrived = 0
         self._resources = trace.resources
         self._bindings = self._displaced = self._now_ns = self._last_end_ns = 0
@@ -193,6 +195,7 @@ class Meter:
             "complete": self.complete,
             "problems": self.problems,
             "notes": self.notes,
+            "detail": self.detail,
             "pods": {"arrived": self.arrived, **self._fates},
             "never_scheduled": sum(group.never_scheduled for _, group in priorities),
             "preemptions": sum(group.preemptions for _, group in priorities),
