@@ -22,9 +22,9 @@ from kactors.cli.options import (
 )
 from kactors.cli.output import OutputPath, echo, is_stdout, warns_unwritten, write_json, write_text
 from kactors.cli.progress import StatusLine
+from kactors.cli.run_release import ScenarioOrRelease, release_options, run_if_release
 from kactors.cli.scenarios import (
     BROKEN,
-    ScenarioFile,
     broken_files_end,
     images_option,
     keep_going_option,
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@click.argument("scenario", type=ScenarioFile())
+@click.argument("scenario", type=ScenarioOrRelease(), metavar="PATH")
 @replay_seed_option
 @images_option
 @detail_options
@@ -93,6 +93,7 @@ if TYPE_CHECKING:
     help="With --live: containers, and networks for faults. containerd needs root.  "
     "[default: containerd if there are images, otherwise simulated]",
 )
+@release_options
 @click.pass_context
 def run(
     context: click.Context,
@@ -117,15 +118,22 @@ def run(
     live: bool,
     detail: str | None,
     lean: bool | None,
+    **_: object,
 ) -> None:
-    """Run a scenario in virtual time and check its goals.
+    """Run a scenario, or test a chart or manifests, in virtual time.
 
-    SCENARIO is a file, or a name that `kactors list` shows.
+    PATH is a scenario in Python or YAML, or a name that `kactors list` shows. If one of its goals
+    is violated, a replay file and an HTML page are written to the directory of --replays at once.
 
-    If something is violated, a replay file and an HTML page are written to the directory of
-    --replays at once. Ctrl-C ends the run after the present second, with a result.
+    PATH can also be a Helm chart, a kustomization, or a folder or file of manifests ('-' reads
+    standard input). These go through rollouts, drains, and the loss of a node, a zone and the
+    control plane. The answer is a table of outages, and a verified patch for each of their causes.
+
+    Ctrl-C ends the command with the results so far.
 
     Examples:
+      kactors run ./chart --values production.yaml --report report.html
+      kactors run manifests/ --assume start=40s --max-outage zone-loss=10m
       kactors run zone-loss --seed 7 --report report.html
       kactors run my_scenario.py --keep-going
       kactors run shop.py --images images.tar
@@ -137,6 +145,8 @@ def run(
       2  usage error, or a broken file; or the faults of --faults struck nothing
       3  inconclusive: nothing was tested, or the run was interrupted
     """
+    run_if_release(context, scenario)
+
     from kactors.cli.failure_files import FailureFiles
     from kactors.scenario.campaigns.seed_runs import of_file
     from kactors.scenario.loader import load

@@ -354,7 +354,8 @@ def kubelet(
 ) -> ActorPlan:
     """Return the plan of the kubelet on node ``number``."""
     in_cloud = blueprint.topology.cloud is not None
-    labels = {**dict(pool.labels), "node-pool": pool.name}
+    labels = dict(pool.labels)
+    labels.setdefault("node-pool", pool.name)
     if not in_cloud:
         labels.setdefault(ZONE_LABEL, blueprint.topology.zone(number))
     config = blueprint.configured(

@@ -73,9 +73,10 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
     """
     chart = path.parent if path.name == "Chart.yaml" and path.is_file() else path
     if is_chart(chart):
-        return _rendered(render_chart(chart, options or ChartOptions()), f"helm template {chart}")
+        output = render_chart(chart, options or ChartOptions())
+        return parse_source(output, f"`helm template {chart}`")
     if is_kustomization(path):
-        return _rendered(render_kustomization(path), f"kubectl kustomize {path}")
+        return parse_source(render_kustomization(path), f"`kubectl kustomize {path}`")
     if not path.is_dir():
         return Source(tuple(map(deep_copy, objects_in(*files_in(path)))))
     objects: list[Object] = []
@@ -84,7 +85,7 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
     for entry in _entries_of(path):
         if entry.is_dir():
             packages.append(entry)
-        elif _mentions_a_kind(entry):
+        elif _is_meant_as_manifest(entry):
             objects += map(deep_copy, objects_in(entry))
         else:
             others.append(entry)
@@ -93,18 +94,22 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
             f"{path} contains only charts or kustomizations: give one of {_listed(packages)}"
         )
     ignored = [f"not read, as they are no manifests: {_listed(others)}"] if others else []
+    ignored += [f"{file}: {advice}" for file in others if (advice := other_tool_advice(file))]
     if packages:
         ignored.append(f"not read, as charts and kustomizations must be named: {_listed(packages)}")
     return Source(tuple(objects), tuple(ignored))
 
 
-def _rendered(output: bytes, command: str) -> Source:
+def parse_source(data: bytes, origin: str) -> Source:
+    """Return the objects in the output of a program, which ``origin`` names in errors.
+
+    Raises:
+        InvalidScenario: the output is malformed.
+    """
     try:
-        return Source(tuple(map(deep_copy, _parse_manifests(output, strict=False))))
+        return Source(tuple(map(deep_copy, _parse_manifests(data, strict=False))))
     except MalformedDocument as problem:
-        raise InvalidScenario(
-            f"line {problem.line} of the output of `{command}`: {problem.problem}"
-        ) from problem
+        raise InvalidScenario(f"line {problem.line} of {origin}: {problem.problem}") from problem
 
 
 def _entries_of(folder: Path) -> Iterator[Path]:
@@ -123,12 +128,12 @@ def _entries_of(folder: Path) -> Iterator[Path]:
             yield from _entries_of(entry)
 
 
-def _mentions_a_kind(file: Path) -> bool:
+def _is_meant_as_manifest(file: Path) -> bool:
     """Return whether a file is meant as a manifest; a malformed one counts, so that it is shown."""
     try:
         documents = read_documents(file.read_bytes(), repeated=[])
         return any(
-            isinstance(document.value, dict) and document.value.keys() & {"apiVersion", "kind"}
+            isinstance(document.value, dict) and document.value.keys() & {"metadata", "items"}
             for document in documents
         )
     except (OSError, MalformedDocument):

@@ -70,7 +70,7 @@ def stand_ins_of(dump: Dump) -> StandIns:
     """Return the objects to simulate for a dumped cluster."""
     static = _static_requests(dump)
     shapes = {
-        name_of(node): _pool_for_node(node, static.get(name_of(node), ())) for node in dump.nodes
+        name_of(node): pool_for_node(node, static.get(name_of(node), ())) for node in dump.nodes
     }
     nodes = sorted(dump.nodes, key=lambda node: repr(shapes[name_of(node)]))
     pools: dict[NodePool, int] = {}
@@ -115,7 +115,8 @@ def _static_requests(dump: Dump) -> dict[str, list[Resources]]:
     return by_node
 
 
-def _pool_for_node(node: Object, static: Sequence[Resources]) -> NodePool:
+def pool_for_node(node: Object, static: Sequence[Resources]) -> NodePool:
+    """Return a pool of one node like that of a dump, less the room of pods that do not run here."""
     status = node.get("status") or {}
     room = dict(status.get("allocatable") or status.get("capacity") or {})
     if static and room:

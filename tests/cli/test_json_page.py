@@ -22,8 +22,10 @@ from kactors.cli.store import as_json as store_json
 from kactors.cli.up_display import EVENT_NAMES
 from kactors.evidence.verdict import Judgement
 from kactors.operators import Perturbation
+from kactors.resilience.check import Check
 from kactors.scenario.runner.run import run
 from kactors.testing.engine.campaign import Campaign
+from tests.resilience.releases import Web
 from tests.scenario.tiny import tiny
 
 PAGE = Path(__file__).parents[2] / "docs" / "json.md"
@@ -44,6 +46,7 @@ def written() -> dict[str, dict[str, Any]]:
     outcome, _ = run(tiny())
     return {
         "`kactors run`": outcome.as_json(),
+        "A chart or manifests": Check(events=()).run(Web().objects).as_json(),
         "`kactors hunt`": Campaign().as_json(1.0),
         "`kactors perturb`": perturb_json("", 0, Perturbation("", {}, ()), ()),
         "`kactors shrink`": {**attrs.fields_dict(Smaller), "file": ""},

@@ -24,15 +24,15 @@ def as_junit(
         suite = ET.SubElement(
             root,
             "testsuite",
-            name=_replace_invalid_characters(scenario),
+            name=xml_text(scenario),
             tests=str(len(results)),
             failures=str(sum(bool(result.signature) for result in results)),
             time=f"{sum(result.wall_s for result in results):.3f}",
         )
         for result in results:
             _add_run(suite, campaign, result)
-    if judgement is not None and (judgement.warnings or judgement.reason):
-        _add_untested(root, judgement)
+    if judgement is not None:
+        add_untested(root, judgement)
     ET.indent(root)
     return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
 
@@ -41,7 +41,7 @@ def _add_run(suite: ET.Element, campaign: Campaign, result: Result) -> None:
     case = ET.SubElement(
         suite,
         "testcase",
-        classname=_replace_invalid_characters(result.scenario),
+        classname=xml_text(result.scenario),
         name=f"{campaign.unit} {result.seed}",
         time=f"{result.wall_s:.3f}",
     )
@@ -51,7 +51,7 @@ def _add_run(suite: ET.Element, campaign: Campaign, result: Result) -> None:
         properties = ET.SubElement(case, "properties")
         ET.SubElement(properties, "property", name="detail", value=result.detail)
         if result.exact_because:
-            reason = _replace_invalid_characters(result.exact_because)
+            reason = xml_text(result.exact_because)
             ET.SubElement(properties, "property", name="exact_because", value=reason)
 
 
@@ -60,11 +60,14 @@ def _add_failure(case: ET.Element, campaign: Campaign, result: Result) -> None:
     parts = [result.text, failure.run.why, failure.again]
     if result.seed != failure.run.seed:
         parts[1:] = [f"{campaign.unit} {failure.run.seed} fails alike: {failure.again}"]
-    element = ET.SubElement(case, "failure", message=_replace_invalid_characters(result.signature))
-    element.text = _replace_invalid_characters("\n".join(filter(None, parts)))
+    element = ET.SubElement(case, "failure", message=xml_text(result.signature))
+    element.text = xml_text("\n".join(filter(None, parts)))
 
 
-def _add_untested(root: ET.Element, judgement: Judgement) -> None:
+def add_untested(root: ET.Element, judgement: Judgement) -> None:
+    """Add a suite with the warnings of a verdict and its reason, if it has any."""
+    if not judgement.warnings and not judgement.reason:
+        return
     # Properties and system-out would also hold the warnings, but most CI systems hide both.
     entries = [("skipped", f"warning: {warning}") for warning in judgement.warnings]
     if judgement.reason:
@@ -79,10 +82,11 @@ def _add_untested(root: ET.Element, judgement: Judgement) -> None:
         skipped=str(len(judgement.warnings)),
     )
     for tag, sentence in entries:
-        text = _replace_invalid_characters(sentence)
+        text = xml_text(sentence)
         case = ET.SubElement(suite, "testcase", classname="not tested", name=text)
         ET.SubElement(case, tag, message=text)
 
 
-def _replace_invalid_characters(text: str) -> str:
+def xml_text(text: str) -> str:
+    """Return a text without the characters that XML cannot hold."""
     return _UNFIT.sub("\ufffd", text)

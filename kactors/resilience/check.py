@@ -1,0 +1,184 @@
+"""The check of a release from its objects to its result."""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+import attrs
+
+from kactors.api.meta import name_of
+from kactors.api.objects import Object
+from kactors.api.releases import DEFAULT_RELEASE, minor_of
+from kactors.cluster.topology import FAST
+from kactors.resilience.assumptions import Assumptions
+from kactors.resilience.events import EVENTS
+from kactors.resilience.findings import Finding, findings_of
+from kactors.resilience.installation import Installation
+from kactors.resilience.intake import Intake, take_in
+from kactors.resilience.limits import Baseline, Limits
+from kactors.resilience.release import listed, template_of
+from kactors.resilience.repair import Repair
+from kactors.resilience.result import Result
+from kactors.resilience.sizing import like_dump, sized_for
+from kactors.resilience.trial import Progress, Trial, run_trial
+from kactors.scenario.errors import InvalidScenario
+from kactors.whatif.dump import Dump
+
+
+@attrs.frozen(kw_only=True)
+class Check:
+    """The settings of a check.
+
+    Attributes:
+        name: the name of the release in results, such as its path.
+        namespace: the namespace of objects without one.
+        dump: the user's cluster; by default one is sized to fit.
+        events: the events to run.
+        images: the paths of images whose containers are real programs.
+        assume, max_outage, max_lost: the values of the options with these names.
+        processes: the number of events that run at the same time.
+        ignored: sentences about input that was not read.
+    """
+
+    name: str = "the release"
+    namespace: str = "default"
+    kubernetes: str = DEFAULT_RELEASE
+    detail: str = FAST
+    dump: Dump | None = None
+    events: Collection[str] = tuple(EVENTS)
+    images: tuple[str, ...] = ()
+    assume: Sequence[str] = ()
+    max_outage: Sequence[str] = ()
+    max_lost: Sequence[str] = ()
+    baseline: Baseline | None = None
+    seed: int = 0
+    processes: int = 1
+    ignored: Sequence[str] = ()
+
+    def run(self, objects: Iterable[Object], progress: Progress = lambda _: False) -> Result:
+        """Run all events against a release, and find and verify a patch for each finding.
+
+        Raises:
+            InvalidScenario: an object or a setting is invalid, or there is no workload.
+        """
+        minor = minor_of(self.kubernetes)
+        intake = take_in(
+            objects, namespace=self.namespace, minor=minor, has_programs=bool(self.images)
+        )
+        installation = self._installation(intake)
+        limits = Limits.parse(self.max_outage, self.max_lost, intake.release)
+        phases = iter(["the events"])
+
+        def run(version: Installation, kinds: Collection[str]) -> Trial:
+            phase = next(phases, "verifying patches")
+            return run_trial(
+                version, kinds, seed=self.seed, processes=self.processes,
+                progress=lambda activity: progress(f"{phase}: {activity}"),
+            )  # fmt: skip
+
+        trial = run(installation, self.events)
+        has_operator = intake.has_custom_resources
+        findings = list(findings_of(trial, limits, has_operator=has_operator).values())
+        repair = Repair(findings, installation, limits, run, self.events, has_operator=has_operator)
+        if trial.is_complete:
+            repair.search()
+        findings.sort(key=lambda finding: (not finding.was_hidden, finding.severity), reverse=True)
+        for finding in findings:
+            finding.is_known = self.baseline is not None and finding.key in self.baseline.findings
+        simulated = filter(installation.is_simulated, intake.release.workloads)
+        return Result(
+            name=self.name,
+            seed=self.seed,
+            given=intake.given,
+            trial=trial,
+            findings=tuple(findings),
+            repair=repair,
+            regressions=None if self.baseline is None else dict(_regressions(trial, self.baseline)),
+            warnings=tuple(
+                dict.fromkeys((*self.ignored, *intake.warnings, *self._untested(trial, findings)))
+            ),
+            assumptions=(
+                *installation.assumptions.sentences(simulated),
+                *installation.sentences(),
+                *intake.assumptions,
+            ),
+            interrupted=progress("done"),
+        )
+
+    def _installation(self, intake: Intake) -> Installation:
+        release = intake.release
+        if not any(workload.replicas for workload in release.workloads):
+            kinds = [obj["kind"] for obj in intake.given]
+            raise InvalidScenario(
+                f"{self.name} has no Deployment, StatefulSet, DaemonSet or pod that keeps running"
+                + (f", only {listed(kinds)}" if kinds else ": it is empty")
+                + "".join(f"; {sentence}" for sentence in self.ignored)
+            )
+        cluster = sized_for(release) if self.dump is None else like_dump(self.dump, release)
+        topology = attrs.evolve(cluster.topology, kubernetes=self.kubernetes, detail=self.detail)
+        cluster = attrs.evolve(cluster, topology=topology)
+        installation = Installation(release, cluster, Assumptions.parse(self.assume, release))
+        if not self.images:
+            return installation
+        from kactors.images import load_images
+
+        images = load_images(self.images)
+
+        def is_real(name: str) -> bool:
+            image = images.find(name)
+            return image is not None and not image.stand_in
+
+        return attrs.evolve(installation, images=self.images, is_real=is_real)
+
+    def _untested(self, trial: Trial, findings: Sequence[Finding]) -> Iterator[str]:
+        """Yield a sentence for each part of the release that the events did not test."""
+        installation = trial.installation
+        release = installation.release
+        yield from trial.warnings
+        by_reason: dict[str, list[str]] = {}
+        for service in release.of_kind("Service"):
+            if reason := release.why_not_called(service):
+                by_reason.setdefault(reason, []).append(name_of(service))
+        for reason, names in by_reason.items():
+            yield f"no calls were made to Service {listed(names)}: {reason}"
+        yield from _untested_workloads(trial, findings, self.events)
+        if left_out := [event for event in EVENTS if event not in self.events]:
+            yield f"these events were not asked for: {', '.join(left_out)}"
+        if "zone-loss" in self.events and len({n.zone for n in installation.cluster.nodes}) == 1:
+            yield "the loss of a zone was not tested, because the cluster has only one"
+        if self.images:
+            yield from _unused_images(installation)
+
+
+def _untested_workloads(
+    trial: Trial, findings: Sequence[Finding], events: Collection[str]
+) -> Iterator[str]:
+    workloads = trial.installation.release.workloads
+    for workload in workloads:
+        label, row = workload.label, trial.row(workload.label)
+        if label in trial.down:
+            is_finding = any(finding.workload == label for finding in findings)
+            why = "" if is_finding else f": {trial.down[label]}"
+            yield f"{label} was not tested, because it did not come up{why}"
+        elif not trial.is_complete:
+            continue
+        elif not workload.replicas or (not row and workload.rolls_out and "drain" in events):
+            yield f"{label} was not tested, because it has no pods"
+        elif not workload.rolls_out and workload.kind != "Pod":
+            yield f"{label} had no rollout, because a change does not replace all its pods"
+        elif "bad-rollout" in events and "bad-rollout" not in row and workload.rolls_out:
+            yield f"{label} had no bad rollout: without a probe or a Service, nothing notices one"
+        if "upgrade" in row and row["upgrade"].stuck and workloads[1:]:
+            yield f"the upgrade got stuck at {label}, so the other workloads saw only a part of it"
+
+
+def _unused_images(installation: Installation) -> Iterator[str]:
+    templates = filter(None, map(template_of, installation.release.objects))
+    names = [c["image"] for template in templates for c in template["spec"]["containers"]]
+    if simulated := [name for name in names if not installation.is_real(name)]:
+        yield f"--images lacks {listed(simulated)}, so these containers were simulated"
+
+
+def _regressions(trial: Trial, baseline: Baseline) -> Iterator[tuple[tuple[str, str], str]]:
+    for workload in trial.installation.release.workloads:
+        for event, impact in trial.row(workload.label).items():
+            if text := baseline.regression(workload.label, impact):
+                yield (workload.label, event), text

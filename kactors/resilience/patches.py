@@ -1,0 +1,156 @@
+"""Changes to a release: applied in the simulation, and written as a kustomization."""
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Any, Final, Literal
+
+import attrs
+import yaml
+
+from kactors.api.objects import Object
+from kactors.api.patch.strategic import apply_strategic_patch
+from kactors.api.registry import REGISTRY
+from kactors.resilience.intake import validated
+from kactors.resilience.release import Release, identity_of
+
+#: Texts that Go's YAML library would read as something else, although PyYAML would not.
+_AMBIGUOUS: Final = re.compile(
+    r"[yYnN]|[-+.]?[0-9][0-9a-fA-FoOxX_.+-]*|.*[\x85\u2028\u2029].*", re.DOTALL
+)
+#: The first line of our kustomizations, by which they are told from a user's own.
+MARK: Final = "# The release with the patches of kactors. This file is replaced by each run."
+
+
+@attrs.frozen
+class Change:
+    """A strategic merge patch, a new object, or a deletion, in the form that kustomize reads."""
+
+    action: Literal["patch", "add", "delete"]
+    document: Object
+
+
+def patch_of(obj: Object, fields: Object) -> Change:
+    """Return the patch that sets some fields of an object."""
+    return Change("patch", _heading(obj) | fields)
+
+
+def addition(obj: Object) -> Change:
+    """Return the change that adds an object."""
+    return Change("add", obj)
+
+
+def deletion(obj: Object) -> Change:
+    """Return the change that deletes an object."""
+    return Change("delete", {"$patch": "delete"} | _heading(obj))
+
+
+def _heading(obj: Object) -> Object:
+    metadata = {
+        key: obj["metadata"][key] for key in ("name", "namespace") if key in obj["metadata"]
+    }
+    return {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "metadata": metadata}
+
+
+def changed(release: Release, changes: Iterable[Change], minor: int) -> Release:
+    """Return a release with changes.
+
+    Raises:
+        InvalidScenario: an API server would refuse a changed object.
+    """
+    objects = {identity_of(obj): obj for obj in release.objects}
+    for change in changes:
+        identity, document = identity_of(change.document), change.document
+        if change.action == "delete":
+            objects.pop(identity, None)
+            continue
+        resource = REGISTRY.of_object(document)
+        if change.action == "patch":
+            document = apply_strategic_patch(objects[identity], document, resource.schema)
+        objects[identity], _ = validated(document, resource, minor)
+    return Release(tuple(objects.values()))
+
+
+def merged(changes: Iterable[Change]) -> list[Change]:
+    """Return changes in which the patches of one object are joined, as far as they only add."""
+    joined: list[Change] = []
+    for change in changes:
+        same = (n for n, other in enumerate(joined) if _is_same_target(other, change))
+        position = max(same, default=None)
+        document = None if position is None else _joined(joined[position].document, change.document)
+        if position is None or document is None:
+            joined.append(change)
+        else:
+            joined[position] = Change("patch", document)
+    return joined
+
+
+def _is_same_target(one: Change, other: Change) -> bool:
+    is_same = identity_of(one.document) == identity_of(other.document)
+    return is_same and one.action == other.action == "patch"
+
+
+def _joined(first: Object, second: Object) -> Object | None:
+    """Return the union of two patches; None if they differ in a field that both set."""
+    union = dict(first)
+    for key, value in second.items():
+        if isinstance(union.get(key), dict) and isinstance(value, dict):
+            union[key] = _joined(union[key], value)
+            if union[key] is None:
+                return None
+        elif union.setdefault(key, value) != value:
+            return None
+    return union
+
+
+class _Dumper(yaml.SafeDumper):
+    """A YAML writer without anchors, whose texts Go reads as texts."""
+
+    def represent_str(self, data: str) -> yaml.ScalarNode:
+        """Quote a text if it is ambiguous."""
+        style = '"' if _AMBIGUOUS.fullmatch(data) else "|" if "\n" in data else None
+        return self.represent_scalar("tag:yaml.org,2002:str", data, style=style)
+
+    def ignore_aliases(self, data: Any) -> bool:
+        """Return True: documents have no aliases."""
+        del data
+        return True
+
+
+_Dumper.add_representer(str, _Dumper.represent_str)
+
+
+def as_yaml(documents: Iterable[Object], *, short: bool = False) -> str:
+    """Return objects as YAML documents; ``short`` puts each innermost map and list on one line."""
+    text: str = yaml.dump_all(
+        documents, Dumper=_Dumper, sort_keys=False, allow_unicode=True,
+        default_flow_style=None if short else False,
+    )  # fmt: skip
+    return text
+
+
+def kustomization(
+    given: Sequence[Object], patches: Sequence[tuple[str, Sequence[Change]]]
+) -> dict[str, str]:
+    """Return the files of a kustomization that applies changes to objects, by their names.
+
+    Args:
+        patches: each with a name for its files, in the order in which they are to be applied.
+    """
+    files = {"manifests.yaml": as_yaml(given)}
+    resources, patch_files = list(files), []
+    for name, changes in patches:
+        if added := [change.document for change in changes if change.action == "add"]:
+            resources.append(f"{name}-new.yaml")
+            files[resources[-1]] = as_yaml(added)
+        # One document in each file: some versions of kustomize crash on a deletion among several.
+        others = [change for change in changes if change.action != "add"]
+        for number, change in enumerate(others, 1):
+            patch_files.append(f"{name}-{number}.yaml" if others[1:] else f"{name}.yaml")
+            files[patch_files[-1]] = as_yaml([change.document])
+    index = {
+        "apiVersion": "kustomize.config.k8s.io/v1beta1",
+        "kind": "Kustomization",
+        "resources": resources,
+        "patches": [{"path": name} for name in patch_files],
+    }
+    return files | {"kustomization.yaml": f"{MARK}\n{as_yaml([index])}"}

@@ -1,0 +1,334 @@
+"""A release: its objects, its workloads, and the ports of its Services."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from difflib import get_close_matches
+from functools import cached_property
+from typing import Final
+
+import attrs
+
+from kactors.api.labels import LabelSelector
+from kactors.api.meta import labels_of, name_of, namespace_of
+from kactors.api.objects import Object, field
+from kactors.node.claimed_volumes import claims_of
+from kactors.scenario.errors import InvalidScenario
+
+HOSTNAME: Final = "kubernetes.io/hostname"
+ZONE: Final = "topology.kubernetes.io/zone"
+REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
+
+_CONTROLLERS: Final = (
+    "Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController",
+)  # fmt: skip
+#: Labels that a StatefulSet gives to one of its pods.
+_OF_ONE_POD: Final = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")
+
+
+def template_of(obj: Object) -> Object | None:
+    """Return the pod template of an object, or a pod itself; None if it makes no pods."""
+    if obj["kind"] == "Pod":
+        return obj
+    if obj["kind"] == "CronJob":
+        obj = obj["spec"]["jobTemplate"]
+    elif obj["kind"] not in {*_CONTROLLERS, "Job"}:
+        return None
+    template: Object = obj["spec"]["template"]
+    return template
+
+
+def usual_key(topology_key: str) -> str:
+    """Return the well-known label that another topology key, such as ``rack``, is treated as."""
+    return HOSTNAME if re.search(r"(host|node)(name)?$", topology_key) else ZONE
+
+
+def keeps_running(obj: Object) -> bool:
+    """Return whether an object makes pods that are meant to run forever."""
+    template = template_of(obj)
+    return template is not None and template["spec"].get("restartPolicy", "Always") == "Always"
+
+
+@attrs.frozen(eq=False, slots=False)
+class Workload:
+    """An object whose pods keep running: a row of the table.
+
+    Attributes:
+        label: its name, with the namespace or kind if that is needed to tell it from another.
+        manifest: the object, with its defaults.
+        autoscaler: its HorizontalPodAutoscaler, if it has one.
+    """
+
+    label: str
+    manifest: Object
+    autoscaler: Object | None = None
+
+    @property
+    def kind(self) -> str:
+        """The kind, such as ``Deployment``."""
+        return str(self.manifest["kind"])
+
+    @property
+    def namespace(self) -> str:
+        """The namespace."""
+        return namespace_of(self.manifest)
+
+    @property
+    def spec(self) -> Object:
+        """The spec of its pods."""
+        return dict((template_of(self.manifest) or {})["spec"])
+
+    @property
+    def pod_labels(self) -> dict[str, str]:
+        """The labels that all its pods have."""
+        return labels_of(template_of(self.manifest) or {})
+
+    @property
+    def replicas(self) -> int:
+        """The number of its pods, which an autoscaler may raise; 1 for a DaemonSet."""
+        if self.autoscaler is not None:
+            return int(self.autoscaler["spec"].get("minReplicas", 1))
+        return int(self.manifest["spec"].get("replicas", 1))
+
+    @property
+    def containers(self) -> list[Object]:
+        """The containers that keep running, including sidecars among the init containers."""
+        initial = self.spec.get("initContainers") or ()
+        sidecars = [container for container in initial if container.get("restartPolicy")]
+        return [*self.spec["containers"], *sidecars]
+
+    @property
+    def rolls_out(self) -> bool:
+        """Whether a change of its template replaces all its pods."""
+        spec = self.manifest["spec"]
+        if self.kind == "Deployment":
+            return not spec.get("paused")
+        strategy = spec.get("updateStrategy") or {}
+        is_partial = field(strategy, "rollingUpdate", "partition")
+        return strategy.get("type") == "RollingUpdate" and not is_partial
+
+    def is_selected_by(self, selector: Object | None) -> bool:
+        """Return whether a label selector selects its pods."""
+        return LabelSelector.from_object(selector).matches(self.pod_labels)
+
+    def spreads_over(self, key: str, *, required: bool) -> bool:
+        """Return whether it requires, or else only prefers, to have its pods in several domains.
+
+        A rule counts only if it selects the workload's own pods.
+        """
+        terms = field(self.spec, "affinity", "podAntiAffinity", default={})
+        rules = list(terms.get(REQUIRED) or ())
+        if not required:
+            rules = [term["podAffinityTerm"] for term in terms.get(PREFERRED) or ()]
+        rules += [
+            constraint
+            for constraint in self.spec.get("topologySpreadConstraints") or ()
+            if (constraint["whenUnsatisfiable"] == "DoNotSchedule") == required
+        ]
+        return any(
+            usual_key(rule["topologyKey"]) == key and self.is_selected_by(rule.get("labelSelector"))
+            for rule in rules
+        )
+
+    def container_at(self, target: int | str, protocol: str) -> tuple[Object, int] | None:
+        """Return the container that declares a port by number or name, and the port's number."""
+        for container in self.containers:
+            for port in container.get("ports") or ():
+                is_target = target in {port["containerPort"], port.get("name")}
+                if is_target and port.get("protocol", "TCP") == protocol:
+                    return container, port["containerPort"]
+        return None
+
+
+@attrs.frozen(eq=False)
+class ServicePort:
+    """A port of a Service, with the workloads behind it."""
+
+    service: Object
+    port: Object
+    workloads: tuple[Workload, ...]
+
+    @property
+    def host(self) -> str:
+        """The name by which clients in any namespace call the Service."""
+        return f"{name_of(self.service)}.{namespace_of(self.service)}"
+
+    @property
+    def protocol(self) -> str:
+        """``TCP``, ``UDP`` or ``SCTP``."""
+        return str(self.port.get("protocol", "TCP"))
+
+    @property
+    def target(self) -> int | str:
+        """The number or the name of the pods' port."""
+        target: int | str = self.port.get("targetPort") or self.port["port"]
+        return target
+
+    @property
+    def is_headless(self) -> bool:
+        """Whether clients get the addresses of the pods, and connect to their ports."""
+        return bool(self.service["spec"].get("clusterIP") == "None")
+
+    @property
+    def is_broken(self) -> bool:
+        """Whether no pod behind it has a port with the name of its target."""
+        return isinstance(self.target, str) and not any(
+            workload.container_at(self.target, self.protocol) for workload in self.workloads
+        )
+
+    @property
+    def called_port(self) -> int:
+        """The port to which clients connect."""
+        if not self.is_headless:
+            return int(self.port["port"])
+        return self.served_by(self.workloads[0])[1]
+
+    def served_by(self, workload: Workload) -> tuple[Object, int]:
+        """Return the container and the port that serve it; the first container if none says so."""
+        number = self.target if isinstance(self.target, int) else self.port["port"]
+        declared = workload.container_at(self.target, self.protocol)
+        return declared or (workload.containers[0], number)
+
+
+@attrs.frozen(eq=False, slots=False)
+class Release:
+    """The valid objects of a release, with their defaults and namespaces."""
+
+    objects: tuple[Object, ...]
+
+    def of_kind(self, kind: str, namespace: str | None = None) -> list[Object]:
+        """Return the objects of a kind, in one namespace or in all."""
+        return [
+            obj
+            for obj in self.objects
+            if obj["kind"] == kind and namespace in {None, namespace_of(obj)}
+        ]
+
+    @cached_property
+    def workloads(self) -> tuple[Workload, ...]:
+        """The workloads, in the order of the objects."""
+        manifests = list(filter(keeps_running, self.objects))
+        labels = _labels_for(manifests)
+        return tuple(
+            Workload(label, manifest, self._autoscaler_of(manifest))
+            for label, manifest in zip(labels, manifests, strict=True)
+        )
+
+    def workload(self, name: str) -> Workload:
+        """Return the workload with a name, or the only one whose name ends with it after a dash.
+
+        Raises:
+            InvalidScenario: there is none, or there are several.
+        """
+        labels = {workload.label: workload for workload in self.workloads}
+        if name in labels:
+            return labels[name]
+        matches = [label for label in labels if label.endswith((f"-{name}", f"/{name}"))]
+        if len(matches) == 1:
+            return labels[matches[0]]
+        similar = matches or get_close_matches(name, labels) or list(labels)
+        problem = "several workloads are" if matches else "no workload is"
+        raise InvalidScenario(f"{problem} called {name!r}: give one of {', '.join(similar)}")
+
+    def behind(self, service: Object) -> tuple[Workload, ...]:
+        """Return the workloads of which a Service selects at least one pod."""
+        selector = service["spec"].get("selector") or {}
+        common = {key: value for key, value in selector.items() if key not in _OF_ONE_POD}
+        return tuple(
+            workload
+            for workload in self.workloads
+            if selector
+            and workload.namespace == namespace_of(service)
+            and workload.replicas
+            and common.items() <= workload.pod_labels.items()
+            and (common == selector or workload.kind == "StatefulSet")
+        )
+
+    def why_not_called(self, service: Object) -> str:
+        """Return why calls to a Service say nothing about availability; empty if they do."""
+        spec = service["spec"]
+        if not spec.get("selector") or spec.get("type") == "ExternalName":
+            return "it has no selector"
+        if not self.behind(service):
+            return "it selects no pod of these manifests"
+        if any(key in spec["selector"] for key in _OF_ONE_POD):
+            return "it leads to one particular pod, which is meant to be away at times"
+        if spec.get("publishNotReadyAddresses"):
+            return "it also leads to pods that are not ready, as Services for peers do"
+        if spec.get("internalTrafficPolicy") == "Local":
+            return "it leads only to pods on the node of the caller"
+        return "" if spec.get("ports") else "it has no ports"
+
+    @cached_property
+    def ports(self) -> tuple[ServicePort, ...]:
+        """The ports of the Services that clients use."""
+        return tuple(
+            ServicePort(service, port, self.behind(service))
+            for service in self.of_kind("Service")
+            if not self.why_not_called(service)
+            for port in service["spec"]["ports"]
+        )
+
+    def ports_of(self, workload: Workload) -> list[ServicePort]:
+        """Return the ports at which clients reach a workload."""
+        return [port for port in self.ports if workload in port.workloads and not port.is_broken]
+
+    def main_container(self, workload: Workload) -> Object:
+        """Return the first container of a workload that clients call, or else its first one."""
+        called = [port.served_by(workload)[0] for port in self.ports_of(workload)]
+        containers = workload.containers
+        return next((container for container in containers if container in called), containers[0])
+
+    def budgets_of(self, workload: Workload) -> list[Object]:
+        """Return the PodDisruptionBudgets that cover a workload's pods."""
+        budgets = self.of_kind("PodDisruptionBudget", workload.namespace)
+        return [pdb for pdb in budgets if workload.is_selected_by(pdb["spec"].get("selector"))]
+
+    def disks_of(self, workload: Workload) -> list[Object]:
+        """Return the PVCs that all pods of a workload use, and only one node at a time can."""
+        names = [claim for _, claim in claims_of({"metadata": {}, "spec": workload.spec})]
+        return [
+            claim
+            for claim in self.of_kind("PersistentVolumeClaim", workload.namespace)
+            if name_of(claim) in names and not is_shared(claim)
+        ]
+
+    def _autoscaler_of(self, manifest: Object) -> Object | None:
+        wanted = (manifest["kind"], name_of(manifest))
+        for autoscaler in self.of_kind("HorizontalPodAutoscaler", namespace_of(manifest)):
+            target = autoscaler["spec"]["scaleTargetRef"]
+            if (target["kind"], target["name"]) == wanted:
+                return autoscaler
+        return None
+
+
+def is_shared(claim: Object) -> bool:
+    """Return whether several nodes can use the volume of a PVC at the same time."""
+    return any(mode.endswith("Many") for mode in claim["spec"].get("accessModes") or ())
+
+
+def _labels_for(manifests: Sequence[Object]) -> Iterator[str]:
+    """Yield the shortest of the name, with its namespace, and with its kind that is unique."""
+    forms = [
+        (name_of(obj), f"{namespace_of(obj)}/{name_of(obj)}", _full_name(obj)) for obj in manifests
+    ]
+    counts = Counter(form for choices in forms for form in choices)
+    return (next(form for form in choices if counts[form] == 1) for choices in forms)
+
+
+def _full_name(obj: Object) -> str:
+    return f"{obj['kind']}/{namespace_of(obj)}/{name_of(obj)}"
+
+
+def identity_of(obj: Object) -> tuple[str, str, str]:
+    """Return the kind, the namespace and the name of an object."""
+    return obj["kind"], namespace_of(obj), name_of(obj)
+
+
+def listed(names: Iterable[str], most: int = 4) -> str:
+    """Return names as a list in a sentence, with the number of those beyond ``most``."""
+    *first, last = dict.fromkeys(names)
+    if len(first) >= most:
+        return f"{', '.join(first[:most])} and {len(first) + 1 - most} more"
+    return f"{', '.join(first)} and {last}" if first else last

@@ -1,0 +1,314 @@
+"""The change to the manifests that removes each cause."""
+
+from collections.abc import Callable, Iterator, Mapping
+from itertools import count
+from math import ceil
+from typing import Final
+
+import attrs
+
+from kactors.api.meta import name_of, namespace_of
+from kactors.api.objects import Object, field
+from kactors.resilience.assumptions import HOOK_S, allowed_start_s
+from kactors.resilience.causes import Cause, unprobed_containers
+from kactors.resilience.installation import SHARED_CLASS, Installation
+from kactors.resilience.patches import Change, addition, deletion, patch_of
+from kactors.resilience.release import HOSTNAME, REQUIRED, ZONE, Workload, listed
+
+#: The first release in which a preStop hook can sleep without a program for it.
+_SLEEP_SINCE: Final = 30
+_GRACE_S: Final = 30
+_PROBE_PERIOD_S: Final = 5
+_REPLICATES: Final = (
+    "This assumes that any replica can serve. A database needs its own replication for that; "
+    "otherwise accept the outage with --max-outage."
+)
+
+
+@attrs.frozen
+class Remedy:
+    """A change to the manifests.
+
+    Attributes:
+        summary: the change in words, in the imperative and without a full stop.
+        caveat: the condition on the application under which it is right; may be empty.
+    """
+
+    summary: str
+    changes: tuple[Change, ...]
+    caveat: str = ""
+
+
+def remedy_for(cause: Cause, installation: Installation, workload: Workload) -> Remedy | None:
+    """Return the remedy for a cause; None if no change of the manifests is known to help."""
+    remedy = _REMEDIES[cause](installation, workload) if cause in _REMEDIES else None
+    return remedy if remedy is not None and remedy.changes else None
+
+
+def _pod_patch(workload: Workload, spec: Object) -> Change:
+    if workload.kind == "Pod":
+        return patch_of(workload.manifest, {"spec": spec})
+    return patch_of(workload.manifest, {"spec": {"template": {"spec": spec}}})
+
+
+def _container_patch(workload: Workload, fields: Mapping[str, Object], **spec: object) -> Change:
+    """Return a patch with fields for containers, by their names."""
+    main = {container["name"] for container in workload.spec["containers"]}
+    lists: Object = {}
+    for name, container in fields.items():
+        key = "containers" if name in main else "initContainers"
+        lists.setdefault(key, []).append({"name": name, **container})
+    return _pod_patch(workload, spec | lists)
+
+
+def _selector_of(workload: Workload) -> Object:
+    selector = workload.manifest["spec"]["selector"]
+    return {"matchLabels": selector} if workload.kind == "ReplicationController" else selector
+
+
+# -- probes and hooks ------------------------------------------------------------------------------
+
+
+def _startup_probe(installation: Installation, workload: Workload) -> Remedy:
+    start_s = installation.assumptions.of(workload).start_s(workload)
+    timing = {
+        "periodSeconds": _PROBE_PERIOD_S,
+        "failureThreshold": ceil(2 * start_s / _PROBE_PERIOD_S),
+    }
+    probes = {}
+    for container in workload.containers:
+        if allowed_start_s(container) < start_s:
+            liveness = {} if "startupProbe" in container else container["livenessProbe"]
+            kinds = ("exec", "httpGet", "tcpSocket", "grpc")
+            action = {kind: liveness[kind] for kind in kinds if kind in liveness}
+            probes[container["name"]] = {"startupProbe": action | timing}
+    summary = f"give it a startup probe that waits for {2 * start_s:g} s"
+    return Remedy(summary, (_container_patch(workload, probes),))
+
+
+def _readiness_probe(installation: Installation, workload: Workload) -> Remedy | None:
+    probes = {
+        name: {"readinessProbe": {"tcpSocket": {"port": port}, "periodSeconds": _PROBE_PERIOD_S}}
+        for name, port in unprobed_containers(installation, workload).items()
+    }
+    if not probes:
+        return None
+    caveat = "An HTTP probe is better, if the application has a path that tells its health."
+    return Remedy("add a readiness probe", (_container_patch(workload, probes),), caveat)
+
+
+def _pre_stop_delay(installation: Installation, workload: Workload) -> Remedy:
+    # An existing hook of another kind is replaced: it has proved too short.
+    hook: Object = {"sleep": {"seconds": HOOK_S}}
+    if installation.cluster.topology.minor < _SLEEP_SINCE:
+        hook = {"exec": {"command": ["sleep", str(HOOK_S)]}}
+    hooks = {}
+    for port in installation.release.ports_of(workload):
+        container, _ = port.served_by(workload)
+        others = dict.fromkeys(field(container, "lifecycle", "preStop", default={}))
+        hooks[container["name"]] = {"lifecycle": {"preStop": others | hook}}
+    summary, spec = f"keep it serving for {HOOK_S} s with a preStop hook", {}
+    if workload.spec["terminationGracePeriodSeconds"] <= HOOK_S:
+        summary, spec = (
+            f"{summary}, and a grace period that allows that",
+            {"terminationGracePeriodSeconds": _GRACE_S},
+        )
+    caveat = ""
+    if installation.is_simulated(workload):
+        caveat = (
+            "The hook is not needed if the application keeps accepting connections for some "
+            f"seconds after SIGTERM; say so with --assume NAME.stop={HOOK_S}s."
+        )
+    return Remedy(summary, (_container_patch(workload, hooks, **spec),), caveat)
+
+
+# -- rollouts --------------------------------------------------------------------------------------
+
+
+def _rolling_update(workload: Workload, **limits: int) -> Change:
+    key = "strategy" if workload.kind == "Deployment" else "updateStrategy"
+    return patch_of(
+        workload.manifest, {"spec": {key: {"type": "RollingUpdate", "rollingUpdate": limits}}}
+    )
+
+
+def _surge_first(_: Installation, workload: Workload) -> Remedy:
+    if workload.kind != "Deployment":
+        return Remedy("replace one pod at a time", (_rolling_update(workload, maxUnavailable=1),))
+    change = _rolling_update(workload, maxSurge=1, maxUnavailable=0)
+    caveat = "This assumes that the old and the new version may run at the same time."
+    return Remedy("start each new pod before an old one stops", (change,), caveat)
+
+
+def _no_surge(_: Installation, workload: Workload) -> Remedy:
+    change = _rolling_update(workload, maxSurge=0, maxUnavailable=1)
+    return Remedy("stop one old pod before its replacement starts", (change,))
+
+
+def _recreate(_: Installation, workload: Workload) -> Remedy:
+    patch = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
+    caveat = "The rollout then ends, at the price of a short outage."
+    return Remedy("use the strategy Recreate", (patch_of(workload.manifest, patch),), caveat)
+
+
+# -- drains ----------------------------------------------------------------------------------------
+
+
+def _budget_changes(installation: Installation, workload: Workload) -> Iterator[Change]:
+    """Yield the changes after which one PodDisruptionBudget lets one pod go at a time."""
+    if workload.kind == "DaemonSet":
+        return
+    budgets = installation.release.budgets_of(workload)
+    yield from map(deletion, budgets[1:])
+    if not budgets:
+        taken = set(
+            map(name_of, installation.release.of_kind("PodDisruptionBudget", workload.namespace))
+        )
+        names = (name_of(workload.manifest) + (f"-{n}" if n > 1 else "") for n in count(1))
+        metadata = {
+            "name": next(n for n in names if n not in taken),
+            "namespace": workload.namespace,
+        }
+        spec = {"maxUnavailable": 1, "selector": _selector_of(workload)}
+        yield addition(
+            {
+                "apiVersion": "policy/v1",
+                "kind": "PodDisruptionBudget",
+                "metadata": metadata,
+                "spec": spec,
+            }
+        )
+    elif budgets[0]["spec"].get("maxUnavailable") != 1:
+        former = {"minAvailable": None} if "minAvailable" in budgets[0]["spec"] else {}
+        yield patch_of(budgets[0], {"spec": {**former, "maxUnavailable": 1}})
+
+
+def _budget(installation: Installation, workload: Workload) -> Remedy:
+    summary = "let one PodDisruptionBudget allow one eviction at a time"
+    return Remedy(summary, tuple(_budget_changes(installation, workload)))
+
+
+def _controller(_: Installation, workload: Workload) -> Remedy:
+    pod = workload.manifest
+    labels = workload.pod_labels or {"app": name_of(pod)}
+    template = {"metadata": {"labels": labels}, "spec": pod["spec"]}
+    deployment = {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": name_of(pod), "namespace": namespace_of(pod)},
+        "spec": {"selector": {"matchLabels": labels}, "template": template},
+    }
+    return Remedy("run it as a Deployment", (deletion(pod), addition(deployment)))
+
+
+# -- losses ----------------------------------------------------------------------------------------
+
+
+def _redundancy(installation: Installation, workload: Workload) -> tuple[list[str], list[Change]]:
+    """Return the changes after which the loss of one domain leaves enough pods, also in words."""
+    nodes = installation.cluster.nodes_for(workload)
+    zones = len({node.zone for node in nodes})
+    key, domains = (ZONE, zones) if zones > 1 else (HOSTNAME, max(2, len(nodes)))
+    needed = installation.assumptions.of(workload).needed
+    enough = (
+        n
+        for n in range(workload.replicas, 2 * workload.replicas + 4)
+        if n - ceil(n / domains) >= needed(n)
+    )
+    replicas = next(enough, workload.replicas)
+    words: list[str] = []
+    changes: list[Change] = []
+    if workload.kind == "DaemonSet":
+        return words, changes
+    if replicas > workload.replicas:
+        words.append(f"run {replicas} replicas")
+        if workload.autoscaler is None:
+            changes.append(patch_of(workload.manifest, {"spec": {"replicas": replicas}}))
+        else:
+            most = max(replicas, workload.autoscaler["spec"]["maxReplicas"])
+            changes.append(
+                patch_of(
+                    workload.autoscaler, {"spec": {"minReplicas": replicas, "maxReplicas": most}}
+                )
+            )
+    constraint = {
+        "maxSkew": 1,
+        "topologyKey": key,
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": _selector_of(workload),
+    }
+    if workload.kind == "Deployment":
+        # Otherwise the old pods count during a rollout, and the new ones may end up together.
+        constraint["matchLabelKeys"] = ["pod-template-hash"]
+    present = workload.spec.get("topologySpreadConstraints", ())
+    if constraint not in present:
+        # A weaker constraint with the same key is replaced, since merging would keep its selector.
+        others = [other for other in present if other["topologyKey"] != key]
+        kept = [{"$patch": "replace"}, *others] if len(others) < len(present) else []
+        words.append(f"spread the pods over {'zones' if key == ZONE else 'nodes'}")
+        changes.append(_pod_patch(workload, {"topologySpreadConstraints": [*kept, constraint]}))
+    return words, changes
+
+
+def _spread(installation: Installation, workload: Workload) -> Remedy:
+    words, changes = _redundancy(installation, workload)
+    caveat = "The scheduler usually spreads pods by itself, but not when other nodes are full."
+    if workload.manifest["spec"].get("volumeClaimTemplates"):
+        caveat += " Volumes that exist already stay in their zones, and their pods with them."
+    return Remedy(listed(words) if words else "", tuple(changes), caveat)
+
+
+def _more_replicas(installation: Installation, workload: Workload) -> Remedy:
+    words, changes = _redundancy(installation, workload)
+    if budget := list(_budget_changes(installation, workload)):
+        words.append("let a PodDisruptionBudget allow one eviction at a time")
+    return Remedy(listed(words) if words else "", (*changes, *budget), _REPLICATES)
+
+
+def _shared_volume(installation: Installation, workload: Workload) -> Remedy:
+    shared = {"spec": {"accessModes": ["ReadWriteMany"], "storageClassName": SHARED_CLASS}}
+    changes = [patch_of(claim, shared) for claim in installation.release.disks_of(workload)]
+    if field(workload.manifest, "spec", "strategy", "type") == "Recreate":
+        changes.append(_rolling_update(workload, maxSurge=1, maxUnavailable=0))
+    replicas = _more_replicas(installation, workload)
+    caveat = (
+        f"Replace {SHARED_CLASS} by a class of your cluster; a PVC cannot be changed, so the data "
+        "must be copied. This assumes that replicas can share their files; otherwise move the "
+        "data to an object store or a database, or accept the outage with --max-outage."
+    )
+    summary = "; ".join(filter(None, ("use a ReadWriteMany volume", replicas.summary)))
+    return Remedy(summary, (*changes, *replicas.changes), caveat)
+
+
+def _unpin(_: Installation, workload: Workload) -> Remedy | None:
+    spec: Object = {"nodeName": None} if "nodeName" in workload.spec else {}
+    if keys := [key for key in (HOSTNAME, ZONE) if key in workload.spec.get("nodeSelector", ())]:
+        spec["nodeSelector"] = dict.fromkeys(keys)
+    terms = field(
+        workload.spec, "affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms", default=[]
+    )
+    others = [
+        [rule for rule in term.get("matchExpressions", ()) if rule["key"] not in {HOSTNAME, ZONE}]
+        for term in terms
+    ]
+    if others != [term.get("matchExpressions") for term in terms]:
+        rest = {"nodeSelectorTerms": [{"matchExpressions": rules} for rules in others]}
+        spec["affinity"] = {"nodeAffinity": {REQUIRED: rest if all(others) else None}}
+    return Remedy("let it run on other nodes", (_pod_patch(workload, spec),)) if spec else None
+
+
+_REMEDIES: Final[Mapping[Cause, Callable[[Installation, Workload], Remedy | None]]] = {
+    Cause.KILLED_AT_START: _startup_probe,
+    Cause.NO_CONTROLLER: _controller,
+    Cause.BUDGET_BLOCKS: _budget,
+    Cause.DISK_IN_ROLLOUT: _recreate,
+    Cause.NO_ROOM_FOR_SURGE: _no_surge,
+    Cause.NO_READINESS: _readiness_probe,
+    Cause.STOPS_TOO_EARLY: _pre_stop_delay,
+    Cause.STRATEGY: _surge_first,
+    Cause.PINNED: _unpin,
+    Cause.NO_BUDGET: _budget,
+    Cause.NOT_SPREAD: _spread,
+    Cause.TOO_FEW_REPLICAS: _more_replicas,
+    Cause.ONE_DISK: _shared_volume,
+}

@@ -1,0 +1,160 @@
+"""The result of a check: its verdict, its table, its findings, and its JSON object."""
+
+from collections.abc import Mapping
+from functools import cached_property
+from typing import Any
+
+import attrs
+
+from kactors.api.meta import name_of
+from kactors.api.objects import Object
+from kactors.evidence.verdict import Coverage, Judgement, judge
+from kactors.resilience.events import EVENTS
+from kactors.resilience.findings import Finding
+from kactors.resilience.patches import kustomization
+from kactors.resilience.release import Workload
+from kactors.resilience.repair import Repair
+from kactors.resilience.trial import Trial
+
+
+@attrs.frozen(kw_only=True, eq=False, slots=False)
+class Result:
+    """The answer to whether a release survives the events.
+
+    Attributes:
+        given: the user's objects.
+        trial: the events with the release as it is.
+        findings: the worst first.
+        regressions: how a cell is worse than in the baseline, by workload and event; None without
+            a baseline.
+        warnings: a sentence for each part that was not tested.
+        assumptions: a sentence for each property of the application that was assumed.
+        strict: whether warnings make the result inconclusive.
+    """
+
+    name: str
+    seed: int
+    given: tuple[Object, ...] = attrs.field(repr=False)
+    trial: Trial = attrs.field(repr=False)
+    findings: tuple[Finding, ...]
+    repair: Repair = attrs.field(repr=False)
+    regressions: Mapping[tuple[str, str], str] | None
+    warnings: tuple[str, ...]
+    assumptions: tuple[str, ...]
+    interrupted: bool = False
+    strict: bool = False
+
+    @property
+    def workloads(self) -> tuple[Workload, ...]:
+        """The rows of the table."""
+        return self.trial.installation.release.workloads
+
+    @property
+    def judgement(self) -> Judgement:
+        """The verdict: violated by a finding or a cell that the baseline does not excuse."""
+        trial = self.trial
+        violated = bool(self.regressions) or any(not finding.is_known for finding in self.findings)
+        idle = ""
+        if trial.down:
+            idle = f"{next(iter(trial.down))} did not come up"
+        elif not trial.is_complete:
+            idle = "not all events were run"
+        coverage = Coverage(runs=len(trial.runs), idle=idle)
+        return judge(
+            coverage, violated=violated, interrupted=self.interrupted, warnings=self.warnings,
+            strict=self.strict,
+        )  # fmt: skip
+
+    def findings_in(self, label: str, event: str) -> list[Finding]:
+        """Return the findings that show in a cell of the table."""
+        return [
+            finding
+            for finding in self.findings
+            if label in {finding.workload, *finding.dependents}
+            and event in finding.events
+            and not finding.was_hidden
+        ]
+
+    @cached_property
+    def groups(self) -> list[list[Finding]]:
+        """The findings as people see them: the same mistake in several workloads is one entry."""
+        groups: dict[object, list[Finding]] = {}
+        for finding in self.findings:
+            mistake = finding.title.replace(finding.workload, "")
+            standing = (
+                finding.is_known,
+                finding.was_hidden,
+                finding.verified,
+                not finding.remedies,
+            )
+            groups.setdefault((mistake, standing), []).append(finding)
+        return list(groups.values())
+
+    def number_of(self, finding: Finding) -> int:
+        """Return the position of a finding's group, from 1."""
+        return next(number for number, group in enumerate(self.groups, 1) if finding in group)
+
+    def patched_files(self) -> dict[str, str]:
+        """Return the files of a kustomization of the release with all patches, by their names."""
+        patches = [
+            (f"{step:02}-{finding.workload.replace('/', '-')}-{finding.cause}", remedy.changes)
+            for step, (finding, remedy) in enumerate(self.repair.patches, 1)
+        ]
+        return kustomization(self.given, patches)
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the JSON object of ``kactors run PATH --json``; see the manual."""
+        cluster = self.trial.installation.cluster
+        final = self.repair.final
+        return {
+            "release": self.name,
+            "seed": self.seed,
+            **self.judgement.as_json(),
+            "detail": cluster.topology.detail,
+            "cluster": {
+                "nodes": cluster.topology.nodes,
+                "zones": len({node.zone for node in cluster.nodes}),
+                "kubernetes": cluster.topology.kubernetes,
+            },
+            "events": list(EVENTS),
+            "workloads": [self._workload_json(workload) for workload in self.workloads],
+            "findings": [self._finding_json(finding) for finding in self.findings],
+            "remaining": None if final is None else [f.title for f in self.repair.remaining],
+            "regressions": [
+                {"workload": label, "event": event, "text": text}
+                for (label, event), text in (self.regressions or {}).items()
+            ],
+            "assumptions": list(self.assumptions),
+        }
+
+    def _workload_json(self, workload: Workload) -> dict[str, Any]:
+        ports = self.trial.installation.release.ports_of(workload)
+        row = self.trial.row(workload.label)
+        return {
+            "name": workload.label,
+            "kind": workload.kind,
+            "namespace": workload.namespace,
+            "replicas": max((len(impact.nodes) for impact in row.values()), default=0),
+            "services": [f"{name_of(port.service)}:{port.called_port}" for port in ports],
+            "events": {event: impact.as_json() for event, impact in row.items()},
+        }
+
+    def _finding_json(self, finding: Finding) -> dict[str, Any]:
+        return {
+            "number": self.number_of(finding),
+            "workload": finding.workload,
+            "cause": finding.cause.value,
+            "title": finding.title,
+            "events": finding.events,
+            "dependents": finding.dependents,
+            "chain": [
+                {"at_s": cause.at_s, "text": cause.text} for cause in finding.impacts[0].chain
+            ],
+            "fix": [remedy.summary for remedy in finding.remedies],
+            "caveats": [remedy.caveat for remedy in finding.remedies if remedy.caveat],
+            "patch": [attrs.asdict(change) for change in finding.changes],
+            "verified": finding.verified,
+            "fixed_by": finding.fixed_by and self.number_of(finding.fixed_by),
+            "hidden": finding.was_hidden,
+            "known": finding.is_known,
+        }

@@ -1,0 +1,151 @@
+"""A result as text: for the terminal, as Markdown, and as JUnit XML."""
+
+import re
+from collections.abc import Iterator, Sequence
+from textwrap import indent, wrap
+from typing import Final
+from xml.etree import ElementTree as ET
+
+from kactors.resilience import wording
+from kactors.resilience.events import EVENTS
+from kactors.resilience.findings import Finding
+from kactors.resilience.result import Result
+from kactors.testing.engine.junit import add_untested, xml_text
+
+_WIDTH: Final = 96
+_MARKUP: Final = re.compile(r"[\\`*_\[\]<>|&#~$@]")
+
+
+def terminal_lines(result: Result) -> Iterator[str]:
+    """Yield the answer, the table, the findings, and what they rest on."""
+    yield f"{result.name}: {result.judgement.headline}"
+    yield wording.answer(result)
+    yield ""
+    yield from _aligned(_table(result, mark="*"))
+    yield ""
+    yield from _wrapped(wording.legend(result) + " A * marks a finding." * bool(result.findings))
+    yield from wording.regressions(result)
+    for number, group in enumerate(result.groups, 1):
+        yield ""
+        yield from _wrapped(wording.heading(group), f"{number}. ")
+        yield from (f"   {line}" for line in _finding_lines(result, group))
+    yield ""
+    if outlook := wording.outlook(result):
+        yield from _wrapped(f"{outlook} --patches DIR writes them as a kustomization.")
+    yield "Assumptions, each with an example for --assume:"
+    for sentence in result.assumptions:
+        yield from _wrapped(sentence, "- ")
+    for warning in result.judgement.warnings:
+        yield from _wrapped(warning, "warning: ")
+    yield wording.conditions(result)
+
+
+def _wrapped(text: str, prefix: str = "") -> list[str]:
+    """Return the lines of a paragraph; names stay whole, so that they can be copied."""
+    return wrap(
+        text, _WIDTH, initial_indent=prefix, subsequent_indent=" " * len(prefix),
+        break_on_hyphens=False, break_long_words=False,
+    )  # fmt: skip
+
+
+def _finding_lines(result: Result, group: Sequence[Finding]) -> Iterator[str]:
+    """Yield the details of a mistake, with the chain and the patch of its worst workload."""
+    for effect in wording.effects(group):
+        yield from _wrapped(effect, "- " if group[1:] else "")
+    for cause in group[0].impacts[0].chain:
+        yield from _wrapped(cause.text, f"{cause.at_s:7.1f} s  ")
+    yield from _wrapped(f"{wording.fix(result, group)} {wording.caveats(result, group)}")
+    yield from indent(wording.patch_text(group[:1]), "    ").splitlines()
+
+
+def _table(result: Result, *, mark: str) -> list[list[str]]:
+    rows = [["workload", *EVENTS]]
+    for workload in result.workloads:
+        row, cells = result.trial.row(workload.label), [workload.label]
+        for event in EVENTS:
+            if event not in row:
+                cells.append("-")
+                continue
+            halves = (wording.outage_text(row[event]), wording.share_text(row[event]))
+            cells.append(
+                mark * bool(result.findings_in(workload.label, event))
+                + ", ".join(filter(None, halves))
+            )
+        rows.append(cells)
+    return rows
+
+
+def _aligned(rows: list[list[str]]) -> Iterator[str]:
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for name, *cells in rows:
+        columns = (cell.rjust(width) for cell, width in zip(cells, widths[1:], strict=True))
+        yield "  ".join((name.ljust(widths[0]), *columns))
+
+
+def markdown(result: Result) -> str:
+    """Return a summary for a pull request, in which the details of the findings are folded."""
+    header, *rows = _table(result, mark="!")
+    lines = [f"### {_escaped(f'{result.name}: {result.judgement.headline}')}", ""]
+    lines += [_escaped(wording.answer(result)), "", f"| {' | '.join(header)} |"]
+    lines.append("|---|" + "--:|" * len(EVENTS))
+    for name, *cells in rows:
+        marked = (f"**{cell[1:]}**" if cell.startswith("!") else cell for cell in cells)
+        lines.append(f"| {' | '.join((_escaped(name), *marked))} |")
+    lines += ["", f"{wording.legend(result)} Cells with a finding are bold.", ""]
+    for sentence in wording.regressions(result):
+        lines += [_escaped(sentence), ""]
+    for number, group in enumerate(result.groups, 1):
+        lines += [f"**{number}\\. {_escaped(wording.heading(group))}**", ""]
+        lines += [*(f"- {_escaped(effect)}" for effect in wording.effects(group)), ""]
+        lines += [_escaped(f"{wording.fix(result, group)} {wording.caveats(result, group)}"), ""]
+        chain = [f"- {c.at_s:.1f} s: {_escaped(c.text)}" for c in group[0].impacts[0].chain]
+        patch = _fenced(wording.patch_text(group)) if group[0].remedies else []
+        lines += _folded("What happens, and the patch", [*chain, "", *patch])
+    notes = [*result.assumptions, *(f"Warning: {text}" for text in result.judgement.warnings)]
+    lines += [_escaped(wording.outlook(result)), ""]
+    summary = f"Assumptions and warnings ({len(result.judgement.warnings)})"
+    lines += _folded(
+        summary, [f"- {_escaped(text)}" for text in (*notes, wording.conditions(result))]
+    )
+    return "\n".join(lines)
+
+
+def _escaped(text: str) -> str:
+    """Return a text that Markdown shows as it is, on one line."""
+    return _MARKUP.sub(lambda match: f"\\{match[0]}", " ".join(text.split()))
+
+
+def _fenced(text: str) -> list[str]:
+    fence = "`" * max(3, 1 + max(map(len, re.findall("`+", text)), default=0))
+    return [f"{fence}yaml", text.rstrip(), fence]
+
+
+def _folded(summary: str, lines: list[str]) -> list[str]:
+    return [f"<details><summary>{summary}</summary>", "", *lines, "", "</details>", ""]
+
+
+def junit(result: Result) -> str:
+    """Return JUnit XML with a suite for each workload, and a test in it for each event."""
+    root = ET.Element("testsuites", name=xml_text(f"kactors run {result.name}"))
+    for workload in result.workloads:
+        label = workload.label
+        new = [f for f in result.findings if f.workload == label and not f.is_known]
+        events = dict.fromkeys(
+            (*(e for finding in new for e in finding.events), *result.trial.row(label))
+        )
+        suite = ET.SubElement(root, "testsuite", name=xml_text(label), tests=str(len(events)))
+        for event in sorted(events, key=["install", *EVENTS].index):
+            case = ET.SubElement(suite, "testcase", classname=xml_text(label), name=event)
+            shown = [finding for finding in new if event in finding.events]
+            messages = [finding.title for finding in shown]
+            if worse := (result.regressions or {}).get((label, event)):
+                messages.append(f"worse than the baseline: {worse}")
+            if messages:
+                failure = ET.SubElement(case, "failure", message=xml_text("; ".join(messages)))
+                failure.text = xml_text(
+                    "\n\n".join("\n".join(_finding_lines(result, [f])) for f in shown)
+                )
+        suite.set("failures", str(len(suite.findall("*/failure"))))
+    add_untested(root, result.judgement)
+    ET.indent(root)
+    return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"

@@ -1,0 +1,202 @@
+"""The sentences about a result that the terminal, Markdown, JUnit and the page have in common."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from kactors.resilience.causes import Cause
+from kactors.resilience.events import EVENTS, LOSSES
+from kactors.resilience.findings import INSTALL, Finding
+from kactors.resilience.impact import Impact
+from kactors.resilience.patches import as_yaml
+from kactors.resilience.release import listed
+from kactors.resilience.result import Result
+
+LEGEND: Final = (
+    "Each cell has the seconds of outage, and the share of calls lost in the worst minute. "
+    "'down' lasts until somebody steps in, and 'stuck' is an event that never ends."
+)
+#: Shown only if it explains a cell.
+_LOST_NODE: Final = (
+    "Calls to the pods of a lost node fail until Kubernetes notices the loss, whatever the "
+    "manifests say; clients must retry them."
+)
+_BLOCKS: Final = (Cause.BUDGET_BLOCKS, Cause.DISK_IN_ROLLOUT, Cause.NO_ROOM_FOR_SURGE)
+_LOSES_CALLS: Final = (Cause.STOPS_TOO_EARLY, Cause.LOST_NODE_CALLED)
+
+
+def answer(result: Result) -> str:
+    """Return the result in one sentence."""
+    groups = result.groups
+    if result.regressions is not None and (groups or result.regressions):
+        if result.judgement.verdict != "violated":
+            return f"Nothing is worse than in the baseline: {_count(len(groups), 'known finding')}."
+        worse = _count(len(result.regressions), "worse cell")
+        new = _count(sum(not group[0].is_known for group in groups), "new finding")
+        return f"It is worse than the baseline: {worse}, and {new}."
+    if not groups:
+        return _survival(result)
+    troubled = {label for f in result.findings for label in (f.workload, *f.dependents)}
+    subject = f"{len(troubled)} of {len(result.workloads)} workloads do not survive"
+    if len(troubled) == 1:
+        subject = f"{groups[0][0].workload} does not survive"
+    elif len(troubled) == len(result.workloads):
+        subject = f"None of the {len(troubled)} workloads survives"
+    fixed = sum(group[0].verified for group in groups)
+    patches = f"{fixed} of them with a verified patch"
+    if fixed in {0, len(groups)}:
+        patches = f"{'each ' * (fixed > 1)}{'with' if fixed else 'without'} a verified patch"
+    return f"{subject} every event: {_count(len(groups), 'finding')}, {patches}."
+
+
+def _survival(result: Result) -> str:
+    trial = result.trial
+    tested = [workload.label for workload in result.workloads if trial.row(workload.label)]
+    if not tested:
+        return "No workload was tested."
+    share = "All" if len(tested) == len(result.workloads) else f"Of {len(result.workloads)},"
+    subject = f"{share} {len(tested)} workloads survive" if tested[1:] else f"{tested[0]} survives"
+    events = len({event.kind for event, _ in trial.runs})
+    scope = f"all {events} events"
+    if events < len(EVENTS):
+        scope = f"the {events} of {len(EVENTS)} events that were run"
+    has_outage = any(impact.outage_s for label in tested for impact in trial.impacts(label))
+    return f"{subject} {scope}, {'within the limits' if has_outage else 'without an outage'}."
+
+
+def conditions(result: Result) -> str:
+    """Return the cluster and the settings of the runs."""
+    installation = result.trial.installation
+    topology = installation.cluster.topology
+    return (
+        f"Kubernetes {topology.kubernetes}, {installation.cluster.description}; seed "
+        f"{result.seed}, detail {topology.detail}"
+    )
+
+
+def legend(result: Result) -> str:
+    """Return the explanation of the table."""
+    is_explained = any(
+        impact.event in LOSSES and impact.lost and not impact.outage_s
+        for workload in result.workloads
+        for impact in result.trial.row(workload.label).values()
+    )
+    return f"{LEGEND} {_LOST_NODE}" if is_explained else LEGEND
+
+
+def outage_text(impact: Impact) -> str:
+    """Return the first half of a cell."""
+    if impact.unending:
+        return "down"
+    return "stuck" if impact.stuck else f"{impact.outage_s} s"
+
+
+def share_text(impact: Impact) -> str:
+    """Return the second half of a cell; empty if there were no calls."""
+    return percent(impact.lost_share()) if impact.calls else ""
+
+
+def percent(share: float) -> str:
+    """Return a share as a percentage that is 0 only if the share is."""
+    return f"{max(share, 0.001):.1%}" if 0 < share < 0.1 else f"{share:.0%}"
+
+
+def effects(group: Sequence[Finding]) -> Iterator[str]:
+    """Yield what a mistake does to each workload that has it, as sentences."""
+    by_effect: dict[str, list[str]] = {}
+    for finding in group:
+        by_effect.setdefault(_effect(finding), []).append(finding.workload)
+    for text, labels in by_effect.items():
+        yield f"{listed(labels, len(labels))}: {text}" if group[1:] else capitalized(text)
+
+
+def _effect(finding: Finding) -> str:
+    if INSTALL in finding.events:
+        reason = finding.impacts[0].stuck
+        return f"it does not come up: {reason}." if reason else "no call to it can be served."
+    by_effect: dict[str, list[str]] = {}
+    for impact in finding.impacts:
+        by_effect.setdefault(_effect_of(finding.cause, impact), []).append(impact.event)
+    parts = (f"{what} ({', '.join(events)})" for what, events in by_effect.items())
+    others = f" That also takes down {listed(finding.dependents)}." if finding.dependents else ""
+    hidden = " This shows only when the other findings are fixed." if finding.was_hidden else ""
+    return f"{'; '.join(parts)}.{others}{hidden}"
+
+
+def _effect_of(cause: Cause, impact: Impact) -> str:
+    if cause in _LOSES_CALLS or not (impact.outage_s or impact.stuck):
+        return f"{percent(impact.lost_share(in_outage=False))} of the calls lost"
+    if impact.stuck and (cause in _BLOCKS or not impact.outage_s):
+        return "the event never ends"
+    return "down until somebody steps in" if impact.unending else f"down for {impact.outage_s} s"
+
+
+def fix(result: Result, group: Sequence[Finding]) -> str:
+    """Return the remedy of a mistake, and whether it works."""
+    finding = group[0]
+    if finding.fixed_by is not None:
+        return f"The patch of finding {result.number_of(finding.fixed_by)} fixes this, too."
+    if not finding.remedies:
+        is_searched = result.trial.is_complete and not result.interrupted
+        return "No patch is known for this." if is_searched else "No patch was searched for."
+    text = "; ".join(remedy.summary for remedy in finding.remedies)
+    if finding.verified:
+        return f"Fix, verified by running the events again: {text}."
+    problem = "the command was interrupted" if result.interrupted else "the finding remained"
+    return f"Possible fix, NOT verified, as {problem}: {text}."
+
+
+def caveats(result: Result, group: Sequence[Finding]) -> str:
+    """Return the conditions under which the patch for a mistake is right; may be empty."""
+    earlier: dict[str, None] = {}
+    for finding in filter(lambda finding: finding.remedies, group):
+        own = [other for other, _ in result.repair.patches if other.workload == finding.workload]
+        earlier |= {str(result.number_of(other)): None for other in own[: own.index(finding)]}
+    order = [f"It was applied after the patch of finding {listed(earlier)}."] if earlier else []
+    conditions = dict.fromkeys(remedy.caveat for finding in group for remedy in finding.remedies)
+    return " ".join(filter(None, (*conditions, *order)))
+
+
+def patch_text(group: Sequence[Finding]) -> str:
+    """Return the patches for a mistake as YAML."""
+    return as_yaml((change.document for finding in group for change in finding.changes), short=True)
+
+
+def regressions(result: Result) -> Iterator[str]:
+    """Yield a sentence for each cell that is worse than in the baseline."""
+    for (label, event), text in (result.regressions or {}).items():
+        yield f"Worse than the baseline: {label} in {EVENTS[event]}: {text}."
+
+
+def outlook(result: Result) -> str:
+    """Return what happens with all patches together; empty if there are none."""
+    repair = result.repair
+    if not repair.patches:
+        return ""
+    if repair.final is None:
+        return "The patches were not tried together."
+    if repair.final.down:
+        return f"With all patches together, {listed(repair.final.down)} did not come up."
+    if not repair.remaining:
+        return "With all patches together, all events were run again without a finding."
+    return (
+        f"With all patches together, this remains: {'; '.join(f.title for f in repair.remaining)}."
+    )
+
+
+def heading(group: Sequence[Finding]) -> str:
+    """Return the title of a mistake, with the other workloads that have it."""
+    first, *others = group
+    # A title may begin with the name of a workload, which must keep its spelling.
+    title = first.title if first.title.startswith(first.workload) else capitalized(first.title)
+    notes = [f"likewise {listed(other.workload for other in others)}"] if others else []
+    notes += ["known from the baseline"] if first.is_known else []
+    return title + (f" ({'; '.join(notes)})" if notes else "")
+
+
+def capitalized(text: str) -> str:
+    """Return a text with a capital first letter."""
+    return text[:1].upper() + text[1:]
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}" + "s" * (number != 1)

@@ -1,0 +1,42 @@
+"""Steps that concern several nodes."""
+
+from collections.abc import Iterable
+
+import attrs
+
+from kactors.client.rest import Client
+from kactors.scenario.runner.view import View
+from kactors.scenario.script.steps import Drain, Step, Uncordon
+
+
+def _name_tuple(names: str | Iterable[str]) -> tuple[str, ...]:
+    return (names,) if isinstance(names, str) else tuple(names)
+
+
+@attrs.frozen(repr=False)
+class DrainInTurn(Step):
+    """An upgrade of nodes: each is drained and uncordoned, and then the next one at once.
+
+    Like the upgrades of cloud providers, it waits for PodDisruptionBudgets and for nothing else.
+
+    Attributes:
+        nodes: the nodes, in their order.
+    """
+
+    nodes: tuple[str, ...] = attrs.field(converter=_name_tuple)
+
+    @property
+    def summary(self) -> str:
+        """The number of nodes."""
+        return f"DrainInTurn {len(self.nodes)} nodes"
+
+    def unmatched(self, view: View) -> str:
+        """Describe the first node that has never existed."""
+        missing = (view.known.never_existed("nodes", "", node) for node in self.nodes)
+        return next(filter(None, missing), "")
+
+    async def perform(self, client: Client) -> None:
+        """Drain and uncordon the nodes."""
+        for node in self.nodes:
+            await Drain(node, at_s=self.at_s).perform(client)
+            await Uncordon(node, at_s=self.at_s).perform(client)

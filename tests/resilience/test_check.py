@@ -1,0 +1,190 @@
+"""The table, the assumptions, the limits and the baseline of a check."""
+
+import json
+
+import attrs
+import pytest
+
+from kactors.api.objects import deep_copy
+from kactors.resilience import wording
+from kactors.resilience.check import Check
+from kactors.resilience.limits import Baseline
+from kactors.resilience.patches import patch_of
+from kactors.resilience.remedies import Remedy
+from kactors.scenario.errors import InvalidScenario
+from kactors.whatif.dump import Dump
+from tests.resilience.releases import HOSTNAME, MISTAKES, ZONE, Web
+
+SINGLE = MISTAKES["single_replica"].objects()
+DRAIN = Check(events=("drain",))
+
+
+def check(objects, **settings):
+    return attrs.evolve(DRAIN, **settings).run(deep_copy(objects))
+
+
+@pytest.fixture(scope="module")
+def single():
+    return check(SINGLE, events=("drain", "node-loss", "control-plane"))
+
+
+def test_a_single_pod_is_away_for_its_start_in_a_drain_and_six_minutes_after_a_loss(single):
+    row = single.trial.row("web")
+    assert 5 <= row["drain"].outage_s <= 15  # 10 s to start and a pull, less the 5 s of its hook
+    assert 350 <= row["node-loss"].outage_s <= 380
+    assert row["node-loss"].lost_share() == 1
+    assert (row["control-plane"].outage_s, row["control-plane"].lost) == (0, 0)
+    assert row["control-plane"].calls > 300
+
+
+def test_the_chain_leads_from_the_event_to_the_end_of_the_outage(single):
+    chain = [cause.text for cause in single.findings[0].impacts[0].chain]
+    assert chain[0] == "node n1 loses power, with the only pod"
+    assert any("toleration of a lost node has run out" in text for text in chain)
+    assert chain[-1] == "the outage has ended"
+
+
+def test_the_same_seed_gives_the_same_result_in_any_number_of_processes():
+    events = ("rollout", "drain")
+    assert (
+        check(SINGLE, events=events).as_json()
+        == check(SINGLE, events=events, processes=2).as_json()
+    )
+
+
+@pytest.mark.parametrize(
+    ("limit", "verdict"),
+    [("1m", "held"), ("2s", "violated"), ("web:drain=any", "held"), ("rollout=1m", "violated")],
+)
+def test_an_outage_within_its_limit_is_no_finding(limit, verdict):
+    assert check(SINGLE, max_outage=[limit]).judgement.verdict == verdict
+
+
+def test_lost_calls_within_their_limit_are_no_finding():
+    objects = MISTAKES["no_pre_stop_delay"].objects()
+    result = check(objects, events=("rollout",), max_lost=["5%"])
+    assert result.trial.row("web")["rollout"].lost
+    assert result.findings == ()
+
+
+def test_an_application_that_outlives_sigterm_needs_no_hook():
+    objects = MISTAKES["no_pre_stop_delay"].objects()
+    assert check(objects, events=("rollout",), assume=["web.stop=5s"]).findings == ()
+
+
+def test_calls_to_a_lost_node_are_a_finding_only_with_a_limit():
+    (finding,) = check(Web().objects, events=("node-loss",), max_lost=["1%"]).findings
+    assert (finding.cause, finding.remedies, finding.verified) == ("lost-node-called", [], False)
+
+
+def test_the_outage_of_a_dependency_is_one_finding_with_its_dependents():
+    objects = [*Web("shop").objects, *MISTAKES["single_replica"].objects(name="shop-db")]
+    result = check(objects, assume=["shop.needs=db"])
+    (finding,) = result.findings
+    assert (finding.workload, finding.dependents) == ("shop-db", ["shop"])
+    assert result.trial.row("shop")["drain"].outage_s == finding.impacts[0].outage_s
+
+
+def test_a_finding_that_a_blocked_upgrade_has_hidden_is_reported():
+    blocking = MISTAKES["budget_needs_all_pods"].objects(name="blocking")
+    hidden = MISTAKES["budget_for_other_pods"].objects(name="hidden")
+    result = check([*blocking, *hidden], events=("upgrade",))
+    assert [(f.workload, f.was_hidden) for f in result.findings] == [
+        ("blocking", False),
+        ("hidden", True),
+    ]
+    assert any("the upgrade got stuck at blocking" in warning for warning in result.warnings)
+
+
+def test_a_patch_that_does_not_help_is_not_called_verified(monkeypatch):
+    def useless(cause, installation, workload):
+        return Remedy("hope", (patch_of(workload.manifest, {"spec": {"minReadySeconds": 1}}),))
+
+    monkeypatch.setattr("kactors.resilience.repair.remedy_for", useless)
+    result = check(SINGLE)
+    assert "NOT verified, as the finding remained" in wording.fix(result, result.findings)
+    assert "this remains: web has a single replica" in wording.outlook(result)
+
+
+def test_a_baseline_excuses_known_findings_and_not_a_longer_outage(single):
+    baseline = Baseline.parse(json.dumps(single.as_json()), "base.json")
+    same = check(SINGLE, baseline=baseline, seed=10)
+    assert (same.judgement.verdict, same.findings[0].is_known) == ("held", True)
+    slower = check(SINGLE, baseline=baseline, assume=["start=1m"])
+    assert slower.judgement.verdict == "violated"
+    assert list(slower.regressions) == [("web", "drain")]
+
+
+def test_a_workload_that_the_simulation_cannot_start_makes_the_result_inconclusive():
+    broken = Web("broken")
+    broken.container["image"] = "<your image>"
+    judgement = check([*Web().objects, *broken.objects]).judgement
+    assert (judgement.verdict, judgement.reason) == ("inconclusive", "broken did not come up")
+    assert any("invalid reference format" in warning for warning in judgement.warnings)
+
+
+def test_an_interruption_keeps_the_findings_so_far():
+    result = DRAIN.run(deep_copy(SINGLE), lambda activity: activity != "the events: installing")
+    assert (result.judgement.verdict, result.findings[0].verified) == ("violated", False)
+
+
+def test_what_a_release_expects_to_exist_is_made_up_and_named():
+    web = Web()
+    secret = {"secretKeyRef": {"name": "passwords", "key": "db"}}
+    web.container |= {"env": [{"name": "DB", "valueFrom": secret}], "colour": "red"}
+    web.container["resources"] = {"limits": {"nvidia.com/gpu": 1, "memory": "40Gi"}}
+    web.pod |= {"serviceAccountName": "robot", "priorityClassName": "high"}
+    web.pod |= {"nodeSelector": {"pool": "gpu"}, "readinessGates": [{"conditionType": "a.io/lb"}]}
+    web.pod["topologySpreadConstraints"][0]["topologyKey"] = "rack"
+    web.add("monitoring.coreos.com/v1", "ServiceMonitor", {})
+    result = check(web.objects, namespace="shop")
+    assert result.judgement.verdict == "held"
+    text = " ".join((*result.assumptions, *result.warnings))
+    for part in ("Secret passwords", "robot", "readinessGates", "rack", "colour", "ServiceMonitor"):
+        assert part in text
+
+
+def dump_of(zones, cpu):
+    dump = Dump()
+    for number, zone in enumerate(zones):
+        metadata = {"name": f"ip-{number}", "labels": {ZONE: zone, HOSTNAME: f"ip-{number}"}}
+        status = {"allocatable": {"cpu": cpu, "memory": "4Gi", "pods": "20"}}
+        dump.add({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "status": status})
+    return dump
+
+
+def test_a_given_cluster_without_room_for_a_surge_stops_the_rollout():
+    web = Web()
+    web.container["resources"] = {"requests": {"cpu": "1500m"}}
+    result = check(web.objects, dump=dump_of("ab", "2"), events=("rollout",))
+    assert [(f.cause, f.verified) for f in result.findings] == [("no-room-for-surge", True)]
+
+
+def test_a_given_cluster_with_one_zone_loses_none_and_says_so():
+    result = check(Web().objects, dump=dump_of("aa", "2"), events=("zone-loss",))
+    assert result.judgement.verdict == "inconclusive"
+    assert any("the cluster has only one" in warning for warning in result.warnings)
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ({"assume": ["strat=5s"]}, "did you mean start"),
+        ({"assume": ["wb.start=5s"]}, "no workload is called 'wb': give one of web"),
+        ({"assume": ["start=soon"]}, "give a duration"),
+        ({"assume": ["quorum=3"]}, "fewer replicas than a quorum of 3"),
+        ({"max_outage": ["web:drian=5s"]}, "no event 'drian'"),
+        ({"max_lost": ["5"]}, "give a percentage"),
+    ],
+)
+def test_a_malformed_setting_is_refused_with_a_remedy(settings, message):
+    with pytest.raises(InvalidScenario, match=message):
+        check(SINGLE, **settings)
+
+
+def test_a_removed_version_is_refused_unless_the_release_serves_it():
+    web = Web()
+    web.objects[2]["apiVersion"] = "policy/v1beta1"
+    with pytest.raises(InvalidScenario, match=r"--kubernetes 1\.24"):
+        check(web.objects)
+    assert check(web.objects, kubernetes="1.24").judgement.verdict == "held"

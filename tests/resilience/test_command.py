@@ -1,0 +1,108 @@
+"""``kactors run PATH``: the guide's example, the files that it writes, and its errors."""
+
+import json
+import re
+import shutil
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+from click.testing import CliRunner
+
+from kactors.cli import run_release
+from kactors.cli.main import main
+from kactors.resilience import page, text
+from kactors.resilience.causes import Cause
+from kactors.resilience.check import Check
+from kactors.resilience.events import EVENTS
+from kactors.resilience.patches import as_yaml
+from tests.resilience.releases import MISTAKES, Web
+
+GUIDE = (Path(__file__).parents[2] / "docs" / "guides" / "charts.md").read_text(encoding="utf-8")
+EXAMPLE = re.search(r"^```yaml\n(.*?)^```", GUIDE, re.DOTALL | re.MULTILINE)[1]
+
+
+def kactors(command, stdin=None):
+    return CliRunner().invoke(main, command.split(), input=stdin, catch_exceptions=False)
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("web.yaml").write_text(EXAMPLE)
+
+
+@pytest.mark.slow
+def test_the_example_of_the_guide_has_its_findings_in_every_format():
+    files = "--json r.json --junit r.xml --markdown r.md --report r.html --write-events events.yaml"
+    result = kactors(f"run web.yaml {files}")
+    assert result.exit_code == 1
+    headings = re.findall(r"^\d\. .*", GUIDE, re.MULTILINE)
+    assert headings == re.findall(r"^\d\. .*", result.stdout, re.MULTILINE)
+    findings = json.loads(Path("r.json").read_text())["findings"]
+    assert [(f["cause"], f["verified"]) for f in findings] == [
+        ("not-spread", True),
+        ("no-budget", True),
+    ]
+    failed = ET.parse("r.xml").findall(".//testcase[failure]")
+    assert [case.get("name") for case in failed] == ["drain", "upgrade", "node-loss", "zone-loss"]
+    assert "kind: PodDisruptionBudget" in Path("r.md").read_text()
+    assert 'href="#finding-2"' in Path("r.html").read_text()
+    assert kactors("run events.yaml:drain-n1").exit_code == 1
+    assert kactors("run events.yaml:rollout").exit_code == 0
+
+
+@pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
+@pytest.mark.parametrize("name", ["bare_pod", "two_budgets", "misspelt_port"])
+def test_the_written_patches_remove_the_findings_when_kustomize_applies_them(name):
+    Path("web.yaml").write_text(as_yaml(MISTAKES[name].objects()))
+    assert kactors("run web.yaml --event drain --patches fixed").exit_code == 1
+    assert kactors("run fixed --event drain").exit_code == 0
+
+
+def test_manifests_come_from_standard_input_and_json_goes_to_standard_output():
+    result = kactors("run - --event rollout --json - --strict", EXAMPLE)
+    assert (result.exit_code, json.loads(result.stdout)["verdict"]) == (3, "inconclusive")
+
+
+def test_a_manifest_is_not_read_as_python():
+    config = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\ndata:\n  c: |\n    age: 168h\n"
+    Path("app.yaml").write_text(config)
+    result = kactors("run app.yaml")
+    assert result.exit_code == 2
+    assert (
+        "no Deployment, StatefulSet, DaemonSet or pod that keeps running, only ConfigMap"
+        in result.stderr
+    )
+
+
+@pytest.mark.parametrize(
+    ("command", "message"),
+    [
+        ("run web.yaml --live", "--live is for scenarios"),
+        ("run zone-loss --assume start=1s", "--assume is for charts and manifests"),
+        ("run web.yaml --values web.yaml", "are for charts, and web.yaml is none"),
+        ("run web.yaml --baseline web.yaml", "web.yaml is not a result"),
+        ("run web.yaml --cluster web.yaml", "the dump has no nodes"),
+        ("run web.yaml --patches .", "has YAML files of yours"),
+    ],
+)
+def test_a_misused_option_is_a_usage_error(command, message):
+    result = kactors(command)
+    assert (result.exit_code, message in result.stderr) == (2, True), result.stderr
+
+
+def test_the_text_of_users_stays_text_in_pages_and_summaries():
+    web = Web()
+    web.add("example.com/v1", "Thing", {}, "<script>|`x`\x1b")
+    result = Check(name="<b>[a](b)", events=("drain",)).run(web.objects)
+    assert "<script>" not in page.draw(result)
+    assert "<b>[" not in page.draw(result)
+    assert r"\<b\>\[a\](b)" in text.markdown(result)
+    assert r"\<script\>\|\`x\`" in text.markdown(result)
+    assert "<script>" in ET.fromstring(text.junit(result)).find(".//skipped").get("message")
+
+
+def test_the_help_and_the_guide_know_every_event_and_cause():
+    assert tuple(EVENTS) == run_release.EVENT_NAMES
+    assert [name for name in (*EVENTS, *Cause) if f"`{name}`" not in GUIDE] == []
