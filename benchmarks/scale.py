@@ -16,7 +16,7 @@ from typing import Final
 import attrs
 import click
 
-from benchmarks import cluster_life
+from benchmarks import cluster_life, cpu_time
 from benchmarks.cluster_life import PODS_PER_NODE, Phase
 from benchmarks.report import Report, Row, machine, show
 
@@ -56,13 +56,11 @@ class Checkout:
 
     def command_seconds(self, *words: object) -> float:
         """Return the CPU time of a command of kactors, with that of its workers."""
-        with self.start("-m", "kactors", *words) as process:
-            assert process.stdout is not None, "it was given a pipe"
-            process.stdout.read()
-            _, status, usage = os.wait4(process.pid, 0)
-        if status:
+        with self.start(cpu_time.__file__, self.python, "-m", "kactors", *words) as process:
+            output, _ = process.communicate()
+        if process.returncode:
             raise click.ClickException(f"kactors {words[0]} has failed in {self.name}")
-        return usage.ru_utime + usage.ru_stime
+        return float(output)
 
     def life(self, nodes: int, *settings: int) -> list[Phase]:
         """Return the phases of a cluster, with the further arguments of `cluster_life.main`."""

@@ -1,12 +1,14 @@
 """The benchmark of large clusters."""
 
 import json
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
-from benchmarks import scale
+from benchmarks import cpu_time, scale
 from benchmarks.cluster_life import Phase
 from benchmarks.scale import Checkout
 
@@ -43,3 +45,11 @@ def test_a_folder_that_is_no_checkout_is_refused(tmp_path: Path) -> None:
 
     assert done.exit_code == 2
     assert "is no checkout of kactors" in done.output
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux lets a process adopt orphans")
+def test_the_cpu_time_of_a_command_includes_a_process_that_nobody_waits_for() -> None:
+    orphan = "import os, time\nwhile not os.fork():\n while time.process_time() < 0.2: pass\n break"
+    words = [sys.executable, "-P", cpu_time.__file__, sys.executable, "-c", orphan]
+
+    assert float(subprocess.run(words, capture_output=True, check=True).stdout) >= 0.19
