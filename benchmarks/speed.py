@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 _HERE: Final = Path(__file__).parents[1]
 _RUN_ROUNDS: Final = 3
-#: Two starts of the cluster. At ``fast`` one of these seeds is exact, which takes a third start.
+#: At ``fast`` one of so many seeds is exact, so a shorter hunt would look better than it is.
 _HUNT_SEEDS: Final = 20
 
 

@@ -144,7 +144,10 @@ class Hunting:
 
     def group_size(self, runs: int, most: int) -> int:
         """Return the number of runs for each process, so that no core idles long at the end."""
-        return max(1, min(most, runs // (_GROUPS_EACH * cores_of(self.jobs))))
+        cores = cores_of(self.jobs)
+        if cores == 1:  # no other core waits, and each further group starts its cluster again
+            return most
+        return max(1, min(most, runs // (_GROUPS_EACH * cores)))
 
     def make_runs(
         self,
