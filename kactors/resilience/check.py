@@ -151,8 +151,8 @@ class Check:
 def _untested_workloads(
     trial: Trial, findings: Sequence[Finding], events: Collection[str]
 ) -> Iterator[str]:
-    workloads = trial.installation.release.workloads
-    for workload in workloads:
+    release = trial.installation.release
+    for workload in release.workloads:
         label, row = workload.label, trial.row(workload.label)
         if label in trial.down:
             is_finding = any(finding.workload == label for finding in findings)
@@ -166,7 +166,13 @@ def _untested_workloads(
             yield f"{label} had no rollout, because a change does not replace all its pods"
         elif "bad-rollout" in events and "bad-rollout" not in row and workload.rolls_out:
             yield f"{label} had no bad rollout: without a probe or a Service, nothing notices one"
-        if "upgrade" in row and row["upgrade"].stuck and workloads[1:]:
+        is_unprotected = workload.kind != "DaemonSet" and not release.budgets_of(workload)
+        if is_unprotected and "upgrade" in row and not row["upgrade"].outage_s:
+            yield (
+                f"{label} has no PodDisruptionBudget, and survived the upgrade only because its "
+                "pods started faster than the nodes were drained"
+            )
+        if "upgrade" in row and row["upgrade"].stuck and release.workloads[1:]:
             yield f"the upgrade got stuck at {label}, so the other workloads saw only a part of it"
 
 

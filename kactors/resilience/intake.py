@@ -120,7 +120,7 @@ def take_in(
     missing = _missing_objects(list(kept.values()))
     names = [f"{obj['kind']} {name_of(obj)}" for obj in missing if obj["kind"] != "Namespace"]
     return Intake(
-        Release((*missing, *kept.values())),
+        Release((*missing, *kept.values()), has_programs),
         tuple(given.values()),
         tuple(f"{reason}: {listed(names)}" for reason, names in left_out.items()),
         (f"These objects exist, though the manifests lack them: {listed(names)}.",)

@@ -67,7 +67,7 @@ def changed(release: Release, changes: Iterable[Change], minor: int) -> Release:
         if change.action == "patch":
             document = apply_strategic_patch(objects[identity], document, resource.schema)
         objects[identity], _ = validated(document, resource, minor)
-    return Release(tuple(objects.values()))
+    return attrs.evolve(release, objects=tuple(objects.values()))
 
 
 def merged(changes: Iterable[Change]) -> list[Change]:

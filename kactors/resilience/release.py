@@ -13,6 +13,7 @@ from kactors.api.labels import LabelSelector
 from kactors.api.meta import labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.node.claimed_volumes import claims_of
+from kactors.node.runtime.addresses import ports_of
 from kactors.scenario.errors import InvalidScenario
 
 HOSTNAME: Final = "kubernetes.io/hostname"
@@ -143,11 +144,16 @@ class Workload:
 
 @attrs.frozen(eq=False)
 class ServicePort:
-    """A port of a Service, with the workloads behind it."""
+    """A port of a Service, with the workloads behind it.
+
+    Attributes:
+        may_be_undeclared: whether a port number is taken to be open although no container has it.
+    """
 
     service: Object
     port: Object
     workloads: tuple[Workload, ...]
+    may_be_undeclared: bool = True
 
     @property
     def host(self) -> str:
@@ -172,9 +178,20 @@ class ServicePort:
 
     @property
     def is_broken(self) -> bool:
-        """Whether no pod behind it has a port with the name of its target."""
-        return isinstance(self.target, str) and not any(
-            workload.container_at(self.target, self.protocol) for workload in self.workloads
+        """Whether no pod behind it has its target port."""
+        return not self.is_declared and (isinstance(self.target, str) or not self.may_be_undeclared)
+
+    @property
+    def is_declared(self) -> bool:
+        """Whether a container behind it declares its target port, or is probed there."""
+        return any(
+            workload.container_at(self.target, self.protocol)
+            or any(
+                port["containerPort"] == self.target
+                for c in workload.containers
+                for port in ports_of(c)
+            )
+            for workload in self.workloads
         )
 
     @property
@@ -193,9 +210,14 @@ class ServicePort:
 
 @attrs.frozen(eq=False, slots=False)
 class Release:
-    """The valid objects of a release, with their defaults and namespaces."""
+    """The valid objects of a release, with their defaults and namespaces.
+
+    Attributes:
+        has_programs: whether containers may be real programs, which decide where they listen.
+    """
 
     objects: tuple[Object, ...]
+    has_programs: bool = False
 
     def of_kind(self, kind: str, namespace: str | None = None) -> list[Object]:
         """Return the objects of a kind, in one namespace or in all."""
@@ -262,12 +284,27 @@ class Release:
 
     @cached_property
     def ports(self) -> tuple[ServicePort, ...]:
-        """The ports of the Services that clients use."""
-        return tuple(
+        """The ports of the Services that clients use.
+
+        Declaring a port is optional, and charts often leave out a second one. But if a workload
+        declares ports and Services lead to none of them, the Services or the ports are wrong.
+        """
+        ports = [
             ServicePort(service, port, self.behind(service))
             for service in self.of_kind("Service")
             if not self.why_not_called(service)
             for port in service["spec"]["ports"]
+        ]
+        plausible = [
+            workload
+            for workload in self.workloads
+            if self.has_programs
+            or not all(container.get("ports") for container in workload.containers)
+            or any(port.is_declared and workload in port.workloads for port in ports)
+        ]
+        return tuple(
+            attrs.evolve(port, may_be_undeclared=any(w in plausible for w in port.workloads))
+            for port in ports
         )
 
     def ports_of(self, workload: Workload) -> list[ServicePort]:

@@ -42,7 +42,7 @@ def _with_wrong_port(port: ServicePort) -> BrokenService:
     workload = port.workloads[0]
     title = (
         f"Service {name_of(port.service)} sends calls for port {port.port['port']} to the port "
-        f"named {port.target}, which {workload.label} does not have"
+        f"{port.target}, which {workload.label} does not declare"
     )
     declared = [
         declared.get("name") or declared["containerPort"]

@@ -224,3 +224,9 @@ def misspelt_selector(web, right):
 @mistake("service-port", "install")
 def misspelt_port(web, right):
     web.service["ports"][0]["targetPort"] = "http" if right else "web"
+
+
+@mistake("service-port", "install")
+def forgotten_target_port(web, right):
+    if not right:
+        del web.service["ports"][0]["targetPort"]

@@ -188,3 +188,19 @@ def test_a_removed_version_is_refused_unless_the_release_serves_it():
     with pytest.raises(InvalidScenario, match=r"--kubernetes 1\.24"):
         check(web.objects)
     assert check(web.objects, kubernetes="1.24").judgement.verdict == "held"
+
+
+def test_a_second_port_that_no_container_declares_is_assumed_to_be_open():
+    web = Web()
+    web.service["ports"] = [{"name": "a", "port": 8080}, {"name": "metrics", "port": 9090}]
+    result = check(web.objects)
+    assert (result.findings, result.trial.row("web")["drain"].lost) == ((), 0)
+    assert any("web:9090" in sentence for sentence in result.assumptions)
+
+
+def test_a_workload_without_a_budget_that_survives_by_its_speed_gets_a_warning():
+    web = Web()
+    web.spec["replicas"] = 6
+    result = check(web.objects[:2], events=("upgrade",), assume=["start=0s"])
+    assert result.findings == ()
+    assert any("survived the upgrade only because" in warning for warning in result.warnings)
