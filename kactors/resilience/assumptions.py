@@ -122,22 +122,23 @@ class Assumptions:
         """
         starts = {workload.label: self.of(workload).start_s(workload) for workload in simulated}
         stops = {label: self.traits[label].stop for label in starts}
-        if starts:
-            yield f"Containers listen {_by_value(starts, '{:g} s')} after they start (start=30s)."
-            yield (
-                f"Containers accept connections for {_by_value(stops, '{:g} s')} after SIGTERM "
-                "(stop=5s)."
-            )
         quorums = {label: traits.quorum for label, traits in self.traits.items()}
-        yield f"The number of pods that must serve is {_by_value(quorums, '{}')} (NAME.quorum=2)."
         needs = [
             f"{label} needs {listed(traits.needs)}"
             for label, traits in self.traits.items()
             if traits.needs
         ]
-        yield f"{'; '.join(needs) or 'No workload needs another one'} (NAME.needs=OTHER)."
+        sentences = {}
+        if starts:
+            start, stop = _by_value(starts, "{:g} s"), _by_value(stops, "{:g} s")
+            sentences["start=30s"] = f"Containers listen {start} after they start"
+            sentences["stop=5s"] = f"They accept connections for {stop} after SIGTERM"
+        sentences["NAME.quorum=2"] = f"The number of pods needed is {_by_value(quorums, '{}')}"
+        sentences["NAME.needs=OTHER"] = "; ".join(needs) or "No workload needs another one"
         if any(traits.placement == "unlucky" for traits in self.traits.values()):
-            yield "Pods start as close together as the manifests allow (placement=scheduler)."
+            sentences["placement=scheduler"] = "Pods start as close together as they may"
+        for example, sentence in sentences.items():
+            yield f"{sentence}. To change that: --assume {example}"
 
 
 def _parse_value(key: str, text: str, release: Release) -> Any:

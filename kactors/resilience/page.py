@@ -24,6 +24,7 @@ _HEADS: Final = {
 _MARKS: Final = {"held": ("✓", "good"), "violated": ("✗", "bad"), "inconclusive": ("○", "unsure")}
 _STYLE: Final = """
 body { max-width: 1280px; } h1 { font-size: 21px; font-weight: 600; overflow-wrap: anywhere; }
+h2 { text-transform: none; letter-spacing: 0; font-size: 14px; }
 .cells { overflow-x: auto; margin-top: 10px; }
 .cells table { width: 100%; min-width: 900px; table-layout: fixed; }
 .cells th, .cells td { padding: 2px 8px; text-align: right; white-space: nowrap; }
@@ -260,7 +261,7 @@ def _card(result: Result, number: int, group: Sequence[Finding]) -> str:
 
 
 def _notes(result: Result) -> Iterator[str]:
-    yield heading("Assumptions, each with an example for --assume") + _list(result.assumptions)
+    yield heading("Assumptions") + _list(result.assumptions)
     if warnings := result.judgement.warnings:
         yield tag("section", heading("Not tested") + _list(warnings), id="untested")
 

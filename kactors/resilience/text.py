@@ -32,7 +32,7 @@ def terminal_lines(result: Result) -> Iterator[str]:
     yield ""
     if outlook := wording.outlook(result):
         yield from _wrapped(f"{outlook} --patches DIR writes them as a kustomization.")
-    yield "Assumptions, each with an example for --assume:"
+    yield "Assumptions:"
     for sentence in result.assumptions:
         yield from _wrapped(sentence, "- ")
     for warning in result.judgement.warnings:
