@@ -7,7 +7,6 @@ the median. The JSON is a contract with programs, see ``docs/json.md``.
 
 import gc
 import json
-import os
 import platform
 import statistics
 import time  # noqa: TID251 - a benchmark measures the machine, not the simulated world
@@ -19,6 +18,8 @@ import attrs
 import click
 from rich.console import Console
 from rich.table import Table
+
+from kactors import platforms
 
 Measure = Callable[[], float]
 """Runs once and returns what it measured: nanoseconds a call, events a second, ..."""
@@ -169,7 +170,7 @@ def machine() -> dict[str, str | int]:
         "python": f"{platform.python_implementation()} {platform.python_version()}",
         "system": platform.system(),
         "cpu": _cpu_model(),
-        "cores": os.cpu_count() or 1,
+        "cores": platforms.usable_cores(),
     }
 
 

@@ -85,7 +85,7 @@ def live_targets(options: BenchOptions, workloads: Sequence[Workload]) -> list[L
         )
     for pid in options.pids:
         if not is_running(pid):
-            raise click.UsageError(f"--pid: there is no process {pid} in /proc")
+            raise click.UsageError(f"--pid: there is no process {pid} of this user")
     kubeconfig = None if options.kubeconfig is None else Kubeconfig.read(options.kubeconfig)
     targets = []
     for workload in workloads:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import click
 
-from kactors import __version__
+from kactors import __version__, platforms
 from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
 from kactors.cli.loading import loading_modules
 from kactors.evidence.supervision_log import quiet_supervisors
@@ -80,6 +80,9 @@ class LazyGroup(click.Group):
         reference = COMMANDS.get(cmd_name)
         if reference is None:
             return None
+        if reason := platforms.why_unsupported():
+            raise click.ClickException(reason)
+        platforms.raise_open_files_limit()
         keep_compiled(cmd_name)
         gc.set_threshold(_ALLOCATIONS)
         # Taking a cluster apart object by object at the exit would be 3 % of a short run.

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import click
 
+from kactors import platforms
 from kactors.cli.output import OutputPath
 from kactors.errors import KactorsError
 from kactors.testing.engine.dask_workers import DaskWorkers, EngineError, Workers
@@ -229,9 +230,9 @@ def jobs_option(command: CommandT) -> CommandT:
         "-j",
         "--jobs",
         type=click.IntRange(min=1),
-        default=os.cpu_count() or 1,
+        default=platforms.usable_cores,
         callback=_workers_option,
-        help="Number of worker processes.  [default: number of CPU cores]",
+        help="Number of worker processes.  [default: number of usable CPU cores]",
     )
     engine = click.option(
         "--engine",

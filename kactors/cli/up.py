@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from kactors import platforms
 from kactors.cli.options import data_option, kubernetes_option
 from kactors.cli.output import error_text
 from kactors.cluster.topology import ETCD_MEMBERS_MAX, OPTIONAL
@@ -52,6 +53,8 @@ def images_of(runtime: str | None, images: Path | None) -> str | None:
 
     if runtime in {"simulated", "containerd"} and images is None:
         return ""
+    if runtime == "process" and (reason := platforms.needs_linux("--runtime process")):
+        raise click.ClickException(f"{reason}: leave --runtime out for simulated containers")
     if images is None:
         if runtime is None:
             return None

@@ -3,7 +3,6 @@
 Results are pickled and returned through a pipe.
 """
 
-import fcntl
 import multiprocessing
 import os
 import select
@@ -14,6 +13,8 @@ from multiprocessing.connection import Connection, wait
 from typing import Any, Generic, TypeVar
 
 import attrs
+
+from kactors import platforms
 
 T = TypeVar("T")
 
@@ -98,17 +99,14 @@ def leave_signals_to_parent() -> None:
 def end_with_parent(pipe: int, *, group: bool = False) -> None:
     """Kill this process as soon as its parent has ended for any reason.
 
-    Linux sends the signal itself, so this works even while the process is busy.
+    The kernel sends a signal, so this works even while the process is busy.
 
     Args:
         pipe: the reading end of a pipe that only the parent has open for writing, and never writes
             to.
         group: whether to kill the whole process group.
     """
-    owner = -os.getpgrp() if group else os.getpid()
-    fcntl.fcntl(pipe, fcntl.F_SETOWN, owner)
-    fcntl.fcntl(pipe, fcntl.F_SETSIG, signal.SIGKILL)
-    fcntl.fcntl(pipe, fcntl.F_SETFL, fcntl.fcntl(pipe, fcntl.F_GETFL) | os.O_ASYNC)
+    platforms.kill_on_input(pipe, -os.getpgrp() if group else os.getpid())
     poll = select.poll()
     poll.register(pipe, 0)
     if poll.poll(0):  # it had ended before

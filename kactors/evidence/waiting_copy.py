@@ -5,7 +5,6 @@ fork of the process that asks, or of an earlier copy. Copies connect to a `CopyS
 to its process when the one that has left them ends.
 """
 
-import ctypes
 import fcntl
 import os
 import signal
@@ -18,10 +17,11 @@ from pathlib import Path
 from shutil import rmtree
 from tempfile import mkdtemp
 from types import TracebackType
-from typing import Any, Final, Generic, Self, TypeVar
+from typing import Any, Generic, Self, TypeVar
 
 import attrs
 
+from kactors import platforms
 from kactors.evidence.forked_process import (
     Death,
     end_with_parent,
@@ -33,8 +33,6 @@ from kactors.evidence.forked_process import (
 __all__ = ["CopyServer", "WaitingCopy", "leave_copy"]
 
 T = TypeVar("T")
-
-_SET_CHILD_SUBREAPER: Final = 36
 
 
 @attrs.define(eq=False)
@@ -94,7 +92,7 @@ class CopyServer:
         self._socket.setblocking(False)
 
     def __enter__(self) -> Self:
-        _adopt_orphans(True)
+        platforms.adopt_orphans(True)
         return self
 
     def __exit__(
@@ -108,7 +106,7 @@ class CopyServer:
             self.copies.pop().end()
         self._socket.close()
         rmtree(self._folder, ignore_errors=True)
-        _adopt_orphans(False)
+        platforms.adopt_orphans(False)
 
     def accept(self) -> list[WaitingCopy[Any]]:
         """Return the copies that were left since the last call, and keep them."""
@@ -178,8 +176,3 @@ def _result_or_exception(function: Callable[[], T]) -> tuple[T | Death | None, E
         return in_copy(function), None
     except Exception as problem:  # noqa: BLE001 - raised again by the process that asked
         return None, problem
-
-
-def _adopt_orphans(whether: bool) -> None:
-    """Become, or no longer be, the parent of grandchildren whose parents have ended (Linux)."""
-    ctypes.CDLL(None).prctl(_SET_CHILD_SUBREAPER, int(whether), 0, 0, 0)

@@ -10,15 +10,13 @@
 """
 
 import json
-import os
 import socket
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 import attrs
 
+from kactors import platforms
 from kactors.play.errors import CannotPlay, NoPlayedCluster
 
 _MODE = 0o700
@@ -65,16 +63,6 @@ class PlayDirectory:
         self.root.chmod(_MODE)
 
 
-@contextmanager
-def unix_address(path: Path) -> Iterator[str]:
-    """Yield a short address for a Unix socket whose path may be too long for addresses."""
-    folder = os.open(path.parent, os.O_PATH | os.O_DIRECTORY)
-    try:
-        yield f"/proc/self/fd/{folder}/{path.name}"
-    finally:
-        os.close(folder)
-
-
 def connected(path: Path) -> socket.socket:
     """Return a connection to the Unix socket at a path.
 
@@ -83,7 +71,7 @@ def connected(path: Path) -> socket.socket:
     """
     link = socket.socket(socket.AF_UNIX)
     try:
-        with unix_address(path) as address:
+        with platforms.unix_address(path) as address:
             link.connect(address)
     except BaseException:
         link.close()

@@ -11,10 +11,11 @@ client is busy, and runs as fast as possible while all clients wait.
 """
 
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Final
 
 import attrs
+
+from kactors import platforms
 
 #: The speed at which time moves only while all clients wait.
 IDLE: Final = 0.0
@@ -24,9 +25,6 @@ _ANSWER_NS: Final = 1_000_000
 _QUIET_S: Final = 0.05
 _DEBT_S: Final = 0.25
 _NS: Final = 1e9
-#: Places in the line of a process below ``/proc``, and the states of one that runs.
-_STATE, _SESSION, _USER, _SYSTEM = 0, 3, 11, 12
-_RUNS: Final = ("R", "D")
 
 
 @attrs.define
@@ -85,16 +83,9 @@ class Pace:
 
 def is_busy(session: int) -> Iterator[bool]:
     """Yield repeatedly whether a process of a session has used the CPU since the last time."""
-    before = -1
+    before = -1.0
     while True:
-        ticks, runs = 0, False
-        for state in Path("/proc").glob("[0-9]*/stat"):
-            try:
-                fields = state.read_text(encoding="latin-1").rpartition(")")[2].split()
-            except OSError:
-                continue  # it has ended
-            if int(fields[_SESSION]) == session:
-                runs |= fields[_STATE] in _RUNS
-                ticks += int(fields[_USER]) + int(fields[_SYSTEM])
-        yield runs or ticks != before
-        before = ticks
+        states = [state for state in platforms.all_processes().values() if state.session == session]
+        seconds = sum(state.cpu_seconds for state in states)
+        yield any(state.is_running for state in states) or seconds != before
+        before = seconds

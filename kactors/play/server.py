@@ -15,12 +15,13 @@ from urllib.parse import quote
 import attrs
 import trio  # noqa: TID251 - live-only module
 
+from kactors import platforms
 from kactors.apiserver.authentication.tokens import TokenAuthority
 from kactors.apiserver.authentication.user import admin_user
 from kactors.cluster.live import identities
 from kactors.cluster.live.identities import https_context, kubeconfig
 from kactors.cluster.live.settings import free_endpoints
-from kactors.play.directory import PlayDirectory, connected, unix_address
+from kactors.play.directory import PlayDirectory, connected
 from kactors.play.errors import CannotPlay
 from kactors.play.frames import Frame
 from kactors.play.incidents import incident_numbered
@@ -93,7 +94,7 @@ class PlayServer:
     def _listen_at(path: Any) -> socket.socket:
         path.unlink(missing_ok=True)
         listener = socket.socket(socket.AF_UNIX)
-        with unix_address(path) as address:
+        with platforms.unix_address(path) as address:
             listener.bind(address)
         path.chmod(_MODE)
         listener.listen(128)

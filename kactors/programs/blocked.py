@@ -9,11 +9,12 @@ program. It ends before a fork, because a process with several threads should no
 import _thread
 import os
 import signal
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from types import FrameType
 from typing import Any, Final
 
+from kactors import platforms
 from kactors.programs.current import current
 from kactors.programs.errors import NotSimulated
 
@@ -22,7 +23,7 @@ _LOOKS: Final = 20
 """Consecutive checks that must find the program asleep; together they take five seconds."""
 
 _SIGNAL: Final = signal.SIGURG
-_ORIGINALS: Final[dict[str, Any]] = {"kill": signal.pthread_kill, "open": os.open}
+_ORIGINALS: Final[dict[str, Any]] = {"kill": signal.pthread_kill}
 """Stored in a dict, where the patches do not find them."""
 
 
@@ -35,14 +36,14 @@ class _Watch:
         self.stop = _thread.allocate_lock()
         self.ended = _thread.allocate_lock()
 
-    def look_on(self, state: str, main: int, running: Mapping[str, Any]) -> None:
+    def look_on(self, is_asleep: Callable[[], bool], main: int, running: Mapping[str, Any]) -> None:
         """Watch the main thread for blocking calls until the lock `stop` is released."""
         turn, asleep = -1, 0
         while not self.stop.acquire(True, _LOOK_SECONDS):
             if running.get("thread") is None or running["turn"] != turn:
                 turn, asleep = running.get("turn", -1), 0
                 continue
-            asleep = asleep + 1 if _is_asleep(state) else 0
+            asleep = asleep + 1 if is_asleep() else 0
             if asleep >= _LOOKS:
                 self.blocked, asleep = turn, 0
                 _ORIGINALS["kill"](main, _SIGNAL)
@@ -70,20 +71,8 @@ def watch() -> None:
     _WATCH.stop.acquire(False)
     _WATCH.ended.acquire(False)
     _WATCH.running = True
-    state = f"/proc/self/task/{_thread.get_native_id()}/stat"
-    _thread.start_new_thread(_WATCH.look_on, (state, _thread.get_ident(), vars(current)))
-
-
-def _is_asleep(state: str) -> bool:
-    """Return whether a thread waits for an event, and not only for a CPU."""
-    try:
-        file: int = _ORIGINALS["open"](state, os.O_RDONLY)
-    except OSError:
-        return False
-    try:
-        return os.read(file, 1000).rpartition(b") ")[2][:1] == b"S"
-    finally:
-        os.close(file)
+    is_asleep = platforms.sleep_detector(_thread.get_native_id())
+    _thread.start_new_thread(_WATCH.look_on, (is_asleep, _thread.get_ident(), vars(current)))
 
 
 def _interrupt(_: int, frame: FrameType | None) -> None:

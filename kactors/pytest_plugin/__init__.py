@@ -81,6 +81,10 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
     marker = item.get_closest_marker(MARKER)
     if marker is None:
         return None
+    from kactors.platforms import why_unsupported
+
+    if reason := why_unsupported():
+        raise pytest.UsageError(reason)
     from kactors.pytest_plugin.protocol import run_item
 
     run_item(item, nextitem, marker)

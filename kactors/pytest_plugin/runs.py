@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import pytest
 
+from kactors import platforms
 from kactors.errors import KactorsError
 from kactors.evidence.forked_process import Copy, Death
 from kactors.operators.scripted.schedule import Replay
@@ -124,7 +125,7 @@ class Cores:
     """
 
     def __init__(self) -> None:
-        self._free = list(range(len(os.sched_getaffinity(0))))
+        self._free = list(range(platforms.usable_cores()))
         self._held: dict[int, int] = {}
         run = os.environ.get("PYTEST_XDIST_TESTRUNUID")
         self._folder = Path(tempfile.gettempdir(), f"kactors-cores-{run}") if run else None

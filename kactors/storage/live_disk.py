@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final, Self, TypeVar
 
+from kactors import platforms
 from kactors.runtime.errors import ClosedResourceError
 from kactors.runtime.live.backend import current_backend
 from kactors.storage.errors import DiskInUseError, DiskPathError, check_directory, check_path
@@ -24,7 +25,7 @@ INLINE_BYTES: Final = 256 * 1024
 Syncs of more than this always run in a thread."""
 
 
-_DATA_SYNC: Final = getattr(os, "RWF_DSYNC", 0)
+_DATA_SYNC: Final = platforms.WRITE_DATA_SYNC
 """Makes a write return when its data are durable; Linux has it. A third less CPU than two calls."""
 
 
@@ -123,7 +124,7 @@ class LiveDisk:
         def sync_entries() -> None:
             descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
             try:
-                os.fsync(descriptor)
+                platforms.sync_file(descriptor)
             finally:
                 os.close(descriptor)
 
@@ -288,7 +289,7 @@ def _lock(root: Path) -> int:
 def _sync(descriptor: int) -> float:
     """Wait until all writes are durable; return the duration in seconds."""
     began = time.perf_counter()
-    os.fdatasync(descriptor)
+    platforms.sync_data(descriptor)
     return time.perf_counter() - began
 
 
@@ -309,7 +310,7 @@ def _write_through(descriptor: int, data: bytes, offset: int) -> None:
             if error.errno != errno.EOPNOTSUPP:  # not every file system has it
                 raise
     _write_all(descriptor, data, offset)
-    os.fdatasync(descriptor)
+    platforms.sync_data(descriptor)
 
 
 def _read_all(descriptor: int, offset: int, size: int) -> bytes:

@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from kactors import platforms
 from kactors.transport.errors import CertificateFileError, TlsError
 from kactors.transport.framing import HOST_LENGTH_MAX
 from kactors.transport.tls import load_certificate, load_key
@@ -45,7 +46,7 @@ def write_file(path: Path, data: bytes, *, mode: int) -> None:
         os.fchmod(descriptor, mode)  # whatever the umask took away
         file.write(data)
         file.flush()
-        os.fsync(descriptor)
+        platforms.sync_file(descriptor)
     new.replace(path)
 
 

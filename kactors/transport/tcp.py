@@ -3,6 +3,7 @@
 import socket
 from collections.abc import Mapping
 
+from kactors import platforms
 from kactors.runtime.live.backend import current_backend
 from kactors.transport.connection import StreamOptions
 from kactors.transport.endpoint import join_endpoint, split_endpoint
@@ -77,9 +78,7 @@ class TcpTransport(StreamTransport):
         # Pings detect a dead peer first. The kernel's timeouts are set as well, for the time when
         # a connection is being closed and pings have ended.
         connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        if hasattr(socket, "TCP_USER_TIMEOUT"):
-            milliseconds = max(1, round(1000 * self._silence_seconds))
-            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, milliseconds)
+        platforms.limit_unacknowledged_time(connected, self._silence_seconds)
 
     def _name(self, listening: socket.socket) -> str:
         """Return the endpoint of a listening socket."""

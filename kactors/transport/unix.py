@@ -3,11 +3,11 @@
 import os
 import socket
 import stat
-import struct
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from kactors import platforms
 from kactors.runtime.live.backend import current_backend
 from kactors.transport.connection import StreamOptions
 from kactors.transport.errors import EndpointError, OtherUser
@@ -15,8 +15,6 @@ from kactors.transport.stream_transport import StreamTransport
 
 _BACKLOG = 1024
 _SCHEME: Final = "unix:"
-_PATH_BYTES_MAX: Final = 107  # sockaddr_un holds 108 with the zero at the end
-_CREDENTIALS: Final = struct.Struct("iII")  # struct ucred: pid, uid, gid
 
 
 def socket_path(endpoint: str) -> Path:
@@ -28,9 +26,10 @@ def socket_path(endpoint: str) -> Path:
     path = endpoint.removeprefix(_SCHEME)
     if not endpoint.startswith(_SCHEME) or not path or "\0" in path:
         raise EndpointError(f"a unix endpoint is written unix:/some/path, not {endpoint!r}")
-    if len(os.fsencode(path)) > _PATH_BYTES_MAX:
+    longest = platforms.UNIX_PATH_BYTES_MAX
+    if len(os.fsencode(path)) > longest:
         raise EndpointError(
-            f"a unix socket's path has at most {_PATH_BYTES_MAX} bytes: choose one shorter "
+            f"a unix socket's path has at most {longest} bytes: choose one shorter "
             f"than {path!r}"
         )
     return Path(path)
@@ -100,11 +99,8 @@ class UnixTransport(StreamTransport):
 
     def _tune(self, connected: socket.socket) -> None:
         """Refuse a peer that runs as another user."""
-        if hasattr(socket, "SO_PEERCRED"):
-            raw = connected.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
-            _, user, _ = _CREDENTIALS.unpack(raw)
-            if user != os.geteuid():
-                raise OtherUser(f"the peer runs as user {user}, this process as {os.geteuid()}")
+        if (user := platforms.peer_user(connected)) != os.geteuid():
+            raise OtherUser(f"the peer runs as user {user}, this process as {os.geteuid()}")
 
     def _name(self, listening: socket.socket) -> str:
         """Return the endpoint of a listening socket."""

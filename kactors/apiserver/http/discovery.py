@@ -9,12 +9,11 @@ Source: ``staging/src/k8s.io/apiserver/pkg/endpoints/discovery`` of Kubernetes;
 
 import base64
 import hashlib
-import platform
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from kactors import __version__
+from kactors import __version__, platforms
 from kactors.actors.actor import Actor
 from kactors.api.codec import decode
 from kactors.api.objects import Object
@@ -340,5 +339,5 @@ def version_info(minor: int) -> Object:
         "buildDate": "1970-01-01T00:00:00Z",
         "goVersion": "",
         "compiler": "",
-        "platform": f"linux/{platform.machine()}",
+        "platform": f"linux/{platforms.processor()}",
     }

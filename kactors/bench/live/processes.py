@@ -1,6 +1,5 @@
 """The processes that a live measurement starts: our control plane, and another scheduler."""
 
-import ctypes
 import os
 import signal
 import subprocess
@@ -13,6 +12,7 @@ from typing import Final
 
 import attrs
 
+from kactors import platforms
 from kactors.bench.errors import BenchError
 from kactors.bench.external import (
     REQUESTS_PER_SECOND,
@@ -23,7 +23,6 @@ from kactors.bench.external import (
 
 _START_SECONDS: Final = 120.0
 _STOP_SECONDS: Final = 5.0
-_PR_SET_PDEATHSIG: Final = 1
 
 
 @attrs.frozen
@@ -39,12 +38,6 @@ class Child:
         return self._log.read_text(encoding="utf-8", errors="replace")
 
 
-def _end_with_parent() -> None:
-    """Let Linux end this process when its parent ends, even by SIGKILL."""
-    if sys.platform == "linux":
-        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGTERM)
-
-
 @contextmanager
 def _running(
     command: Sequence[str], log: Path, environment: Mapping[str, str] | None = None
@@ -57,7 +50,7 @@ def _running(
             stderr=subprocess.STDOUT,
             env=environment,
             start_new_session=True,  # Ctrl-C is for the meter, which ends things in order
-            preexec_fn=_end_with_parent,  # noqa: PLW1509 - it takes no lock of another thread
+            preexec_fn=platforms.terminate_with_parent,  # noqa: PLW1509 - it takes no locks
         )
     try:
         yield Child(process, log)

@@ -11,6 +11,7 @@ from zlib import crc32
 
 import attrs
 
+from kactors import platforms
 from kactors.api.releases import DEFAULT_RELEASE
 from kactors.api.service_addresses import IPV4
 from kactors.cluster.addresses import master_ips, service_cidr
@@ -237,7 +238,7 @@ def machine_capacity() -> dict[str, str]:
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
     disk = shutil.disk_usage("/").total
     return {
-        "cpu": str(os.cpu_count() or 1),
+        "cpu": str(platforms.usable_cores()),
         "memory": f"{memory >> 10}Ki",
         "ephemeral-storage": f"{disk >> 10}Ki",
         "pods": "110",

@@ -17,6 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from kactors import platforms
 from kactors.programs.errors import ProgramError
 from kactors.programs.native.compiler import NativeUnavailable, tracer
 from kactors.programs.native.kernel_files import write_kernel_files
@@ -255,17 +256,15 @@ class _Rating(NamedTuple):
 
 
 def _probe_file_system(folder: Path | str) -> _Rating:
-    has_attributes = False
     try:
         system = os.statvfs(folder)
-        with tempfile.TemporaryFile(dir=folder) as file, suppress(OSError):
-            os.setxattr(file.fileno(), "user.kactors", b"")
-            has_attributes = True
+        with tempfile.TemporaryFile(dir=folder) as file:
+            has_attributes = platforms.takes_extended_attributes(file.fileno())
     except OSError:
         return _Rating()
     return _Rating(
         is_writable=True,
-        executes=not system.f_flag & os.ST_NOEXEC,
+        executes=not system.f_flag & platforms.ST_NOEXEC,
         has_attributes=has_attributes,
         is_large=system.f_bavail * system.f_frsize >= _ENOUGH_BYTES,
     )

@@ -12,6 +12,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from kactors import platforms
 from kactors.programs.native.disk import NAMESERVER, HostFolder, Sandbox
 from kactors.programs.native.mounts import Mount
 
@@ -135,7 +136,7 @@ def disk_of(host: SimHost) -> Path | None:
 
 def _create_initial_files(hostname: str, address: str, disk: Path) -> None:
     """Create a new host's files; without pathlib, which would double the time."""
-    top = os.open(disk, os.O_PATH)
+    top = os.open(disk, platforms.O_PATH)
     try:
         folders, links = _initial_folders()
         for name, mode, user, group in folders:

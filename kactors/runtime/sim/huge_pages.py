@@ -10,11 +10,11 @@ small copy converts its memory anew, which copies it; a large one does not.
 """
 
 import os
-import sys
 from contextlib import suppress
-from pathlib import Path
 from time import process_time  # noqa: TID251 - it decides about pages, which no run can see
 from typing import Final
+
+from kactors import platforms
 
 LEAST_BYTES: Final = 64 << 20
 """A smaller process keeps its pages: it would gain less than the conversion costs."""
@@ -26,12 +26,11 @@ COPIED_BYTES_MAX: Final = 200 << 20
 _COPY_SECONDS: Final = 0.3
 _GROWTH_BYTES: Final = 8 << 20
 _HUGE_PAGE_BYTES: Final = 2 << 20
-_MADV_COLLAPSE: Final = 25
 
 
 class _HugePageState:
     #: The resident size from which pages are converted next; None if they never are.
-    next_bytes: int | None = LEAST_BYTES if sys.platform == "linux" else None
+    next_bytes: int | None = LEAST_BYTES if platforms.IS_LINUX else None
 
 
 def use_huge_pages() -> None:
@@ -41,19 +40,11 @@ def use_huge_pages() -> None:
     """
     if _HugePageState.next_bytes is None or process_time() < _COPY_SECONDS:
         return
-    resident = _resident_bytes()
+    resident = platforms.resident_bytes()
     if resident >= _HugePageState.next_bytes:
         _HugePageState.next_bytes = resident + max(_GROWTH_BYTES, resident // 16)
         with suppress(OSError):
-            _collapse(heap_ranges(Path("/proc/self/maps").read_text(errors="replace")))
-
-
-def _resident_bytes() -> int:
-    try:
-        pages = Path("/proc/self/statm").read_bytes().split()[1]
-    except OSError:
-        return 0
-    return int(pages) * os.sysconf("SC_PAGESIZE")
+            _collapse(heap_ranges(platforms.memory_map()))
 
 
 def heap_ranges(maps: str) -> list[range]:
@@ -69,17 +60,13 @@ def heap_ranges(maps: str) -> list[range]:
 
 def _collapse(ranges: list[range]) -> None:
     """Ask the kernel to back address ranges with huge pages."""
-    import ctypes  # few runs get here
-
-    madvise = ctypes.CDLL(None).madvise
-    madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
     for addresses in ranges:
-        madvise(addresses.start, len(addresses), _MADV_COLLAPSE)  # if it fails, the pages stay
+        platforms.back_with_huge_pages(addresses)
 
 
 def _before_fork() -> None:
     """End conversions in a large process and its copies: they would copy the shared pages."""
-    if _HugePageState.next_bytes is not None and _resident_bytes() >= COPIED_BYTES_MAX:
+    if _HugePageState.next_bytes is not None and platforms.resident_bytes() >= COPIED_BYTES_MAX:
         _HugePageState.next_bytes = None
 
 
@@ -88,5 +75,5 @@ def _in_copy() -> None:
         _HugePageState.next_bytes = LEAST_BYTES
 
 
-if sys.platform == "linux":
+if platforms.IS_LINUX:
     os.register_at_fork(before=_before_fork, after_in_child=_in_copy)

@@ -9,12 +9,11 @@ lets go for a moment twice a second, so that Linux can still spread several over
 """
 
 import os
-import sys
-from collections.abc import Callable
 from contextlib import suppress
-from functools import cache
 from time import monotonic  # noqa: TID251 - it decides about cores, which no run can see
 from typing import Final
+
+from kactors import platforms
 
 _STAY_SECONDS: Final = 0.5
 
@@ -27,13 +26,6 @@ class _Tie:
     until = 0.0
 
 
-@cache
-def _present_core() -> Callable[[], int]:
-    import ctypes  # only runs with executables get here
-
-    return ctypes.CDLL(None).sched_getcpu
-
-
 def stay_on_core() -> int | None:
     """Tie this thread to its core, and return that; None if it is free for the next switch."""
     if (now := monotonic()) >= _Tie.until:
@@ -41,8 +33,8 @@ def stay_on_core() -> int | None:
         leave_core()
     elif _Tie.core is None:
         with suppress(OSError, ValueError):  # a sandbox may forbid it, and the run is only slower
-            _Tie.allowed, core = os.sched_getaffinity(0), _present_core()()
-            os.sched_setaffinity(0, {core})
+            _Tie.allowed, core = platforms.allowed_cores(), platforms.present_core()
+            platforms.allow_cores(0, {core})
             _Tie.core = core
     return _Tie.core
 
@@ -52,8 +44,8 @@ def leave_core() -> None:
     if _Tie.core is not None:
         _Tie.core = None
         with suppress(OSError):
-            os.sched_setaffinity(0, _Tie.allowed)
+            platforms.allow_cores(0, _Tie.allowed)
 
 
-if sys.platform == "linux":
+if platforms.IS_LINUX:
     os.register_at_fork(after_in_child=leave_core)

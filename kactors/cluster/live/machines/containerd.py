@@ -3,12 +3,12 @@
 import json
 import shutil
 import socket
-import struct
 import subprocess
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from kactors import platforms
 from kactors.actors import Actor
 from kactors.cluster.live.cri.images import busybox_image
 from kactors.cluster.live.cri.runtime import CriRuntime
@@ -102,7 +102,6 @@ def _choose_snapshotter(directory: Path) -> str:
 
 #: The node that a runtime has which is there already.
 GUEST: Final = "n1"
-_CREDENTIALS: Final = "3i"
 _GROUPS: Final = Path("/sys/fs/cgroup")
 
 
@@ -157,9 +156,7 @@ def runtime_process(path: str) -> int:
             raise LiveClusterError(
                 f"no container runtime answers at {path}: {problem.strerror}"
             ) from problem
-        size = struct.calcsize(_CREDENTIALS)
-        credentials = asking.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, size)
-    pid: int = struct.unpack(_CREDENTIALS, credentials)[0]
+        pid = platforms.peer_credentials(asking)[0]
     if not pid:
         raise LiveClusterError(
             f"the container runtime at {path} is in a container: run kactors in the same one"

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from kactors import platforms
 from kactors.cluster.live.errors import LiveClusterError
 
 #: Programs, and the package of Debian that has them.
@@ -48,6 +49,8 @@ def check_tools(*, own_runtime: bool = True) -> None:
     Raises:
         LiveClusterError: a tool is missing; the message names it.
     """
+    if reason := platforms.needs_linux("running real containers"):
+        raise LiveClusterError(f"{reason}: leave --runtime out for simulated ones")
     if os.geteuid() != 0:
         raise LiveClusterError(
             "real containers need root: use sudo, or leave --runtime out for simulated ones"

@@ -19,6 +19,7 @@ from typing import Final
 
 import attrs
 
+from kactors import platforms
 from kactors.api.service_addresses import IPV4, family_of
 from kactors.node.proxy.table import ANY_ADDRESS, ServiceTable
 
@@ -159,7 +160,7 @@ def forget_stale(table: ServiceTable, family: str, node_ips: Container[str]) -> 
     """
     number = socket.AF_INET if family == IPV4 else socket.AF_INET6
     count = 0
-    with closing(socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETFILTER)) as netlink:
+    with closing(socket.socket(platforms.AF_NETLINK, socket.SOCK_RAW, _NETFILTER)) as netlink:
         netlink.settimeout(_PATIENCE_SECONDS)
         for flow in stale_flows(read_flows(netlink, number), table, node_ips):
             key = _ATTRIBUTE.pack(_ATTRIBUTE.size + len(flow.key), _THERE | 0x8000) + flow.key

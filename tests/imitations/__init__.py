@@ -1,0 +1,1 @@
+"""Imitations of the machines that users have, on Linux."""
