@@ -1,22 +1,22 @@
-"""Compiles the tracer of executables on first use."""
+"""Finds the tracer of executables in the installed package, or compiles it on first use."""
 
+import fcntl
 import os
-import platform
-import shutil
+import shlex
 import subprocess
-import sys
 import tempfile
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import cache
-from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
+from kactors import platforms
 from kactors.programs.errors import ProgramError
+from kactors.programs.native import build
 
-_SOURCES: Final = Path(__file__).with_name("supervisor")
-# The functions that are copied into programs must be self-contained.
-_OPTIONS: Final = ("-O2", "-w", "-fcf-protection=none", "-fno-stack-protector")
+_FLAGS_VARIABLE: Final = "KACTORS_TRACER_FLAGS"
+_PACKAGE: Final = Path(__file__).parent
 
 
 class NativeUnavailable(ProgramError):
@@ -25,28 +25,66 @@ class NativeUnavailable(ProgramError):
 
 @cache
 def tracer() -> Path:
-    """Return the compiled tracer, which stays in the user's cache directory.
+    """Return the tracer that the wheel has brought, or else one in the user's cache directory.
 
     Raises:
-        NativeUnavailable: the machine is not Linux on x86-64, or has no C compiler.
+        NativeUnavailable: the machine is not Linux on x86-64, or needs a C compiler and has none.
     """
-    if sys.platform != "linux" or platform.machine() != "x86_64":
-        raise NativeUnavailable(
-            "executables run on simulated hosts only on Linux with an x86-64 processor, and this "
-            f"is {platform.system()} on {platform.machine()}; Python programs run everywhere"
-        )
-    sources = sorted(_SOURCES.glob("*.[ch]"))
-    version = sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()[:16]
-    executable = _cache_directory() / f"tracer-{version}"
+    processor = platforms.processor()
+    if not platforms.IS_LINUX or processor not in build.PROCESSORS:
+        raise NativeUnavailable(_other_platform(processor))
+    packaged = _PACKAGE / build.file_name(processor)
+    if os.access(packaged, os.X_OK) and not os.environ.get(_FLAGS_VARIABLE):
+        return packaged
+    compiler = _compiler()
+    executable = _cache_directory() / build.file_name(processor, _identity_of(compiler))
     if not executable.exists():
-        import fcntl
-
         # Workers that start together wait for one compiler instead of each running its own.
         with executable.with_name("compiler.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not executable.exists():
-                _run_c_compiler([str(file) for file in sources if file.suffix == ".c"], executable)
+                _run_c_compiler(compiler, processor, executable)
     return executable
+
+
+def _other_platform(processor: str) -> str:
+    """Return the refusal for a platform without a tracer, with the way to a suitable one."""
+    engine = (
+        ""
+        if processor in build.PROCESSORS
+        else " Docker's engine has to run on x86-64, too: use a remote one, or a virtual machine "
+        "such as that of 'colima start --arch x86_64'. '--platform linux/amd64' is not enough, "
+        "because its emulation has no ptrace."
+    )
+    return (
+        "executables and images run on simulated hosts only on Linux with an x86-64 processor, and "
+        f"this is {platforms.description()}; Python programs run here. To use Docker, run 'docker "
+        f"build -t kactors .' in a clone of kactors, and then replace 'kactors' in your command "
+        f"with '{platforms.DOCKER_COMMAND}'.{engine}"
+    )
+
+
+def _compiler() -> list[str]:
+    """Return the compiler's command with the user's flags. Raises: `NativeUnavailable`."""
+    try:
+        compiler, flags = build.local_compiler(), shlex.split(os.environ.get(_FLAGS_VARIABLE, ""))
+    except ValueError as problem:
+        raise NativeUnavailable(f"CC or {_FLAGS_VARIABLE} cannot be read: {problem}") from None
+    if not compiler:
+        raise NativeUnavailable(
+            "this installation has no tracer for executables, and no C compiler to build it: "
+            "install gcc (on Debian and Ubuntu: apt-get install gcc libc6-dev), set CC, or install "
+            "a wheel of kactors for Linux; Python programs need none"
+        )
+    return [*compiler, *flags]
+
+
+def _identity_of(compiler: Sequence[str]) -> list[str]:
+    """Return a compiler's command with the size and time of its file, which an upgrade changes."""
+    with suppress(OSError):  # running it will report that it is missing
+        about = Path(compiler[0]).stat()
+        return [*compiler, f"{about.st_size} {about.st_mtime_ns}"]
+    return list(compiler)
 
 
 def _cache_directory() -> Path:
@@ -67,24 +105,25 @@ def _cache_directory() -> Path:
     )
 
 
-def _run_c_compiler(sources: Sequence[str], executable: Path) -> None:
-    compiler = shutil.which("cc") or shutil.which("gcc") or shutil.which("clang")
-    if compiler is None:
-        raise NativeUnavailable(
-            "executables on simulated hosts need a C compiler, once: install gcc "
-            "(on Debian and Ubuntu: apt-get install gcc libc6-dev); Python programs need none"
-        )
-    with tempfile.TemporaryDirectory(dir=executable.parent) as build:
-        output = Path(build) / "tracer"
-        command = (compiler, "-o", str(output), *sources, *_OPTIONS)
-        # In a session of its own, because Ctrl-C would look like an error of the compiler.
-        done = subprocess.run(  # noqa: S603 - the command has no text of a user in it
-            command, capture_output=True, text=True, check=False, start_new_session=True
-        )
-        if done.returncode:
+def _run_c_compiler(compiler: Sequence[str], processor: str, executable: Path) -> None:
+    with tempfile.TemporaryDirectory(dir=executable.parent) as folder:
+        output = Path(folder) / "tracer"
+        try:
+            done = subprocess.run(  # noqa: S603 - the user's own compiler
+                build.command(compiler, processor, output),
+                capture_output=True,
+                errors="replace",
+                check=False,
+                start_new_session=True,  # or Ctrl-C would look like an error of the compiler
+            )
+        except OSError as problem:
+            raise NativeUnavailable(
+                f"the C compiler {compiler[0]} does not start ({problem.strerror}): correct CC"
+            ) from None
+        if done.returncode or not output.exists():
             first = next((line for line in done.stderr.splitlines() if "error" in line), "")
             raise NativeUnavailable(
-                f"{compiler} cannot compile {executable.name}: {first or done.stderr[-500:]}"
+                f"{compiler[0]} cannot compile {executable.name}: {first or done.stderr[-500:]}"
             )
         # Renamed when complete, because `tracer` looks for it without the lock.
         output.rename(executable)
