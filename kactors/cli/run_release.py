@@ -11,6 +11,7 @@ from typing import IO, TYPE_CHECKING, Any, Final, TypeVar
 
 import click
 
+from kactors import platforms
 from kactors.cli.interrupts import interrupts
 from kactors.cli.loading import loading_modules
 from kactors.cli.options import kubernetes_option
@@ -206,7 +207,7 @@ def _check(path: Path, options: Mapping[str, Any]) -> Result:
         max_outage=options["max_outage"],
         max_lost=options["max_lost"],
         baseline=baseline and Baseline.parse(baseline.read_bytes(), str(baseline)),
-        processes=os.cpu_count() or 1,
+        processes=platforms.usable_cores(),
         ignored=source.ignored,
         **chosen,
     )
