@@ -134,7 +134,7 @@ class ContainerProcess(NativeProcess):
         self.out_of_memory = False
         self._options = options
         self._input_taken = Event()
-        self._volume_states = [""] * len(options.mounts)
+        self._volume_states: list[tuple[int, ...]] = [()] * len(options.mounts)
         self._on_signaled: deque[Callable[[], None]] = deque()
 
     def container_settings(self) -> Iterator[tuple[str, str]]:
@@ -190,10 +190,10 @@ class ContainerProcess(NativeProcess):
         super()._tell_faults()
         for index, mount in enumerate(self._options.mounts):
             storage = mount.storage
-            state = f"{storage.lost:d} {storage.read_only:d} {storage.full:d} {mount.capacity()}"
+            state = (storage.lost, storage.read_only, storage.full, mount.capacity())
             if state != self._volume_states[index]:
                 self._volume_states[index] = state
-                data = f"{state} {mount.path}".encode()
+                data = " ".join([*(f"{number:d}" for number in state), mount.path]).encode()
                 self._supervisor.tell(ToTracer.CONTAINER, _Order.SET_VOLUME, index, data)
 
     def _handle(self, message: Message) -> None:
