@@ -340,6 +340,7 @@ def zonal_disks(name: str = "zonal", *, default: bool = True) -> Object:
     Each volume is a disk in the zone of its first pod, and can be attached to one node at a time.
 
     Args:
+        name: the name of the StorageClass.
         default: whether PVCs without a class use it.
     """
     annotations = {"storageclass.kubernetes.io/is-default-class": "true"} if default else {}

@@ -42,7 +42,7 @@ LOSS_S: Final = 900
 CONTROL_PLANE_LOSS_S: Final = 120
 #: No run lasts longer, however slow its pods are.
 _LONGEST_S: Final = 4 * 3600
-#: Calls per second to each Service. A pod that stops too early loses calls for under a second.
+#: Calls per second to each Service. A pod that stops too early loses calls for about a second.
 _PLANNED_RATE: Final = 12.0
 _UNPLANNED_RATE: Final = 2.0
 _CALLERS_MAX: Final = 6

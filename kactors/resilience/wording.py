@@ -40,7 +40,8 @@ def answer(result: Result) -> str:
     if len(troubled) == 1:
         subject = f"{groups[0][0].workload} does not survive"
     elif len(troubled) == len(result.workloads):
-        subject = f"None of the {len(troubled)} workloads survives"
+        none = "Neither" if len(troubled) == 2 else "None"
+        subject = f"{none} of the {len(troubled)} workloads survives"
     fixed = sum(group[0].verified for group in groups)
     patches = f"{fixed} of them with a verified patch"
     if fixed in {0, len(groups)}:

@@ -217,7 +217,7 @@ TOPICS: Final[Mapping[str, tuple[str, Callable[[], tuple[ReferenceEntry, ...]]]]
         lambda: _entries_for(
             _public_by_name(
                 "deployment", "stateful_set", "daemon_set", "job", "service", "autoscaler",
-                "disruption_budget", "pod_template",
+                "disruption_budget", "pod_template", "zonal_disks",
             )
         ),
     ),

@@ -201,6 +201,7 @@ EXAMPLES: Final[Mapping[str, str]] = {
     "daemon_set": "daemon_set('agent')",
     "deployment": "deployment('web', 3, behaviour={'cpu-milli': 200})",
     "disruption_budget": "disruption_budget('web', min_available=2)",
+    "zonal_disks": "zonal_disks()",
     "job": "job('import', 20, parallelism=5, seconds=10)",
     "noisy_client": "noisy_client(writers=20)",
     "pod_template": "pod_template('web', container={'resources': {'requests': {'cpu': '1'}}})",

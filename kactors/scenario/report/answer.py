@@ -154,7 +154,8 @@ def answer_of(outcome: Outcome) -> str:
     if findings := findings_of(outcome):
         count = len(findings) - 1
         more = f" ({count} more {'finding' if count == 1 else 'findings'} below)" if count else ""
-        return f"{shorten(findings[0].headline, _SENTENCE_MAX, placeholder=' ...')}{more}."
+        text = shorten(findings[0].headline, _SENTENCE_MAX, placeholder=" ...") + more
+        return text if text.endswith(".") else f"{text}."
     if outcome.verdict != "held":
         reason = outcome.judgement.reason or "the run was cut short"
         return f"Nothing was violated, but this is inconclusive, because {reason}."

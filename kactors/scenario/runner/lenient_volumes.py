@@ -47,8 +47,8 @@ def lenient_volumes(environment: RunEnvironment) -> Iterator[str]:
             more = f" (like {len(claims) - 1} more)" if claims[1:] else ""
             yield (
                 f"the ReadWriteOnce PVC {claims[0]}{more} {event}, which the default StorageClass "
-                f"allows; a cloud's disk {on_a_cloud}. Add zonal_disks() to the workload to test "
-                "that"
+                f"allows; a cloud's disk {on_a_cloud}. To test that, add zonal_disks() to the "
+                "workload, or `zonalDisks: zonal` in YAML"
             )
 
 

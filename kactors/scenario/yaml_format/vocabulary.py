@@ -49,7 +49,7 @@ _SHARES: Final = ("probability", "share", "slow")
 _TIMING: Final = ("at_s", "start", "end", "forever", "patience_s", "may_fail")
 _WORKLOADS: Final = (
     names.deployment, names.stateful_set, names.daemon_set, names.job, names.service,
-    names.autoscaler, names.disruption_budget,
+    names.autoscaler, names.disruption_budget, names.zonal_disks,
 )  # fmt: skip
 
 
