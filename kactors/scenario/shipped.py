@@ -1,7 +1,7 @@
 """The built-in scenarios, and the search for scenario files by name.
 
 In a checkout they are in the folder ``scenarios`` beside the package; an installation has the same
-files among its data (``setup.cfg``). Those that are meant to fail are in its folder ``outages``,
+files inside the package (``setup.py``). Those that are meant to fail are in its folder ``outages``,
 so that a hunt through ``scenarios`` does not meet them.
 """
 
@@ -9,7 +9,6 @@ import shlex
 from collections.abc import Iterable
 from difflib import get_close_matches
 from functools import cache
-from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 from typing import Final
 
@@ -17,39 +16,19 @@ import kactors
 from kactors.scenario.errors import BrokenFile
 from kactors.testing.engine.job_files import split_selector
 
-#: The folder of the built-in scenarios, relative to the installation's root.
-_DATA: Final = "share/kactors/scenarios/"
+#: Where an installation has the built-in scenarios.
+_INSTALLED: Final = Path(__file__).with_name("built_in")
 
 
 @cache
 def shipped_scenarios() -> dict[str, Path]:
     """Return the files of all built-in scenarios by name, such as ``master-loss``, sorted."""
-    checkout = Path(kactors.__file__).parents[1]
-    if (checkout / "setup.cfg").is_file():
-        files = list((checkout / "scenarios").rglob("*.py"))
-    else:
-        files = _installed()
+    folder = _INSTALLED if _INSTALLED.is_dir() else Path(kactors.__file__).parents[1] / "scenarios"
     return {
         path.stem.replace("_", "-"): path
-        for path in sorted(files)
+        for path in sorted(folder.rglob("*.py"))
         if not path.name.startswith("_") and path.is_file()
     }
-
-
-def _installed() -> list[Path]:
-    """Return the scenario files that were installed as package data.
-
-    Some installers also compile them.
-    """
-    try:
-        files = distribution("kactors").files or ()
-    except PackageNotFoundError:
-        return []
-    return [
-        Path(str(file.locate())).resolve()
-        for file in files
-        if _DATA in file.as_posix() and file.suffix == ".py"
-    ]
 
 
 def named_in(folder: Path, name: str) -> Path | None:

@@ -2,7 +2,6 @@
 
 import json
 import shlex
-from importlib.metadata import PackagePath
 from pathlib import Path
 
 import pytest
@@ -88,18 +87,12 @@ def test_a_token_may_name_a_scenario_with_colons() -> None:
     assert Token.parse(str(token)) == token
 
 
-def test_compiled_files_of_an_installation_are_no_scenarios(
+def test_an_installation_has_its_scenarios_inside_the_package(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    folder = tmp_path / "share/kactors/scenarios"
-    names = ("one.py", "__pycache__/one.cpython-311.pyc")
+    (tmp_path / "__pycache__").mkdir()
+    for name in ("one.py", "__pycache__/one.cpython-311.pyc"):
+        (tmp_path / name).touch()
+    monkeypatch.setattr(shipped, "_INSTALLED", tmp_path)
 
-    class Installed:
-        files = tuple(PackagePath(f"../../../share/kactors/scenarios/{name}") for name in names)
-
-    for path in Installed.files:
-        monkeypatch.setattr(path, "dist", Installed, raising=False)
-    monkeypatch.setattr(Installed, "locate_file", lambda path: folder / path.name, raising=False)
-    monkeypatch.setattr(shipped, "distribution", lambda _: Installed)
-
-    assert [path.name for path in shipped._installed()] == ["one.py"]
+    assert [path.name for path in shipped.shipped_scenarios.__wrapped__().values()] == ["one.py"]

@@ -8,7 +8,7 @@ In the order of reading:
 * `installation`: the machine's files that it needs; `machine_disk`, `disk` and `mounts`: its host's
   files; `keeper`: their namespaces; `journal`: the same again for copies of a run;
 * `supervisor`: the messages with the tracer, which is in C, in the folder ``supervisor``, and
-  which `compiler` compiles when it is first needed.
+  which a wheel carries, or else `compiler` compiles when it is first needed.
 
 Other packages use `NativeProgram` through `kactors.programs.run_program`, and these:
 
