@@ -111,23 +111,13 @@ def _asyncio_run(main: Coroutine[Any, Any, Any], *, debug: bool | None = None, *
     return asyncio.run(main, debug=debug)
 
 
-class _EventLoopPolicy(asyncio.DefaultEventLoopPolicy):
-    """An event loop policy that creates simulated loops."""
-
-    def new_event_loop(self) -> asyncio.AbstractEventLoop:
-        """Return a new event loop for the running program."""
-        from kactors.programs.loop import ProgramPolicy
-
-        return ProgramPolicy().new_event_loop()
-
-
 def uvloop() -> ModuleType:
     """Return a replacement for the module uvloop."""
-    from kactors.programs.loop import ProgramLoop
+    from kactors.programs.loop import ProgramLoop, ProgramPolicy
 
     module: Any = ModuleType("uvloop", "Event loops of simulated hosts.")
     module.Loop = ProgramLoop
-    module.EventLoopPolicy = _EventLoopPolicy
+    module.EventLoopPolicy = ProgramPolicy
     module.install, module.run, module.new_event_loop = _install, _asyncio_run, _new_event_loop
     module.__version__ = "0.0.0"
     return module  # type: ignore[no-any-return]

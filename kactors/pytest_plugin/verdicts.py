@@ -6,17 +6,19 @@ them into errors would fail without having asked for strict mode.
 """
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
-from kactors.evidence.verdict import EXIT_STATUS, Judgement
+# Every run of pytest imports this module, and the import of `verdict` takes longer than all others.
+if TYPE_CHECKING:
+    from kactors.evidence.verdict import Judgement
 
 _WARNING: Final = "kactors_warning"
 _INCONCLUSIVE: Final = "kactors_inconclusive"
 
 
-def mark_reports(reports: Sequence[pytest.TestReport], judgement: Judgement) -> None:
+def mark_reports(reports: Sequence[pytest.TestReport], judgement: "Judgement") -> None:
     """Add a verdict to the reports of a test that has passed; an inconclusive one then fails."""
     for report in reports:
         report.user_properties += [(_WARNING, warning) for warning in judgement.warnings]
@@ -58,4 +60,6 @@ class Verdicts:
         is_worker = hasattr(session.config, "workerinput")
         has_failed = exitstatus == pytest.ExitCode.TESTS_FAILED
         if has_failed and not is_worker and 0 < self._inconclusive == session.testsfailed:
+            from kactors.evidence.verdict import EXIT_STATUS
+
             session.exitstatus = EXIT_STATUS["inconclusive"]
