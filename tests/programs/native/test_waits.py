@@ -17,7 +17,7 @@ from tests.programs.native.conftest import SOURCES, Compile, Run
 
 CHECKS = [
     (source, name)
-    for source in ("signals", "waits")
+    for source in ("pointers", "signals", "waits")
     for name in re.findall(r"^CHECK\((\w+)\)", (SOURCES / f"{source}.c").read_text(), re.MULTILINE)
 ]
 LARGE = re.compile("hundreds|thousands")

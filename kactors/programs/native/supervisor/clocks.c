@@ -53,8 +53,7 @@ static long read_adjustment(struct process *p, uint64_t at, int64_t wall) {
   if (!read_memory(p, at, &state, sizeof state)) return -EFAULT;
   if (state.modes && state.modes != ADJ_OFFSET_SS_READ) return -EPERM;
   state = (struct timex){.modes = state.modes, .constant = 2, .precision = 1, .tolerance = 500 << 16, .tick = 10000, .time = {wall / SECOND, wall % SECOND / 1000}};
-  write_memory(p, at, &state, sizeof state);
-  return TIME_OK;
+  return write_memory(p, at, &state, sizeof state) ? TIME_OK : -EFAULT;
 }
 
 bool on_clock_call(struct thread *t) {
@@ -69,7 +68,7 @@ bool on_clock_call(struct thread *t) {
       break;
     case SYS_gettimeofday:
       if (r->rdi) result = write_time(p, r->rdi, wall, 1000);
-      if (r->rsi) write_memory(p, r->rsi, &(int64_t){0}, 8);
+      if (r->rsi) write_result(t, r->rsi, &(int64_t){0}, 8);
       break;
     case SYS_clock_getres: result = clock_of(t, (int)r->rdi) == INVALID ? -EINVAL : r->rsi ? write_time(p, r->rsi, 1, 1) : 0; break;
     case SYS_clock_gettime: result = (ns = clock_of(t, (int)r->rdi)) == INVALID ? -EINVAL : write_time(p, r->rsi, ns, 1); break;
@@ -83,7 +82,7 @@ bool on_clock_call(struct thread *t) {
       break;
     case SYS_times:
       result = clocks[NOW] / CLOCK_TICK;
-      if (r->rdi) write_memory(p, r->rdi, (int64_t[]){p->used / CLOCK_TICK, 0, p->children_used / CLOCK_TICK, 0}, 32);
+      if (r->rdi) write_result(t, r->rdi, (int64_t[]){p->used / CLOCK_TICK, 0, p->children_used / CLOCK_TICK, 0}, 32);
       break;
     default: return false;
   }

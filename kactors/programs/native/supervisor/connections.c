@@ -35,7 +35,7 @@ void on_bind(struct thread *t, struct sock *s) {
   struct address own;
   if (s->family == AF_NETLINK) {
     struct sockaddr_nl given;
-    read_memory(p, t->regs.rsi, &given, sizeof given);
+    if (!read_memory(p, t->regs.rsi, &given, sizeof given)) { answer(t, -EFAULT); return; }
     if (given.nl_pid) s->netlink_port = given.nl_pid;
     answer(t, 0);
     return;
@@ -109,13 +109,13 @@ void on_accept(struct thread *t, struct sock *listener) {
   if (!listener->pending) { wait_for_socket(t, listener, true, listener->settings.receive_timeout); return; }
   memcpy(&id, listener->in.data, sizeof id);
   struct sock *s = sock_with(id);
+  if (t->asked.rsi && !write_address(&processes[t->process], s, &s->peer, t->asked.rsi, t->asked.rdx)) { answer(t, -EFAULT); return; }
   long fd = attach(t, s, flags);
   answer(t, fd);
   if (fd < 0) return; /* the connection stays in the queue */
   next_in(&listener->in);
   if (--listener->pending) wake_waiters(listener);
   else stop_ringing(listener);
-  write_address(&processes[t->process], s, &s->peer, t->asked.rsi, t->asked.rdx);
   if (s->settings.values[URGENT_INLINE]) take_option(&processes[t->process], (int)fd, SOL_SOCKET, SO_OOBINLINE, 1);
   if (s->remote) {
     tell(ACCEPTED, s->id, 0, NULL, 0);
@@ -206,7 +206,7 @@ void on_connect(struct thread *t, struct sock *s) {
   if (s->family == AF_NETLINK) { answer(t, 0); return; }
   if (s->type == SOCK_DGRAM) { connect_datagrams(t, s); return; }
   bool waits = may_wait(p, s->fd);
-  read_memory(p, t->regs.rsi, &family, sizeof family);
+  if (!read_memory(p, t->regs.rsi, &family, sizeof family)) { answer(t, -EFAULT); return; }
   if (family == AF_UNSPEC && s->stage != LISTENING) { /* dissolves the connection */
     if (s->stage != FRESH) { start_over(s); hang_up(s); wake_waiters(s); }
     answer(t, 0);

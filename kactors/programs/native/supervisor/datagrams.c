@@ -18,7 +18,7 @@ void connect_datagrams(struct thread *t, struct sock *s) {
   struct process *p = &processes[t->process];
   struct address peer = {0}, own = s->own;
   sa_family_t family;
-  read_memory(p, t->regs.rsi, &family, sizeof family);
+  if (!read_memory(p, t->regs.rsi, &family, sizeof family)) { answer(t, -EFAULT); return; }
   int64_t result = family == AF_UNSPEC ? 0 : read_target(p, s, t->regs.rsi, t->regs.rdx, &peer);
   if (!result && is_broadcast(&peer) && !s->settings.values[BROADCAST]) result = -EACCES;
   if (!s->named) own.ip = any_address(s->family).ip;
@@ -62,7 +62,7 @@ static int read_control(struct process *p, const struct transfer *transfer, stru
   struct msghdr message = {.msg_control = control, .msg_controllen = transfer->control_size};
   if (!transfer->control_size) return 0;
   if (transfer->control_size > sizeof control) return -ENOBUFS;
-  read_memory(p, transfer->control, control, transfer->control_size);
+  if (!read_memory(p, transfer->control, control, transfer->control_size)) return -EFAULT;
   for (struct cmsghdr *item = CMSG_FIRSTHDR(&message); item; item = CMSG_NXTHDR(&message, item)) {
     size_t left = transfer->control_size - (size_t)((char *)item - (char *)control);
     int error = item->cmsg_len < CMSG_LEN(0) || item->cmsg_len > left ? -EINVAL : apply_control(item, header);
@@ -132,7 +132,7 @@ static long send_one(struct thread *t, struct sock *s, const struct transfer *tr
 /* Notes the size of a message of sendmmsg or recvmmsg. */
 static void count_message(struct thread *t, const struct transfer *transfer, long size) {
   uint32_t length = (uint32_t)size;
-  write_memory(&processes[t->process], transfer->header + offsetof(struct mmsghdr, msg_len), &length, sizeof length);
+  write_result(t, transfer->header + offsetof(struct mmsghdr, msg_len), &length, sizeof length);
   t->done++;
 }
 
@@ -214,16 +214,17 @@ static void describe(const struct sock *s, const struct queued *queued, struct c
   }
 }
 
-static void write_details(struct process *p, const struct sock *s, const struct transfer *transfer, const struct queued *queued) {
+static void write_details(struct thread *t, const struct sock *s, const struct transfer *transfer, const struct queued *queued) {
   struct control control = {.room = transfer->control ? transfer->control_size : 0, .flags = queued->size > transfer->size ? MSG_TRUNC : 0};
   uint64_t size_at = transfer->header ? transfer->header + offsetof(struct msghdr, msg_namelen) : transfer->name_size;
-  write_address(p, s, &queued->header.from, transfer->name, size_at);
+  if (transfer->name) t->bad_address |= !write_address(&processes[t->process], s, &queued->header.from, transfer->name, size_at);
   if (!transfer->header) return;
   if (control.room > sizeof control.data) control.room = sizeof control.data;
   if (s->family != AF_NETLINK) describe(s, queued, &control);
-  if (control.size) write_memory(p, transfer->control, control.data, control.size);
-  write_memory(p, transfer->header + offsetof(struct msghdr, msg_controllen), &control.size, sizeof control.size);
-  write_memory(p, transfer->header + offsetof(struct msghdr, msg_flags), &control.flags, sizeof control.flags);
+  /* Linux drops ancillary data that it cannot write, and delivers the datagram. */
+  if (control.size && !write_memory(&processes[t->process], transfer->control, control.data, control.size)) control.size = 0;
+  write_result(t, transfer->header + offsetof(struct msghdr, msg_controllen), &control.size, sizeof control.size);
+  write_result(t, transfer->header + offsetof(struct msghdr, msg_flags), &control.flags, sizeof control.flags);
 }
 
 /* Gives the program the first datagram; returns the result of its call. */
@@ -232,7 +233,7 @@ static long receive_one(struct thread *t, struct sock *s, const struct transfer 
   memcpy(&queued, s->in.data, sizeof queued);
   size_t size = queued.size < transfer->size ? queued.size : transfer->size;
   bool copied = copy_to_program(t, transfer, 0, s->in.data + sizeof queued, size);
-  write_details(&processes[t->process], s, transfer, &queued);
+  write_details(t, s, transfer, &queued);
   if (!(transfer->flags & MSG_PEEK)) {
     consume(&s->in, sizeof queued + queued.size);
     if (!--s->pending && !s->error) stop_ringing(s);

@@ -26,7 +26,7 @@ static bool change_second(struct thread *t) {
   struct process *p = &processes[t->process];
   uint32_t code = (uint32_t)t->regs.r9;
   int32_t operand = (int32_t)(code << 8) >> 20, compared = (int32_t)(code << 20) >> 20, old, value;
-  read_memory(p, t->regs.r8, &old, 4);
+  t->bad_address |= !read_memory(p, t->regs.r8, &old, 4);
   if (code >> 28 & FUTEX_OP_OPARG_SHIFT) operand = (int32_t)(1u << (operand & 31));
   switch (code >> 28 & 7) {
     case FUTEX_OP_SET: value = operand; break;
@@ -35,7 +35,7 @@ static bool change_second(struct thread *t) {
     case FUTEX_OP_ANDN: value = old & ~operand; break;
     default: value = old ^ operand;
   }
-  write_memory(p, t->regs.r8, &value, 4);
+  write_result(t, t->regs.r8, &value, 4);
   switch (code >> 24 & 15) {
     case FUTEX_OP_CMP_EQ: return old == compared;
     case FUTEX_OP_CMP_NE: return old != compared;
@@ -114,6 +114,7 @@ void on_futex(struct thread *t) {
     case FUTEX_WAKE: case FUTEX_WAKE_BITSET: answer(t, wake_futex(t->process, r->rdi, most, bits)); return;
     case FUTEX_WAKE_OP: {
       bool second = change_second(t);
+      if (t->bad_address) { answer(t, -EFAULT); return; }
       int woken = wake_futex(t->process, r->rdi, most, ~0u);
       answer(t, woken + (second ? wake_futex(t->process, r->r8, (int)r->r10, ~0u) : 0));
       return;

@@ -47,14 +47,14 @@ static void put_ipv4(struct ifreq *request, uint32_t ip) {
 static int list_devices(struct process *p, uint64_t at) {
   struct ifconf list;
   int size = 0;
-  read_memory(p, at, &list, sizeof list);
+  if (!read_memory(p, at, &list, sizeof list)) return -EFAULT;
   for (int device = LOOPBACK_DEVICE; device <= ETHERNET_DEVICE; device++) {
     struct ifreq entry = {0};
     struct address address = address_of(device);
     if (!is_ipv4(&address) || (list.ifc_buf && size + (int)sizeof entry > list.ifc_len)) break;
     strcpy(entry.ifr_name, devices[device].name);
     put_ipv4(&entry, address.ip.s6_addr32[3]);
-    if (list.ifc_buf) write_memory(p, (uint64_t)list.ifc_buf + (uint64_t)size, &entry, sizeof entry);
+    if (list.ifc_buf && !write_memory(p, (uint64_t)list.ifc_buf + (uint64_t)size, &entry, sizeof entry)) return -EFAULT;
     size += (int)sizeof entry;
   }
   return write_memory(p, at, &size, sizeof size) ? 0 : -EFAULT;
@@ -94,8 +94,7 @@ bool on_interface_request(struct thread *t) {
   enum kind kind = kind_of(p, (int)t->regs.rdi);
   if (kind != OURS && kind != WAITS) return false;
   if (question == SIOCGIFCONF) { answer(t, list_devices(p, t->regs.rdx)); return true; }
-  read_memory(p, t->regs.rdx, &request, sizeof request);
-  int error = describe_device(question, &request);
+  int error = !read_memory(p, t->regs.rdx, &request, sizeof request) ? -EFAULT : describe_device(question, &request);
   answer(t, error ? error : write_memory(p, t->regs.rdx, &request, sizeof request) ? 0 : -EFAULT);
   return true;
 }

@@ -224,7 +224,7 @@ void on_set_option(struct thread *t, struct sock *s) {
   int size = (int)r->r8;
   if (size < 0 || (size && !r->r10)) { answer(t, size < 0 ? -EINVAL : -EFAULT); return; }
   memset(&value, 0, sizeof value);
-  read_memory(&processes[t->process], r->r10, &value, (size_t)size < sizeof value ? (size_t)size : sizeof value);
+  if (!read_memory(&processes[t->process], r->r10, &value, (size_t)size < sizeof value ? (size_t)size : sizeof value)) { answer(t, -EFAULT); return; }
   answer(t, set_option(s, (int)r->rsi, (int)r->rdx, &value, (size_t)size));
 }
 
@@ -289,7 +289,7 @@ void on_get_option(struct thread *t, struct sock *s) {
   union value value;
   int room;
   memset(&value, 0, sizeof value);
-  read_memory(p, r->r8, &room, sizeof room);
+  if (!read_memory(p, r->r8, &room, sizeof room)) { answer(t, -EFAULT); return; }
   int size = room < 0 ? -EINVAL : get_option(s, (int)r->rsi, (int)r->rdx, &value);
   if (size < 0) { answer(t, size); return; }
   if (room < size) size = room;

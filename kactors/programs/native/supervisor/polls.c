@@ -70,7 +70,7 @@ static long look_at_poll(struct process *p, const struct user_regs_struct *asked
   struct pollfd *entries = room_for(count * sizeof *entries);
   if (count && !read_memory(p, asked->rdi, entries, count * sizeof *entries)) return -EFAULT;
   int ready = poll_copies(p, entries, (int)count);
-  if (count && (ready || last)) write_memory(p, asked->rdi, entries, count * sizeof *entries);
+  if (count && (ready || last) && !write_memory(p, asked->rdi, entries, count * sizeof *entries)) return -EFAULT;
   return ready;
 }
 
@@ -103,7 +103,7 @@ static long look_at_select(struct process *p, const struct user_regs_struct *ask
       if (entry->events & wanted[k] && entry->revents & (wanted[k] | always[k])) { sets[k * words + entry->fd / 64] |= 1UL << entry->fd % 64; ready++; }
   }
   for (int k = 0; k < 3 && words && (ready || last); k++)
-    if (at[k]) write_memory(p, at[k], sets + k * words, words * 8);
+    if (at[k] && !write_memory(p, at[k], sets + k * words, words * 8)) return -EFAULT;
   return ready;
 }
 
@@ -140,7 +140,7 @@ void finish_submit(struct thread *t) {
     read_memory(p, at, &request, sizeof request);
     expected += request.aio_lio_opcode != IOCB_CMD_POLL;
   }
-  for (int round = 0; round < 20000 && completed(p, t->asked.rdi) < expected; round++) usleep(50);
+  for (int round = 0; completed(p, t->asked.rdi) < expected && keeps_waiting(round, "a request of Linux AIO that takes long in real time"); round++) {}
 }
 
 static long look_at_ring(struct thread *t, bool last) {
@@ -195,11 +195,21 @@ static int64_t timeout_of(struct process *p, const struct user_regs_struct *r) {
   }
 }
 
+static bool has_readable_mask(struct thread *t) {
+  struct process *p = &processes[t->process];
+  const struct user_regs_struct *r = &t->regs;
+  uint64_t at = r->orig_rax == SYS_ppoll ? r->r10 : r->orig_rax == SYS_epoll_pwait || r->orig_rax == SYS_epoll_pwait2 ? r->r8 : 0, mask;
+  bool is_indirect = r->orig_rax == SYS_pselect6 || r->orig_rax == SYS_io_pgetevents;
+  if (is_indirect && r->r9 && !read_memory(p, r->r9, &at, sizeof at)) return false;
+  return !at || read_memory(p, at, &mask, sizeof mask);
+}
+
 void on_poll(struct thread *t) {
   struct process *p = &processes[t->process];
   int64_t ns = timeout_of(p, &t->regs);
   if (!ns) ns = polling_timeout(t);
   if (ns <= 0) return; /* it does not wait, or the kernel refuses it */
+  if (!has_readable_mask(t)) { answer(t, -EFAULT); return; }
   /* Go leaves out the part of a millisecond that is left until its next timer, and then waits for one more
    * (https://github.com/golang/go/issues/53824). Rounding up here saves a third of the turns of an idle etcd. */
   if (p->go && t->regs.orig_rax == SYS_epoll_pwait && ns != NEVER && ns > 1000000) ns += 999999;

@@ -35,8 +35,9 @@ static long on_policy(struct thread *t) {
   int priority;
   if ((int)r->rdi < 0) return -EINVAL;
   if (!exists(t, (int)r->rdi)) return -ESRCH;
+  uint64_t at = r->orig_rax == SYS_sched_setscheduler ? r->rdx : r->rsi;
+  if (!read_memory(&processes[t->process], at, &priority, sizeof priority)) return at ? -EFAULT : -EINVAL;
   if (r->orig_rax == SYS_sched_setattr) return 0;
-  if (!read_memory(&processes[t->process], r->orig_rax == SYS_sched_setparam ? r->rsi : r->rdx, &priority, sizeof priority)) return -EINVAL;
   return priority < 0 || priority > 99 ? -EINVAL : 0;
 }
 

@@ -31,8 +31,9 @@ bool read_random(struct thread *t) {
   if (!has_random_device) return false;
   snprintf(path, sizeof path, "/proc/%d/fd/%d", t->tid, (int)t->regs.rdi);
   if (stat(path, &about) || !S_ISCHR(about.st_mode) || (about.st_rdev != makedev(1, 8) && about.st_rdev != makedev(1, 9))) return false;
-  if (t->regs.orig_rax != SYS_read && t->regs.orig_rax != SYS_pread64) read_memory(p, t->regs.rsi, &piece, sizeof piece); /* a short read, into the first buffer */
-  answer(t, (long)fill_random(p, (uint64_t)piece.iov_base, piece.iov_len));
+  if (t->regs.orig_rax != SYS_read && t->regs.orig_rax != SYS_pread64) t->bad_address = !read_memory(p, t->regs.rsi, &piece, sizeof piece); /* a short read, into the first buffer */
+  size_t size = fill_random(p, (uint64_t)piece.iov_base, piece.iov_len);
+  answer(t, piece.iov_len && !size ? -EFAULT : (long)size);
   return true;
 }
 

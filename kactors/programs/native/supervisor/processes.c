@@ -149,7 +149,7 @@ static void await_reaping(const struct process *p) {
   if (has_landlock_only) return;
   if (read_about(p->pid, "stat", text, sizeof text)) sscanf(strrchr(text, ')') + 1, " %*c %d", &parent);
   if (!parent || !read_about(parent, "status", text, sizeof text) || !strstr(text, "TracerPid:\t0\n") || number_in_host(parent) != 1) return;
-  for (int round = 0; round < 5000 && !kill(p->pid, 0); round++) usleep(50);
+  for (int round = 0; !kill(p->pid, 0) && keeps_waiting(round, "an orphan whose removal takes long in real time"); round++) {}
 }
 
 /* Tells the world of the end of the program. A first process that succeeds may leave others behind, as
@@ -261,7 +261,7 @@ static bool ask_for_child(struct thread *t) {
     if (!by_id || asked->rdi != P_DESCRIPTOR || may_wait(p, (int)asked->rsi)) return false;
     result = -EAGAIN;
   }
-  if (usage) write_usage(p, usage, 0);
+  if (usage && result >= 0 && child && write_usage(p, usage, 0)) result = -EFAULT;
   answer(t, result);
   return true;
 }

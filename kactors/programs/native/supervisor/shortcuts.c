@@ -159,8 +159,8 @@ void shorten(struct thread *t) {
   unsigned char far[JUMP] = {0xe9}, near_jump[2] = {0xeb, (unsigned char)(gap - 2)};
   int32_t distance = (int32_t)((int64_t)to - (int64_t)(at + (uint64_t)gap + JUMP));
   memcpy(far + 1, &distance, 4);
-  if (!write_memory(p, to, code, sizeof code) || !write_memory(p, at + (uint64_t)gap, far, sizeof far)) return;
-  write_memory(p, at, near_jump, sizeof near_jump);
+  if (!patch_memory(p, to, code, sizeof code) || !patch_memory(p, at + (uint64_t)gap, far, sizeof far)) return;
+  patch_memory(p, at, near_jump, sizeof near_jump);
   p->near_used += sizeof code;
 }
 
@@ -178,7 +178,7 @@ static void shorten_yield(struct thread *t) {
   for (int i = 0; i < thread_count; i++)
     if (threads[i].process == t->process && threads[i].regs.rip == at + LENGTH - 2) return; /* it is between the two */
   if (make_call(t, SYS_mmap, LOWEST_PAGE, 4096, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED_NOREPLACE, (uint64_t)-1, 0) != LOWEST_PAGE) return;
-  if (write_memory(p, LOWEST_PAGE, &to, sizeof to)) write_memory(p, at, call, sizeof call);
+  if (patch_memory(p, LOWEST_PAGE, &to, sizeof to)) patch_memory(p, at, call, sizeof call);
 }
 
 void on_yield(struct thread *t) {

@@ -241,7 +241,8 @@ void signal_program(int signal) {
 static void await_death(const struct process *p, int number) {
   char name[64], text[1024];
   snprintf(name, sizeof name, "root/proc/%d/stat", number);
-  for (int round = 0; round < 2000 && number != 1 && read_about(p->pid, name, text, sizeof text) && strrchr(text, ')')[2] != 'Z'; round++) usleep(50);
+  for (int round = 0; number != 1 && read_about(p->pid, name, text, sizeof text) && strrchr(text, ')')[2] != 'Z'; round++)
+    if (!keeps_waiting(round, "a killed process whose end takes long in real time")) return;
 }
 
 static void send_signal(struct thread *t) {

@@ -32,7 +32,6 @@ static long set_ids(uint32_t *ids, bool is_root, uint32_t real, uint32_t effecti
 }
 
 static long on_ids(struct thread *t, uint32_t *ids) {
-  struct process *p = &processes[t->process];
   const struct user_regs_struct *r = &t->asked;
   bool is_root;
   uint32_t first = (uint32_t)r->rdi, second = (uint32_t)r->rsi;
@@ -47,7 +46,7 @@ static long on_ids(struct thread *t, uint32_t *ids) {
       return set_ids(ids, is_privileged(t), first, second, !saves ? UNCHANGED : second != UNCHANGED ? second : ids[EFFECTIVE]);
     }
     case SYS_getresuid: case SYS_getresgid:
-      for (int i = 0; i < 3; i++) write_memory(p, *argument(t, i), &ids[i], sizeof *ids);
+      for (int i = 0; i < 3; i++) write_result(t, *argument(t, i), &ids[i], sizeof *ids);
       return 0;
     default: return ids[EFFECTIVE];
   }
@@ -59,13 +58,15 @@ static long on_groups(struct thread *t) {
   int count = (int)t->regs.rdi;
   if (t->regs.orig_rax == SYS_getgroups) {
     if (count && count < users->group_count) return -EINVAL;
-    if (count) write_memory(p, t->regs.rsi, users->groups, sizeof *users->groups * (size_t)users->group_count);
+    if (count) write_result(t, t->regs.rsi, users->groups, sizeof *users->groups * (size_t)users->group_count);
     return users->group_count;
   }
   if (!is_privileged(t)) return -EPERM;
   if (count < 0) return -EINVAL;
-  users->group_count = count < MOST_GROUPS ? count : MOST_GROUPS;
-  read_memory(p, t->asked.rsi, users->groups, sizeof *users->groups * (size_t)users->group_count);
+  struct users changed = *users;
+  changed.group_count = count < MOST_GROUPS ? count : MOST_GROUPS;
+  if (!read_memory(p, t->asked.rsi, changed.groups, sizeof *changed.groups * (size_t)changed.group_count)) return -EFAULT;
+  *users = changed;
   return 0;
 }
 

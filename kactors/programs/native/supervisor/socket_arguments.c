@@ -31,7 +31,7 @@ void consume(struct bytes *queue, size_t size) {
 
 static int read_pieces(struct process *p, uint64_t at, uint64_t count, struct transfer *transfer) {
   if (count > sizeof transfer->pieces / sizeof *transfer->pieces) return transfer->header ? -EMSGSIZE : -EINVAL;
-  read_memory(p, at, transfer->pieces, count * sizeof *transfer->pieces);
+  if (!read_memory(p, at, transfer->pieces, count * sizeof *transfer->pieces)) return -EFAULT;
   transfer->count = count;
   for (size_t i = 0; i < count; i++) {
     if (transfer->pieces[i].iov_len > INT64_MAX / 1024) return -EINVAL;
@@ -63,7 +63,7 @@ int read_transfer(struct thread *t, size_t index, struct transfer *transfer) {
     default: return read_pieces(p, r->rsi, r->rdx, transfer);
   }
   transfer->header = r->rsi + index * sizeof(struct mmsghdr);
-  read_memory(p, transfer->header, &header, sizeof header);
+  if (!read_memory(p, transfer->header, &header, sizeof header)) return -EFAULT;
   transfer->name = (uint64_t)header.msg_name;
   transfer->name_size = header.msg_namelen;
   transfer->control = (uint64_t)header.msg_control;
@@ -136,7 +136,7 @@ int read_address(struct process *p, const struct sock *s, uint64_t at, uint64_t 
   union { struct sockaddr_in four; struct sockaddr_in6 six; struct sockaddr_storage any; } given = {0};
   size = (uint32_t)size;
   if (size > sizeof given || size < (s->family == AF_INET6 && s->type == SOCK_STREAM ? 24 : sizeof given.four)) return -EINVAL;
-  read_memory(p, at, &given, size);
+  if (!read_memory(p, at, &given, size)) return -EFAULT;
   int family = given.any.ss_family;
   /* Linux takes a missing family for IPv4, and IPv4 addresses for datagrams of IPv6 sockets. */
   if ((family == AF_UNSPEC && s->family == AF_INET) || (family == AF_INET && (s->family == AF_INET || s->type == SOCK_DGRAM)))
@@ -165,10 +165,9 @@ struct address source_for(const struct sock *s, const struct address *target) {
 }
 
 /* Writes an address, as far as it fits into the size at `size_at`, and its whole size there. */
-void write_address(struct process *p, const struct sock *s, const struct address *address, uint64_t at, uint64_t size_at) {
+bool write_address(struct process *p, const struct sock *s, const struct address *address, uint64_t at, uint64_t size_at) {
   union { struct sockaddr_in four; struct sockaddr_in6 six; struct sockaddr_nl netlink; } result = {0};
   uint32_t room, size;
-  if (!at || !size_at) return;
   if (s->family == AF_NETLINK) {
     result.netlink = (struct sockaddr_nl){.nl_family = AF_NETLINK, .nl_pid = address == &s->own ? s->netlink_port : 0};
     size = sizeof result.netlink;
@@ -179,7 +178,6 @@ void write_address(struct process *p, const struct sock *s, const struct address
     result.six = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons(address->port), .sin6_addr = address->ip};
     size = sizeof result.six;
   }
-  read_memory(p, size_at, &room, sizeof room);
-  write_memory(p, at, &result, room < size ? room : size);
-  if (room != size) write_memory(p, size_at, &size, sizeof size);
+  return read_memory(p, size_at, &room, sizeof room) && write_memory(p, at, &result, room < size ? room : size) &&
+         (room == size || write_memory(p, size_at, &size, sizeof size));
 }

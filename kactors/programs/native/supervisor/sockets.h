@@ -134,7 +134,7 @@ bool is_local(const struct address *address);
 int read_address(struct process *p, const struct sock *s, uint64_t at, uint64_t size, struct address *to);
 int read_target(struct process *p, const struct sock *s, uint64_t at, uint64_t size, struct address *to);
 struct address source_for(const struct sock *s, const struct address *target);
-void write_address(struct process *p, const struct sock *s, const struct address *address, uint64_t at, uint64_t size_at);
+bool write_address(struct process *p, const struct sock *s, const struct address *address, uint64_t at, uint64_t size_at);
 
 /* connections.c */
 int64_t ask_about(enum question question, struct sock *s, const struct address *own, const struct address *peer);

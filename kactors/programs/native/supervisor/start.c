@@ -74,7 +74,7 @@ static int enter_namespaces(const struct launch *launch, const char *keeper) {
 }
 
 /* Sets what a process would otherwise inherit from the terminal or service that has started kactors. */
-static void reset_process(void) {
+static int reset_process(void) {
   struct rlimit files, stack, core;
   sigset_t none;
   getrlimit(RLIMIT_NOFILE, &files);
@@ -87,11 +87,9 @@ static void reset_process(void) {
   sigprocmask(SIG_SETMASK, &none, NULL);
   /* Shells start background commands with SIGINT ignored; a program that inherited that would run differently. */
   for (int number = 1; number < NSIG; number++) signal(number, SIG_DFL);
-  personality(ADDR_NO_RANDOMIZE);
-  dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), 0);
-  dup2(output, 1);
-  dup2(output, 2);
-  syscall(SYS_close_range, 3, ~0U, 4 /* CLOSE_RANGE_CLOEXEC */);
+  if (check(dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), 0), "open /dev/null") < 0) return -1;
+  if (check(dup2(output, 1), "redirect the output") < 0 || check(dup2(output, 2), "redirect the output") < 0) return -1;
+  return check((int)syscall(SYS_close_range, 3, ~0U, 4 /* CLOSE_RANGE_CLOEXEC */), "close the tracer's descriptors");
 }
 
 /* As execvp, but with the program's PATH, and without handing unknown formats to a shell. */
@@ -114,8 +112,7 @@ static void execute(const struct launch *launch) {
 
 static void become_program(const struct launch *launch, const char *keeper, int errors) {
   /* Before privileges are dropped: else set-user-ID programs would not change their user. */
-  if (!check((int)ptrace(PTRACE_TRACEME, 0, 0, 0), "trace a process") && !enter_namespaces(launch, keeper)) {
-    reset_process();
+  if (!check((int)ptrace(PTRACE_TRACEME, 0, 0, 0), "trace a process") && !enter_namespaces(launch, keeper) && !reset_process()) {
     __asm__ volatile("int3"); /* lets the supervisor set its options; number 1 cannot send itself SIGSTOP */
     if (!take_streams(launch->user) && !watch_memory() && !forbid_calls() && !install_filter() && !drop_privileges(launch)) {
       if (has_landlock_only) execute_in_fallback(launch); else execute(launch);
@@ -149,9 +146,12 @@ static void report_failure(const struct launch *launch, const char *reason) {
   tell(EXITED, 127, 0, NULL, 0);
 }
 
+bool has_random_addresses;
+
 static pid_t fork_into_host(const struct launch *launch) {
   char link[PATH], target[64];
   if (!first_of_all && !has_landlock_only && join(launch->processes, "pid", CLONE_NEWPID)) return -1;
+  has_random_addresses = personality(ADDR_NO_RANDOMIZE) < 0; /* the child inherits it */
   prctl(PR_SET_DUMPABLE, 0); /* other programs see the child while it still has privileges */
   pid_t pid = check((int)syscall(SYS_clone, (first_of_all ? CLONE_NEWPID : 0) | SIGCHLD, 0, 0, 0, 0), "start a process");
   if (pid) prctl(PR_SET_DUMPABLE, 1);

@@ -153,8 +153,8 @@ void on_read_timer(struct thread *t, int fd) {
   struct process *p = &processes[t->process];
   struct timer *timer = timer_behind(p, fd);
   uint64_t buffer[2] = {t->regs.rsi, t->regs.rdx};
-  if (t->regs.orig_rax == SYS_readv) read_memory(p, t->regs.rsi, buffer, sizeof buffer);
-  else if (t->regs.orig_rax != SYS_read) buffer[1] = 0;
+  if (t->regs.orig_rax == SYS_readv && !read_memory(p, t->regs.rsi, buffer, sizeof buffer)) { answer(t, -EFAULT); return; }
+  if (t->regs.orig_rax != SYS_readv && t->regs.orig_rax != SYS_read) buffer[1] = 0;
   if (!timer || buffer[1] < 8) { answer(t, -EINVAL); return; }
   uint64_t rounds = advance(timer);
   bool cancelled = timer->cancelled;

@@ -128,12 +128,12 @@ static void send_file(struct thread *t, struct sock *s) {
   if (!usable) end_socket_wait(t, EINVAL);
   for (size_t room; usable && (room = room_to_send(t, s, 0));) {
     off_t offset = 0;
-    if (r->rdx) read_memory(p, r->rdx, &offset, sizeof offset);
+    if (r->rdx && !read_memory(p, r->rdx, &offset, sizeof offset)) { end_socket_wait(t, EFAULT); break; }
     room = least(room, r->r10 - t->done);
     ssize_t size = r->rdx ? pread(file, buffer, room, offset) : read(file, buffer, room);
     if (size <= 0) { end_socket_wait(t, size ? errno : 0); break; }
     offset += size;
-    if (r->rdx) write_memory(p, r->rdx, &offset, sizeof offset);
+    if (r->rdx) write_result(t, r->rdx, &offset, sizeof offset);
     t->done += (size_t)size;
     send_bytes(s, buffer, (size_t)size, false);
   }
@@ -144,7 +144,7 @@ static void send_file(struct thread *t, struct sock *s) {
 static void finish_transfer(struct thread *t, const struct transfer *transfer) {
   uint32_t size = (uint32_t)t->done;
   bool counts = t->regs.orig_rax == SYS_sendmmsg || t->regs.orig_rax == SYS_recvmmsg;
-  if (counts) write_memory(&processes[t->process], transfer->header + offsetof(struct mmsghdr, msg_len), &size, sizeof size);
+  if (counts) write_result(t, transfer->header + offsetof(struct mmsghdr, msg_len), &size, sizeof size);
   answer(t, counts ? 1 : (long)t->done);
 }
 
@@ -226,8 +226,8 @@ static void clear_details(struct thread *t, const struct transfer *transfer) {
   if (transfer->header) {
     read_memory(p, transfer->header, &header, sizeof header);
     header.msg_controllen = header.msg_namelen = (socklen_t)(header.msg_flags = 0);
-    write_memory(p, transfer->header, &header, sizeof header);
-  } else if (transfer->name && transfer->name_size) write_memory(p, transfer->name_size, &none, sizeof none);
+    write_result(t, transfer->header, &header, sizeof header);
+  } else if (transfer->name) write_result(t, transfer->name_size, &none, sizeof none);
 }
 
 static int receive_flags(const struct user_regs_struct *r) {
