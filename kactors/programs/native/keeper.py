@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import atexit
 import ctypes
-import errno
 import itertools
 import os
 import socket
@@ -22,13 +21,17 @@ from kactors.programs.errors import ProgramError
 from kactors.programs.native.compiler import NativeUnavailable, tracer
 from kactors.programs.native.kernel_files import write_kernel_files
 from kactors.programs.native.limits import machine_share
+from kactors.programs.native.requirements import (
+    DOCKER_PROFILE,
+    check_ptrace_scope,
+    check_system_calls,
+)
 
 _CLONE_NEWUSER: Final = 0x1000_0000
-_PIDFD_GETFD: Final = 438
 _MEMORY: Final = Path("/dev/shm")  # noqa: S108 - a private folder is made in it
 _ENOUGH_BYTES: Final = 1 << 30
 _HOW_TO_PERMIT: Final = (
-    "To permit them in Docker, run it with --security-opt seccomp=unconfined --security-opt "
+    f"To permit them in Docker, run it with {DOCKER_PROFILE}, and with --security-opt "
     "apparmor=unconfined --security-opt systempaths=unconfined; on Ubuntu, which restricts them "
     "with AppArmor, run sysctl kernel.apparmor_restrict_unprivileged_userns=0; elsewhere sysctl "
     "user.max_user_namespaces=15000 kernel.unprivileged_userns_clone=1. They need Linux 5.12."
@@ -166,25 +169,20 @@ def keeper() -> Keeper:
 def _first_keeper() -> Keeper:
     """Start a keeper with namespaces; fall back to Landlock with a warning."""
     tracer()
-    libc = ctypes.CDLL(None, use_errno=True)
-    # An invalid descriptor gives EBADF if the call is permitted. Docker's default profile forbids
-    # it.
-    if libc.syscall(_PIDFD_GETFD, -1, 0, 0) and ctypes.get_errno() != errno.EBADF:
-        raise NativeUnavailable(
-            "executables on simulated hosts need the system call pidfd_getfd, which is refused "
-            "here: run Docker with --cap-add SYS_PTRACE; Python programs need none"
-        )
+    check_system_calls()
     wanted = os.environ.get("KACTORS_BOUNDARY", "")
     if wanted not in {"", "namespaces", "landlock"}:
         raise NativeUnavailable(f"KACTORS_BOUNDARY is {wanted!r}: set it to namespaces or landlock")
     forbidden = "KACTORS_BOUNDARY is landlock"
     if wanted != "landlock":
         try:
+            check_ptrace_scope(has_namespaces=True)
             return Keeper()
         except OSError as problem:
             forbidden = f"{problem.strerror}. {_HOW_TO_PERMIT}"
     if wanted == "namespaces":
         raise NativeUnavailable(f"simulated hosts cannot have namespaces here: {forbidden}")
+    check_ptrace_scope(has_namespaces=False)
     try:
         fallback = Keeper(forbidden)
     except OSError as problem:

@@ -176,7 +176,10 @@ def test_without_namespaces_programs_run_and_a_note_says_so_once(c_program: Comp
 
 @pytest.mark.parametrize(
     ("calls", "remedy"),
-    [(f"{_UNSHARE},{_LANDLOCK}", "There is no Landlock"), (f"{_PIDFD_GETFD}", "SYS_PTRACE")],
+    [
+        (f"{_UNSHARE},{_LANDLOCK}", "There is no Landlock"),
+        (f"{_PIDFD_GETFD}", "docker/seccomp.json"),
+    ],
 )
 def test_no_program_runs_unconfined_or_untraced(
     calls: str, remedy: str, c_program: Compile
