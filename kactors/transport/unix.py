@@ -29,8 +29,7 @@ def socket_path(endpoint: str) -> Path:
     longest = platforms.UNIX_PATH_BYTES_MAX
     if len(os.fsencode(path)) > longest:
         raise EndpointError(
-            f"a unix socket's path has at most {longest} bytes: choose one shorter "
-            f"than {path!r}"
+            f"a unix socket's path has at most {longest} bytes: choose one shorter than {path!r}"
         )
     return Path(path)
 

@@ -1,4 +1,4 @@
-"""Where the tracer gives up waiting for the kernel in real time, the run says so."""
+"""Timeouts of the tracer: a wait for the kernel that it gives up is reported."""
 
 from contextlib import closing
 
