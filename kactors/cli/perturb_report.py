@@ -1,8 +1,10 @@
-"""The report of ``kactors perturb``, as text and as JSON."""
+"""The report of ``kactors perturb``, as text, JSON, HTML and JUnit XML."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from html import escape
 from pathlib import Path
 from shlex import quote
 from typing import TYPE_CHECKING, Any, Final
@@ -12,7 +14,8 @@ from kactors.cli.output import echo
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
     from kactors.operators import Found, Perturbation
-    from kactors.operators.findings import Line
+    from kactors.operators.findings import Tried
+    from kactors.operators.logs import Line
 
 _LINE_MAX: Final = 200
 
@@ -38,6 +41,9 @@ def as_json(
         "skipped": list(result.skipped),
         "lost": list(result.lost),
         "complete": result.complete and not (result.untried or result.unreached or result.lost),
+        "cpu_s": round(result.cpu_s, 1),
+        "tried": dict(Counter(tried.pattern for tried in result.tried)),
+        "stand_ins": result.stand_ins or None,
         "failures": [_finding_json(*pair) for pair in zip(result.found, files, strict=True)],
     }
 
@@ -59,6 +65,7 @@ def _finding_json(finding: Found, file: Path | None) -> dict[str, Any]:
         "text": outcome.violations[0].text,
         "object": evidence.subject,
         "runs": finding.count,
+        "also": list(finding.also),
         "faults": len(outcome.scenario.plan),
         "cpu_s": round(finding.cpu_s, 1),
         "file": None if file is None else str(file),
@@ -84,15 +91,24 @@ def _replay_command(file: Path) -> str:
     return f"kactors replay {quote(str(file))}"
 
 
-def show(result: Perturbation, files: Sequence[Path | None], judgement: Judgement) -> None:
-    """Print the report."""
+def _headline(result: Perturbation) -> str:
     planned = sum(result.plans.values())
     counts = ", ".join(f"{name} {count}" for name, count in result.plans.items() if count)
     runs = f"{result.runs} of {planned}" if result.untried else planned
     scope = f" in {len(result.workloads)} workloads" if len(result.workloads) > 1 else ""
-    echo(
-        f"{result.component}: {runs} runs with faults{scope} ({counts or 'it has written nothing'})"
-    )
+    sorts = "faults or changes" if result.plans.get("spec") else "faults"
+    counts = counts or "it has written nothing"
+    return f"{result.component}: {runs} runs with {sorts}{scope} ({counts})"
+
+
+def show(
+    result: Perturbation,
+    files: Sequence[Path | None],
+    judgement: Judgement,
+    stand_ins: Path | None = None,
+) -> None:
+    """Print the report; ``stand_ins`` is the file with the stand-ins to fill in."""
+    echo(_headline(result))
     is_held = judgement.verdict == "held"
     echo(
         f"  {judgement.headline}"
@@ -101,32 +117,131 @@ def show(result: Perturbation, files: Sequence[Path | None], judgement: Judgemen
     for line in judgement.warning_lines():
         echo(line)
     for finding, file in zip(result.found, files, strict=True):
-        _show_finding(finding, file)
+        echo(f"\n  {_title(finding)}")
+        for line in (finding.outcome.violations[0].text, *_details(finding, file)):
+            echo(f"    {line}")
+    if result.stand_ins:
+        copy = f"a copy of {stand_ins}" if stand_ins else "this file"
+        echo(f"\n  To answer its calls, fill in {copy}, and give it to --images:\n")
+        for line in result.stand_ins.splitlines()[2:]:
+            echo(f"    {line}".rstrip())
 
 
-def _show_finding(finding: Found, file: Path | None) -> None:
-    evidence, outcome = finding.evidence, finding.outcome
-    faults = len(outcome.scenario.plan)
+def _title(finding: Found) -> str:
+    faults = len(finding.outcome.scenario.plan)
     runs = f"{finding.count} run{'s' * (finding.count != 1)}"
-    echo(f"\n  {outcome.signature}: {runs}, {faults} fault{'s' * (faults != 1)} needed")
-    echo(f"    {outcome.violations[0].text}")
-    echo(f"    {outcome.scenario.name}: {finding.perturbed.text}")
-    between = _between(finding)
-    _show_lines("Steps", evidence.steps)
-    _show_lines(
+    return f"{finding.outcome.signature}: {runs}, {faults} fault{'s' * (faults != 1)} needed"
+
+
+def _details(finding: Found, file: Path | None) -> Iterator[str]:
+    """Yield the lines that explain a finding, and the command that repeats it."""
+    evidence, outcome = finding.evidence, finding.outcome
+    yield f"{outcome.scenario.name}: {finding.perturbed.text}"
+    between, is_spec = _between(finding), finding.perturbed.pattern == "spec"
+    yield from _section("Steps", evidence.steps)
+    yield from _section(
         f"It crashed {'between these writes' if between[1:] else 'after this write'}", between
     )
     if evidence.history != evidence.usual or evidence.subject:
         subject = evidence.subject or "The object"
-        _show_lines(f"{subject} in this run", evidence.history)
-        _show_lines(f"{subject} without faults", evidence.usual)
-    _show_lines("The log around the fault, and later lines that are unusual", evidence.log)
-    echo(f"    {outcome.scenario.plan!r}" if file is None else f"    {_replay_command(file)}")
+        yield from _section(f"{subject} in this run", evidence.history)
+        yield from _section(f"{subject} without faults", evidence.usual)
+    moment = "the last step" if is_spec else "the fault"
+    yield from _section(f"The log around {moment}, and later lines that are unusual", evidence.log)
+    if finding.also:
+        yield "Probably the same bug:" if is_spec else "Also in these workloads:"
+        yield from (f"  {text}" for text in finding.also)
+    yield repr(outcome.scenario.plan) if file is None else _replay_command(file)
 
 
-def _show_lines(heading: str, lines: Sequence[Line]) -> None:
+def _section(heading: str, lines: Sequence[Line]) -> Iterator[str]:
     if lines:
-        echo(f"    {heading}:")
+        yield f"{heading}:"
     for at_s, text in lines:
         line = text[:_LINE_MAX].replace("\n", " ")
-        echo(f"    {at_s:9.3f} s  {line}{'...' * (len(text) > _LINE_MAX)}")
+        yield f"{at_s:9.3f} s  {line}{'...' * (len(text) > _LINE_MAX)}"
+
+
+def as_html(result: Perturbation, files: Sequence[Path | None], judgement: Judgement) -> str:
+    """Return a self-contained page with the findings and the plans of each workload."""
+    from kactors.scenario.report.markup import heading, tag, verdict_header
+    from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
+
+    def folded(summary: str, lines: Sequence[str]) -> str:
+        return tag(
+            "details", tag("summary", escape(summary)) + tag("pre", escape("\n".join(lines)))
+        )
+
+    findings = []
+    for finding, file in zip(result.found, files, strict=True):
+        setting, *evidence, command = _details(finding, file)
+        parts = [tag("b", escape(_title(finding))), tag("small", escape(setting))]
+        parts += (
+            tag("p", escape(finding.outcome.violations[0].text)),
+            folded("Evidence", evidence),
+        )
+        findings.append(tag("li", "".join(parts) + tag("p", tag("code", escape(command)))))
+    rows = [heading("Plans, by workload")]
+    for workload, plans in _by_workload(result).items():
+        failed = sum(bool(plan.signature) for plan in plans)
+        lines = [
+            f"{plan.text}: {plan.signature}" if plan.signature else plan.text for plan in plans
+        ]
+        rows.append(
+            folded(f"{workload}: {len(plans)} run" + f", {failed} failed" * bool(failed), lines)
+        )
+    if result.stand_ins:
+        rows += (heading("Stand-ins to fill in"), tag("pre", escape(result.stand_ins)))
+    count = len(result.found)
+    title = f"{result.component}: {count or 'no'} finding{'s' * (count != 1)}"
+    facts = tag(
+        "p", escape(f"{_headline(result)} · {result.cpu_s:.0f} CPU seconds"), class_="facts"
+    )
+    return CAMPAIGN_PAGE.substitute(
+        title=escape(title),
+        style=STYLE + "pre { white-space: pre-wrap; overflow-wrap: anywhere; }\n",
+        head=verdict_header(judgement, title, facts),
+        failures=tag("ol", "".join(findings), class_="violations") if findings else "",
+        rows="".join(rows),
+        legend="",
+        clients="",
+    )
+
+
+def _by_workload(result: Perturbation) -> dict[str, list[Tried]]:
+    plans: dict[str, list[Tried]] = {}
+    for tried in result.tried:
+        plans.setdefault(tried.workload, []).append(tried)
+    return plans
+
+
+def as_junit(result: Perturbation, files: Sequence[Path | None], judgement: Judgement) -> str:
+    """Return JUnit XML: a failed test for each finding, and a suite of plans for each workload.
+
+    Plans that show a finding are left out of their suites, so that one bug is one failure.
+    """
+    from xml.etree import ElementTree as ET
+
+    from kactors.testing.engine.junit import add_untested, xml_text
+
+    root = ET.Element("testsuites", name="kactors perturb")
+    count = str(len(result.found))
+    suite = ET.SubElement(root, "testsuite", name="findings", tests=count, failures=count)
+    for finding, file in zip(result.found, files, strict=True):
+        workload, text = finding.outcome.scenario.name, finding.outcome.violations[0].text
+        case = ET.SubElement(
+            suite, "testcase", classname=xml_text(workload), name=xml_text(finding.perturbed.text)
+        )
+        failure = ET.SubElement(case, "failure", message=xml_text(finding.outcome.signature))
+        failure.text = xml_text("\n".join((text, *_details(finding, file))))
+    for workload, plans in _by_workload(result).items():
+        names = [xml_text(plan.text) for plan in plans if not plan.signature]
+        suite = ET.SubElement(
+            root, "testsuite", name=xml_text(workload), tests=str(len(names)), failures="0"
+        )
+        for name in names:
+            ET.SubElement(suite, "testcase", classname=xml_text(workload), name=name)
+    if judgement.warnings or judgement.reason:
+        add_untested(root, judgement)
+    ET.indent(root)
+    return ET.tostring(root, encoding="unicode", xml_declaration=True) + "\n"

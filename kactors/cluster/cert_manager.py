@@ -1,28 +1,34 @@
 """A stand-in for cert-manager, for operators that get their certificates from it.
 
-It fills the Secret of each Certificate, reports Certificates and Issuers as ready, and injects its
-authority where ``cert-manager.io/inject-ca-from`` asks for it. One authority signs everything,
-whatever an Issuer says; keys are Ed25519, and nothing is renewed.
+It issues a Certificate once its Issuer is ready, and again when its spec or its Secret changes. It
+injects CA bundles for the three annotations of cert-manager's CA injector. Unlike cert-manager, it
+makes only Ed25519 keys, ignores ``duration``, renews nothing, and has no keystores,
+CertificateRequests or Certificates for Ingresses. One authority of its own signs for all Issuers
+but those of the type ``ca``, and for self-signed certificates that are not CAs.
 """
 
 from base64 import b64encode
-from datetime import UTC, datetime, timedelta
+from collections.abc import Iterator
 from functools import partial
-from hashlib import sha256
 from typing import Final
 
-from cryptography import x509
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-from cryptography.x509.oid import NameOID
-
 from kactors.api.errors import NotFound
-from kactors.api.meta import annotations_of, is_true, key_of, name_of, namespace_of, uid_of
+from kactors.api.meta import annotations_of, generation_of, key_of, name_of, namespace_of
 from kactors.api.objects import Object, deep_copy, field
 from kactors.client import Controller
 from kactors.client.resources import MERGE_PATCH, GroupVersionResource
-from kactors.controllers.certificates.authority import SigningAuthority, key_from_seed
+from kactors.cluster.cert_manager_issuing import (
+    GROUP,
+    VALID_FROM,
+    VALID_UNTIL,
+    Signer,
+    file_of,
+    wanted_secret,
+)
+from kactors.controllers.certificates.authority import SigningAuthority
 
-GROUP: Final = "cert-manager.io"
+__all__ = ["GROUP", "CertManager", "cert_manager_definitions"]
+
 _VERSIONS: Final = ("v1", "v1beta1", "v1alpha3", "v1alpha2")
 _KINDS: Final = {
     "certificates": "Certificate",
@@ -36,10 +42,9 @@ _INJECTED: Final = (
     "apiservices",
 )
 _INJECT: Final = f"{GROUP}/inject-ca-from"
-_OF_CERTIFICATE: Final = f"{GROUP}/certificate-name"
-_READY: Final = {"status": {"conditions": [{"type": "Ready", "status": "True", "reason": "Ready"}]}}
-_VALID_FROM: Final = datetime(2020, 1, 2, tzinfo=UTC)
-_VALID_FOR: Final = timedelta(days=36_000)
+#: The namespace in which cert-manager looks for the Secrets of ClusterIssuers.
+_OWN_NAMESPACE: Final = "cert-manager"
+_TIME: Final = "%Y-%m-%dT%H:%M:%SZ"
 _AUTHORITY_SEED: Final = -1
 
 
@@ -70,12 +75,25 @@ class CertManager(Controller):
 
     def setup(self) -> None:
         """Watch cert-manager's kinds, their Secrets, and objects that may need a CA bundle."""
-        self._authority = SigningAuthority.from_seed(_AUTHORITY_SEED)
+        authority = SigningAuthority.from_seed(_AUTHORITY_SEED)
+        self._authority = Signer(authority.certificate, authority.key, authority.pem.encode())
         self._listers = {
-            plural: self.observes(_resource_for(plural), partial(_queue_keys, plural)).lister
-            for plural in (*_KINDS, *_INJECTED)
+            plural: self.observes(_resource_for(plural), partial(self._keys_for, plural)).lister
+            for plural in (*_KINDS, *_INJECTED, "secrets")
         }
-        self.observes("secrets", _certificate_keys)
+
+    def _keys_for(self, plural: str, obj: Object) -> Iterator[str]:
+        """Yield the key of a changed object, and those of the objects that may depend on it."""
+        if plural != "secrets":
+            yield f"{plural} {key_of(obj)}"
+        if plural in _INJECTED:
+            return
+        for other_plural in (*_KINDS, *_INJECTED):
+            for other in self._listers[other_plural].list():
+                if other_plural in _KINDS or any(
+                    key.startswith(GROUP) for key in annotations_of(other)
+                ):
+                    yield f"{other_plural} {key_of(other)}"
 
     async def reconcile(self, key: str) -> None:
         """Reconcile one object; its key begins with the plural name of its kind."""
@@ -86,79 +104,102 @@ class CertManager(Controller):
             return
         objects = self.client.resource(_resource_for(plural))
         if plural in _INJECTED:
-            if (injected := self._with_ca_bundle(obj)) != obj:
+            if (injected := _with_ca_bundle(obj, await self._ca_bundle(obj))) != obj:
                 await objects.update(injected)
             return
-        if plural == "certificates" and field(obj, "spec", "secretName"):
-            await self._fill_secret(obj)
-        if not is_true(obj, "Ready"):
+        is_certificate = plural == "certificates"
+        problem = await self._fill_secret(obj) if is_certificate else self._problem_of(obj)
+        condition = {
+            "type": "Ready",
+            "status": str(not problem),
+            "reason": "Pending" if problem else "Ready",
+        }
+        condition |= {"message": problem} if problem else {}
+        status: Object = {"conditions": [{**condition, "observedGeneration": generation_of(obj)}]}
+        if is_certificate and not problem:
+            status |= {"notBefore": f"{VALID_FROM:{_TIME}}", "notAfter": f"{VALID_UNTIL:{_TIME}}"}
+        if not status.items() <= (obj.get("status") or {}).items():
             await objects.patch(
-                name, _READY, namespace, content_type=MERGE_PATCH, subresource="status"
+                name, {"status": status}, namespace, content_type=MERGE_PATCH, subresource="status"
             )
 
-    def _with_ca_bundle(self, obj: Object) -> Object:
-        if _INJECT not in annotations_of(obj):
-            return obj
-        injected: Object = deep_copy(obj)
-        clients = [webhook["clientConfig"] for webhook in injected.get("webhooks") or ()]
-        clients.append(field(injected, "spec", "conversion", "webhook", "clientConfig"))
-        clients.append(injected["spec"] if field(injected, "spec", "service") else None)
-        for client in filter(None, clients):
-            client["caBundle"] = _base64_text(self._authority.pem)
-        return injected
+    async def _ca_bundle(self, obj: Object) -> bytes:
+        """Return the CA that an object's annotations ask for; empty if there is none yet."""
+        annotations = annotations_of(obj)
+        if source := annotations.get(_INJECT):
+            namespace, _, name = source.partition("/")
+            if not source.islower():  # a variable that kustomize has not replaced
+                return self._authority.root
+            certificate = self._listers["certificates"].get(name, namespace) or {}
+            name = field(certificate, "spec", "secretName") or ""
+            return file_of(self._listers["secrets"].get(name, namespace), "ca.crt")
+        if source := annotations.get(f"{_INJECT}-secret"):
+            namespace, _, name = source.partition("/")
+            secret = self._listers["secrets"].get(name, namespace) or {}
+            is_allowed = annotations_of(secret).get(f"{GROUP}/allow-direct-injection") == "true"
+            return file_of(secret, "ca.crt") if is_allowed else b""
+        if annotations.get(f"{GROUP}/inject-apiserver-ca") == "true":
+            root = await self.client.resource("configmaps").get("kube-root-ca.crt", "default")
+            return str(root["data"]["ca.crt"]).encode()
+        return b""
 
-    async def _fill_secret(self, certificate: Object) -> None:
-        secrets, name = self.client.resource("secrets"), certificate["spec"]["secretName"]
+    def _ca_secret(self, issuer: Object) -> Object | None:
+        name = field(issuer, "spec", "ca", "secretName") or ""
+        return self._listers["secrets"].get(name, namespace_of(issuer) or _OWN_NAMESPACE)
+
+    def _problem_of(self, issuer: Object) -> str:
+        """Return why an Issuer is not ready; empty if it is."""
+        name = field(issuer, "spec", "ca", "secretName")
+        is_ready = not name or file_of(self._ca_secret(issuer), "tls.key")
+        return "" if is_ready else f"the Secret {name} has no CA yet"
+
+    async def _fill_secret(self, certificate: Object) -> str:
+        """Bring a Certificate's Secret up to date; return why that cannot be done yet."""
+        spec, namespace = certificate.get("spec") or {}, namespace_of(certificate)
+        reference, signer = spec.get("issuerRef") or {}, self._authority
+        if not spec.get("secretName"):
+            return "it has no secretName"
+        is_self_signed = False
+        if reference and (reference.get("group") or GROUP) == GROUP:
+            is_global = reference.get("kind") == "ClusterIssuer"
+            issuers = self._listers["clusterissuers" if is_global else "issuers"]
+            issuer = issuers.get(reference.get("name", ""), "" if is_global else namespace)
+            if issuer is None or self._problem_of(issuer):
+                return f"the issuer {reference.get('name')} is missing or not ready"
+            signer = Signer.of_secret(self._ca_secret(issuer) or {}) or signer
+            is_self_signed = bool(spec.get("isCA")) and "selfSigned" in (issuer.get("spec") or {})
+        secrets = self.client.resource("secrets")
         try:
-            await secrets.get(name, namespace_of(certificate))
+            secret, write = await secrets.get(spec["secretName"], namespace), secrets.update
         except NotFound:
-            metadata = {
-                "name": name,
-                "namespace": namespace_of(certificate),
-                "annotations": {_OF_CERTIFICATE: name_of(certificate)},
-            }
+            metadata = {"name": spec["secretName"], "namespace": namespace}
             secret = {"apiVersion": "v1", "kind": "Secret", "metadata": metadata}
-            await secrets.create(
-                {**secret, "type": "kubernetes.io/tls", "data": self._issue(certificate)}
-            )
+            secret, write = {**secret, "type": "kubernetes.io/tls"}, secrets.create
+        # Two Certificates for one Secret would overwrite each other for ever.
+        holder = annotations_of(secret).get(f"{GROUP}/certificate-name", name_of(certificate))
+        other = self._listers["certificates"].get(holder, namespace) or {}
+        if (
+            holder != name_of(certificate)
+            and field(other, "spec", "secretName") == spec["secretName"]
+        ):
+            return f"its Secret belongs to the Certificate {holder}"
+        wanted = wanted_secret(certificate, secret, None if is_self_signed else signer)
+        if wanted != secret:
+            await write(wanted)
+        return ""
 
-    def _issue(self, certificate: Object) -> dict[str, str]:
-        """Return the data of a Certificate's Secret, which follow from its uid."""
-        uid, spec = uid_of(certificate), certificate["spec"]
-        key = key_from_seed(uid, _AUTHORITY_SEED)
-        common_name = str(spec.get("commonName") or name_of(certificate)).encode()[:64]
-        subject = x509.NameAttribute(NameOID.COMMON_NAME, common_name.decode(errors="ignore"))
-        request = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([subject]))
-        names = [
-            x509.DNSName(name) for name in map(str, spec.get("dnsNames") or ()) if name.isascii()
-        ]
-        if names:
-            request = request.add_extension(x509.SubjectAlternativeName(names), critical=False)
-        signed = self._authority.sign(
-            request.sign(key, None),
-            ["digital signature", "server auth", "client auth"],
-            # Of fixed length, because the sizes of messages decide their timing.
-            serial=1 << 64 | int.from_bytes(sha256(uid.encode()).digest()[:8]),
-            now=_VALID_FROM,
-            lifetime=_VALID_FOR,
-        )
-        private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
-        files = {"ca.crt": self._authority.pem, "tls.crt": signed, "tls.key": private}
-        return {name: _base64_text(text) for name, text in files.items()}
+
+def _with_ca_bundle(obj: Object, bundle: bytes) -> Object:
+    if not bundle:
+        return obj
+    injected: Object = deep_copy(obj)
+    clients = [webhook["clientConfig"] for webhook in injected.get("webhooks") or ()]
+    clients.append(field(injected, "spec", "conversion", "webhook", "clientConfig"))
+    clients.append(injected["spec"] if field(injected, "spec", "service") else None)
+    for client in filter(None, clients):
+        client["caBundle"] = b64encode(bundle).decode()
+    return injected
 
 
 def _resource_for(plural: str) -> GroupVersionResource | str:
     return GroupVersionResource(GROUP, "v1", plural) if plural in _KINDS else plural
-
-
-def _queue_keys(plural: str, obj: Object) -> tuple[str]:
-    return (f"{plural} {key_of(obj)}",)
-
-
-def _certificate_keys(secret: Object) -> tuple[str, ...]:
-    name = annotations_of(secret).get(_OF_CERTIFICATE)
-    return (f"certificates {namespace_of(secret)}/{name}",) if name else ()
-
-
-def _base64_text(text: str) -> str:
-    return b64encode(text.encode()).decode()

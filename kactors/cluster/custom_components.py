@@ -106,6 +106,7 @@ class CustomProgram:
         aliases: further names of its host, such as ``webhook.default.svc``.
         earlier: the command line of an earlier version, which runs first.
         upgrade_at_s: the scenario time at which ``program`` replaces ``earlier``.
+        files: further files for a program with a pod: real files by their paths on its host.
     """
 
     program: str | Callable[[], Any]
@@ -115,6 +116,7 @@ class CustomProgram:
     aliases: tuple[str, ...] = attrs.field(default=(), kw_only=True)
     earlier: str = attrs.field(default="", kw_only=True)
     upgrade_at_s: float = attrs.field(default=0.0, kw_only=True)
+    files: Mapping[str, str] = attrs.field(factory=dict, kw_only=True, hash=False)
 
     @name.default
     def _default_name(self) -> str:
@@ -133,7 +135,7 @@ class CustomProgram:
         program = self.program
         shown = repr(program) if isinstance(program, str) else program.__qualname__
         options = [f"name={self.name!r}", f"restart_after={self.restart_after!r}"]
-        optional = ("pod", "aliases", "earlier", "upgrade_at_s")
+        optional = ("pod", "aliases", "earlier", "upgrade_at_s", "files")
         options += [f"{name}={value!r}" for name in optional if (value := getattr(self, name))]
         return f"CustomProgram({shown}, {', '.join(options)})"
 

@@ -25,7 +25,7 @@ MODULES: Final[Mapping[str, str]] = {
     "node.proxy.affinity": "node.proxy.routing",
     "node.proxy.tracker": "node.kube_proxy",
     "pytest_plugin.cluster": "operators.scripted.cluster",
-    "pytest_plugin.failed_calls": "operators.scripted.failed_calls",
+    "pytest_plugin.failed_calls": "operators.failed_calls",
     "pytest_plugin.injected_faults": "operators.scripted.injected_faults",
     "pytest_plugin.live": "operators.scripted.live",
     "pytest_plugin.manifests": "operators.manifests",

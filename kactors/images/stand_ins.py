@@ -2,9 +2,9 @@
 
 import json
 import runpy
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, ClassVar, Self
+from typing import Any, ClassVar, Final, Self
 from urllib.parse import parse_qsl, unquote
 
 import attrs
@@ -12,6 +12,8 @@ import attrs
 from kactors.images.errors import ImageError
 from kactors.images.names import invalid_reference
 from kactors.transport.streams import ByteStream
+
+_METHODS: Final = ("answer", "serve", "execute")
 
 
 @attrs.frozen
@@ -43,7 +45,9 @@ class HttpCall:
 
 
 class StandIn:
-    """Answers for one run of a container; a subclass sets `image`, and defines `answer` or `serve`.
+    """Answers for one run of a container; a subclass sets `image`, and defines some methods.
+
+    These are `answer` for HTTP, `serve` for other protocols, and `execute` for commands.
 
     Attributes:
         image: the name of the image; without a tag it stands for all tags.
@@ -86,6 +90,15 @@ class StandIn:
         """Handle a connection in another protocol than HTTP; it is closed afterwards."""
         raise NotImplementedError
 
+    def execute(self, command: Sequence[str]) -> Any:
+        """Answer a command of ``exec`` or of an exec probe; this may be a coroutine function.
+
+        Returns:
+            An exit status, a text to print, or a status with a text. None leaves the command to
+            the simulated container, whose probes succeed.
+        """
+        del command
+
 
 def read_stand_ins(path: Path) -> list[type[StandIn]]:
     """Run a Python file, and return its stand-ins; each call has new classes and variables.
@@ -104,9 +117,9 @@ def read_stand_ins(path: Path) -> list[type[StandIn]]:
     for stand_in in stand_ins:
         if reason := invalid_reference(str(stand_in.image)):
             raise ImageError(f"{stand_in.image!r} in {path} is not the name of an image: {reason}")
-        if stand_in.answer is StandIn.answer and stand_in.serve is StandIn.serve:
+        if all(getattr(stand_in, name) is getattr(StandIn, name) for name in _METHODS):
             raise ImageError(
                 f"{stand_in.__name__} in {path} has no method answer(self, call) "
-                "or serve(self, stream)"
+                "or serve(self, stream) or execute(self, command)"
             )
     return stand_ins

@@ -1,7 +1,10 @@
-"""Perturbation of one controller: tests every fault plan that a run without faults suggests.
+"""Tests of operators and controllers.
 
-In the order of reading: `campaign`, `stage` (one run), `observation` (its records), `moments`,
-`plans`, `findings`; and `samples`, which derives workloads from an operator's manifests.
+`installation` reads an operator's repository, and `samples` derives workloads from it. A `campaign`
+has two parts. `fault_campaign` runs each workload without faults (`stage`, `observation`), and then
+with each of the `plans` that this run suggests. `spec_campaign` changes the specs of the samples
+(`spec_changes`, `spec_runs`), and judges the results (`spec_checks`, `spec_rules`). `scripted` has
+the cluster for tests whose steps a user writes with pytest.
 
 Source: Sieve (OSDI 2022), which tests controllers by perturbing their view of the cluster's state.
 """

@@ -1,14 +1,20 @@
 """An operator with everything that it needs in a cluster, read from its own manifests."""
 
 import json
+import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
+from kactors.api.errors import ApiError
 from kactors.api.meta import annotations_of, kind_of, labels_of, name_of, namespace_of
-from kactors.api.objects import Object, field
+from kactors.api.objects import Object, deep_copy, field
 from kactors.api.registry import REGISTRY
+from kactors.api.releases import DEFAULT_RELEASE
+from kactors.api.resource import Resource
+from kactors.api.rest import before_create
+from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.cert_manager import GROUP, CertManager, cert_manager_definitions
 from kactors.cluster.custom_components import CustomProgram
 from kactors.cluster.manifests import (
@@ -17,23 +23,23 @@ from kactors.cluster.manifests import (
     default_storage_class,
 )
 from kactors.controllers.certificates.authority import SigningAuthority
-from kactors.images.names import invalid_reference, without_tag
+from kactors.images import Images, load_images
+from kactors.operators.manifests import Repository
+from kactors.operators.operator_pod import command_in, files_of, pod_of, pod_spec, runs
 from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.manifest_files import files_in, leaves_of, objects_in, texts_in
+from kactors.scenario.manifest_files import leaves_of, texts_in
+from kactors.scenario.manifest_rendering import ChartOptions
 
 _NAMED_MAX: Final = 8
 _DEFINITION: Final = "CustomResourceDefinition"
 _WORKLOADS: Final = ("Deployment", "StatefulSet")
 _BINDINGS: Final = ("ClusterRoleBinding", "RoleBinding")
 _ALWAYS: Final = (_DEFINITION, "Namespace", "ServiceAccount", "ClusterRole", "Role", *_BINDINGS)
-#: Kinds that are installed if another object names them: samples come with optional ones.
-_IF_NAMED: Final = ("ConfigMap", "PriorityClass", "Secret")
+#: Kinds that need the operator's real pod, or a network that its host is not a part of.
+_NEED_POD: Final = ("APIService", "HorizontalPodAutoscaler", "NetworkPolicy")
 #: Built-in kinds that users hand to an operator with a label or an annotation.
 _HANDED_OVER: Final = (*_WORKLOADS, "CronJob", "DaemonSet", "Ingress", "Job", "Pod")
-#: Kinds that work only if the program replaces its pod.
-_WITH_POD: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration", "Service")
-_GLOBAL: Final = (_DEFINITION, "Namespace", "PriorityClass", *_WITH_POD[:2])
-_PLACEMENT: Final = ("affinity", "nodeSelector", "runtimeClassName", "topologySpreadConstraints")
+_WEBHOOKS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 #: Operators that serve an API of their own get this role, to read one ConfigMap at their start.
 _TRUST_READER: Final = "extension-apiserver-authentication-reader"
 _RBAC: Final = "rbac.authorization.k8s.io"
@@ -43,11 +49,15 @@ class Installation:
     """An operator with everything that it needs in a cluster, read from its own manifests.
 
     Args:
-        command: the command line that starts it.
-        paths: files or folders with its definitions, its sample resources, and what these name.
-        deployment: a file with its Deployment, whose pod the program then stands for;
+        command: the command line that starts it; empty to take it from the Deployment's image.
+        paths: files, folders, charts or kustomizations with its CRDs, its sample resources, and
+            the objects that these need.
+        deployment: such a path with its Deployment, whose pod the program then stands for;
             ``FILE:NAME`` chooses one of several.
         cert_manager: whether to run a stand-in for cert-manager even if no manifest needs one.
+        values: files with values for the charts.
+        images: the paths of images, among which is the operator's if there is no command.
+        kubernetes: the release for which charts are rendered.
 
     Attributes:
         objects: the workload of a scenario.
@@ -69,12 +79,23 @@ class Installation:
         deployment: str = "",
         *,
         cert_manager: bool = False,
+        values: Sequence[str] = (),
+        images: Sequence[str] = (),
+        kubernetes: str = DEFAULT_RELEASE,
     ) -> None:
         self.notes: list[str] = []
         self.left_out: list[str] = []
         self._command = command
-        own, workload = self._read_deployment(deployment) if deployment else ((), None)
-        manifests = [*own, *self._read(paths)]
+        self._files: dict[str, str] = {}
+        self._unused: dict[str, list[str]] = {}
+        repository = Repository(ChartOptions(values=values, kubernetes=kubernetes))
+        given = [obj for path in paths for obj in repository.objects_at(Path(path))]
+        own, workload = self._read_deployment(repository, deployment) if deployment else ((), None)
+        if not command:
+            workload = self._take_from_image(load_images(images), [workload] if workload else given)
+        self.left_out += repository.left_out
+        self.notes += repository.left_out
+        manifests = [*own, *given]
         self._namespace = "default" if workload is None else _home_of(workload, manifests)
         self.definitions = {
             (obj["spec"].get("group"), obj["spec"]["names"].get("kind")): obj
@@ -84,7 +105,19 @@ class Installation:
         manifests = [self._placed(obj) for obj in manifests if kind_of(obj) != _DEFINITION]
         samples = self._samples_among(manifests, list(map(self._placed, own)))
         self.samples = tuple({json.dumps(obj, sort_keys=True): obj for obj in samples}.values())
-        self._pod = None if workload is None else _pod_of(self._placed(workload))
+        self._pod = None if workload is None else pod_of(self._placed(workload))
+        if self._pod is not None and not command:  # else its container would run a second time
+            self._pod["spec"]["containers"][0] = {
+                **self._pod["spec"]["containers"][0],
+                "image": "operator",
+            }
+        self._install(manifests, workload, cert_manager=cert_manager)
+        self._note_unused(manifests)
+
+    def _install(
+        self, manifests: Sequence[Object], workload: Object | None, *, cert_manager: bool
+    ) -> None:
+        """Choose the objects and the controllers of the scenarios."""
         installed = self._without_unserved(
             [*self.definitions.values(), *self._needed_manifests(manifests)]
         )
@@ -112,28 +145,48 @@ class Installation:
         ]
         namespaces = {namespace_of(obj) for obj in (*installed, *self.samples)} - {""}
         storage = {**default_storage_class(DEFAULT_STORAGE_CLASS), "allowVolumeExpansion": True}
+        classes = [obj for obj in installed if kind_of(obj) == "StorageClass"]
         self.objects = _first_of_each_name(
             *installed,
             *(_new_object("v1", "Namespace", name) for name in sorted(namespaces)),
-            storage,
+            *([] if default_class_of(classes) else [storage]),
             *self._storage_classes(storage),
         )
-        self._note_unused(manifests)
 
     def _note_unused(self, manifests: Sequence[Object]) -> None:
-        """Name the manifests that are neither applied nor samples."""
-        # A StorageClass of the same name is not the user's own, but one like the default.
-        used = {
-            (kind_of(obj), name_of(obj))
-            for obj in (*self.objects, *self.samples)
-            if kind_of(obj) != "StorageClass"
-        }
-        names = dict.fromkeys((kind_of(obj), name_of(obj)) for obj in manifests)
-        if unused := [" ".join(name) for name in names if name not in used]:
-            more = f" and {len(unused) - _NAMED_MAX} more" if unused[_NAMED_MAX:] else ""
-            self.left_out.append(
-                f"these manifests were not applied: {', '.join(unused[:_NAMED_MAX])}{more}"
-            )
+        """Name the manifests that are neither applied nor samples, with the reasons."""
+        used = {_identity(obj): obj for obj in (*self.samples, *self.objects)}
+        unused = {reason: list(titles) for reason, titles in self._unused.items()}
+        explained = {title for titles in unused.values() for title in titles}
+        for obj in manifests:
+            title, applied = f"{kind_of(obj)} {name_of(obj)}", used.get(_identity(obj))
+            if applied is None and title not in explained:
+                unused.setdefault("nothing here would serve them", []).append(title)
+            elif kind_of(obj) in {"ConfigMap", "Secret", "StorageClass"} and applied not in (
+                None,
+                obj,
+            ):
+                unused.setdefault("an earlier one has the same name", []).append(title)
+        for reason, titles in unused.items():
+            names = list(dict.fromkeys(titles))
+            more = f" and {len(names) - _NAMED_MAX} more" if names[_NAMED_MAX:] else ""
+            listed = ", ".join(names[:_NAMED_MAX]) + more
+            self.left_out.append(f"these manifests were not applied, because {reason}: {listed}")
+
+    def _take_from_image(self, images: Images, manifests: Sequence[Object]) -> Object:
+        """Take the command and the files from an image; return the Deployment that uses it."""
+        workloads = [obj for obj in manifests if kind_of(obj) in _WORKLOADS and pod_spec(obj)]
+        containers = [pod_of(workload)["spec"]["containers"][0] for workload in workloads]
+        for workload, container in zip(workloads, containers, strict=True):
+            if (image := images.find(container["image"])) and image.root:
+                self._command, self._files = command_in(image, container), dict(files_of(image))
+                return workload
+        names = " or ".join(dict.fromkeys(container["image"] for container in containers))
+        raise InvalidScenario(
+            f"give --program COMMAND, or the image {names} with --images; NAME=FILE renames one"
+            if names
+            else "give --program COMMAND, or the operator's Deployment and its image"
+        )
 
     def program(self, earlier: str = "", upgrade_at_s: float = 0.0) -> CustomProgram:
         """Return the program; for the arguments see `CustomProgram`."""
@@ -148,6 +201,7 @@ class Installation:
             aliases=self._aliases,
             earlier=earlier and earlier + arguments,
             upgrade_at_s=upgrade_at_s,
+            files=self._files,
         )
 
     def definition_of(self, obj: Object) -> Object | None:
@@ -216,22 +270,28 @@ class Installation:
             or (kind_of(obj) in _HANDED_OVER and obj not in own and is_handed_over(obj))
         ]
 
-    def _read_deployment(self, deployment: str) -> tuple[Sequence[Object], Object]:
+    def _read_deployment(
+        self, repository: Repository, deployment: str
+    ) -> tuple[Sequence[Object], Object]:
         """Return the objects of the operator's own file, and its Deployment among them."""
         file, _, name = (
-            (deployment, "", "") if Path(deployment).is_file() else deployment.rpartition(":")
+            (deployment, "", "") if Path(deployment).exists() else deployment.rpartition(":")
         )
-        own = objects_in(Path(file)) if Path(file).is_file() else ()
-        workloads = {
-            name_of(obj): obj for obj in own if kind_of(obj) in _WORKLOADS and _pod_spec(obj)
-        }
+        own = repository.objects_at(Path(file)) if file and Path(file).exists() else ()
+        workloads: dict[str, Object] = {}
+        for obj in own:
+            # A patch of kustomize has containers, too, but no selector.
+            if kind_of(obj) in _WORKLOADS and pod_spec(obj):
+                known = workloads.get(name_of(obj))
+                if known is None or not field(known, "spec", "selector"):
+                    workloads[name_of(obj)] = obj
         if not workloads:
             raise InvalidScenario(f"{deployment} is no file with a Deployment or StatefulSet")
         if name and name not in workloads:
             raise InvalidScenario(f"{file} has no Deployment {name}, only {', '.join(workloads)}")
         if not name:
             executable = Path(self._command.partition(" ")[0]).name
-            alike = (key for key, workload in workloads.items() if _runs(workload, executable))
+            alike = (key for key, workload in workloads.items() if runs(workload, executable))
             name = next(alike, next(iter(workloads)))
             if others := ", ".join(other for other in workloads if other != name):
                 self.notes.append(
@@ -263,26 +323,11 @@ class Installation:
                 kept.append(obj)
         return kept
 
-    def _read(self, paths: Sequence[str]) -> Iterator[Object]:
-        """Yield the objects below paths; folders also have templates and settings of tools."""
-        problems = []
-        for path in map(Path, paths):
-            for file in files_in(path):
-                try:
-                    yield from objects_in(file)
-                except InvalidScenario as problem:
-                    if file == path:
-                        raise
-                    problems.append(str(problem))
-        if problems:
-            text = f"files without manifests were left out ({len(problems)}): {problems[0]}"
-            self.notes.append(text)
-            self.left_out.append(text)
-
     def _placed(self, obj: Object) -> Object:
         """Return an object in the operator's namespace, unless it names one or cannot have one."""
         kind, definition = kind_of(obj), self.definition_of(obj)
-        is_global = kind in _GLOBAL or kind.startswith("Cluster")
+        built_in = REGISTRY.find_kind(obj["apiVersion"], kind)
+        is_global = not built_in.namespaced if built_in else kind.startswith("Cluster")
         if definition is not None:
             is_global = definition["spec"].get("scope") == "Cluster"
         if is_global or namespace_of(obj):
@@ -290,15 +335,37 @@ class Installation:
         return {**obj, "metadata": {**obj["metadata"], "namespace": self._namespace}}
 
     def _needed_manifests(self, manifests: Sequence[Object]) -> Iterator[Object]:
-        named = set(texts_in([*self.samples, self._pod]))
+        """Yield the built-in objects that can be applied, and note why the others cannot."""
+        named = " ".join(texts_in([*self.samples, self._pod]))
+        words = set(re.findall(r"[a-z0-9][a-z0-9-]*", named)) | set(named.split())
         for obj in manifests:
-            kind = kind_of(obj)
-            if self.definition_of(obj) is None and (
-                kind in _ALWAYS
-                or (kind in _IF_NAMED and name_of(obj) in named)
-                or (kind in _WITH_POD and self._pod is not None and not _is_patch(obj))
-            ):
-                yield obj
+            is_own = (
+                kind_of(obj) in _WORKLOADS
+                and self._pod is not None
+                and name_of(self._pod) == f"{name_of(obj)}-pod"
+            )
+            if not is_own and obj not in self.samples and _api_group_of(obj) != GROUP:
+                if reason := self._reason_against(obj, words):
+                    self._unused.setdefault(reason, []).append(f"{kind_of(obj)} {name_of(obj)}")
+                else:
+                    yield obj
+
+    def _reason_against(self, obj: Object, named: Collection[str]) -> str:
+        kind = kind_of(obj)
+        if kind in _ALWAYS:
+            return ""
+        resource = REGISTRY.find_kind(obj["apiVersion"], kind)
+        if resource is None and kind not in _WEBHOOKS:
+            return "the cluster does not know their kinds"
+        if kind in _NEED_POD or (kind in _WEBHOOKS and self._pod is None):
+            return "they need the operator's pod"
+        if kind in _HANDED_OVER and name_of(obj) not in named:
+            return "no sample refers to them"
+        if _is_incomplete(obj) or (
+            kind not in _WEBHOOKS and resource and not _is_valid(resource, obj)
+        ):
+            return "they are patches or have invalid values"
+        return ""
 
     def _storage_classes(self, default: Object) -> Iterator[Object]:
         """Yield a class like the default one for each that the samples name."""
@@ -356,11 +423,30 @@ def _api_group_of(obj: Object) -> str:
     return str(obj["apiVersion"]).rpartition("/")[0]
 
 
-def _is_patch(obj: Object) -> bool:
-    """Return whether an object is only a patch for kustomize."""
-    return not (
-        obj.get("webhooks") or field(obj, "spec", "ports") or field(obj, "spec", "selector")
-    )
+def _is_incomplete(obj: Object) -> bool:
+    """Return whether a webhook configuration is only a patch for kustomize."""
+    return kind_of(obj) in _WEBHOOKS and not obj.get("webhooks")
+
+
+def _is_valid(resource: Resource, obj: Object) -> bool:
+    """Return whether the API server would accept an object; examples often have placeholders."""
+    candidate = deep_copy(obj)
+    try:
+        resource.strategy.default(candidate)
+        before_create(resource, candidate)
+    except (
+        ApiError,
+        AttributeError,
+        KeyError,
+        TypeError,
+        ValueError,
+    ):  # also fields of wrong types
+        return False
+    return True
+
+
+def _identity(obj: Object) -> tuple[str, str, str]:
+    return kind_of(obj), namespace_of(obj), name_of(obj)
 
 
 def _new_object(version: str, kind: str, name: str, **metadata: str) -> Object:
@@ -371,7 +457,7 @@ def _first_of_each_name(*objects: Object) -> tuple[Object, ...]:
     """Return the first object of each name: bundles repeat the other files."""
     firsts: dict[tuple[str, str, str], Object] = {}
     for obj in objects:
-        firsts.setdefault((kind_of(obj), namespace_of(obj), name_of(obj)), obj)
+        firsts.setdefault(_identity(obj), obj)
     return tuple(firsts.values())
 
 
@@ -386,34 +472,3 @@ def _home_of(workload: Object, manifests: Sequence[Object]) -> str:
         if subject.get("name") == account and subject.get("namespace")
     )
     return namespace_of(workload) or next(bound, "default")
-
-
-def _pod_spec(workload: Object) -> Object | None:
-    spec: Object | None = field(workload, "spec", "template", "spec")
-    return spec if spec and spec.get("containers") else None
-
-
-def _runs(workload: Object, executable: str) -> bool:
-    """Return whether a Deployment's command or image is named after an executable."""
-    container = workload["spec"]["template"]["spec"]["containers"][0]
-    image = without_tag(str(container.get("image", ""))).rpartition("/")[2]
-    return any(name.endswith(executable) for name in (*(container.get("command") or ())[:1], image))
-
-
-def _pod_of(workload: Object) -> Object:
-    """Return the pod of a Deployment, with the operator's container first, for any node."""
-    template = workload["spec"]["template"]
-    spec = {key: value for key, value in template["spec"].items() if key not in _PLACEMENT}
-    # Manifests in a source tree have placeholders, such as ko://PACKAGE or NAME:${VERSION}.
-    containers = (
-        {**container, "image": "operator"}
-        if invalid_reference(container.get("image") or "")
-        else container
-        for container in spec["containers"]
-    )
-    spec["containers"] = sorted(
-        containers, key=lambda container: "proxy" in container.get("name", "")
-    )
-    metadata = {**(template.get("metadata") or {}), "labels": dict(labels_of(template))}
-    metadata |= {"name": f"{name_of(workload)}-pod", "namespace": namespace_of(workload)}
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

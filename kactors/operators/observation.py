@@ -6,6 +6,8 @@ import re
 from collections import Counter, deque
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
+from itertools import takewhile
+from math import inf
 from typing import Any, Final, Literal
 
 import attrs
@@ -19,11 +21,13 @@ from kactors.cluster.addresses import APISERVER
 from kactors.cluster.stale_caches import accepts_any_age, client_host
 from kactors.faults.watcher import tag_of
 from kactors.faults.when import matches_address
+from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.component import Component
+from kactors.operators.failed_calls import FailedCalls
 from kactors.scenario.runner.end_state import LEADER_RECORD
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.runner.run_environment import RunEnvironment
-from kactors.scenario.why.objects import of_change
+from kactors.scenario.why.objects import of_change, thing
 from kactors.transport.envelope import Envelope
 from kactors.transport.hooks import Verdict
 
@@ -116,6 +120,9 @@ class Observed:
         reads_caches: whether it sends lists that an outdated cache may answer.
         log: the lines that programs have printed, each with its time.
         streams_lists: whether it begins watches with the present objects, instead of lists.
+        calls: the calls that simulated containers could not answer.
+        failed_calls: the connections that have failed and the requests that RBAC has refused.
+        absent: the objects that it has asked for by name, and that do not exist at the end.
     """
 
     events: tuple[ObjectEvent, ...]
@@ -125,6 +132,9 @@ class Observed:
     reads_caches: bool
     log: tuple[tuple[float, str], ...]
     streams_lists: bool = False
+    calls: tuple[SimulatedCall, ...] = ()
+    failed_calls: tuple[str, ...] = ()
+    absent: tuple[str, ...] = ()
 
     @property
     def writes(self) -> list[tuple[Written, ObjectEvent]]:
@@ -175,7 +185,14 @@ class Observation:
         self._reads_caches = self._streams_lists = False
         self._log = _Log(environment)
         self._stream = io.TextIOWrapper(self._log, "utf-8", "replace", write_through=True)
+        self._failed_calls = FailedCalls(environment, lambda: hosts)
+        self._asked_for: dict[tuple[str, str, str], None] = {}
         environment.world.network.on_deliver.append(self._on_delivered)
+        if hosts:  # its requests come from the HTTP front, so the nodes' links keep their shortcuts
+            nodes = frozenset(environment.scenario.topology.node_names)
+            environment.world.network.scopes[self._on_delivered] = lambda *ends: nodes.isdisjoint(
+                ends
+            )
         environment.truth.on_change.append(self._on_change)
 
     @contextmanager
@@ -205,6 +222,8 @@ class Observation:
         if self._hosts and host not in self._hosts:
             return
         self._reads_caches |= accepts_any_age(request)
+        if request.verb == "get" and self._environment.is_up:
+            self._asked_for[request.resource, request.namespace, request.name] = None
         if request.verb in _WRITES and not request.query.get("dryRun"):
             now_s, address = (
                 self._environment.clock.now_s,
@@ -267,9 +286,23 @@ class Observation:
                 return write
         return None
 
+    def _simulated_calls(self) -> Counter[SimulatedCall]:
+        lives = self._environment.cluster.observer.lives()
+        return sum((life.runtime.simulated_access.calls for _, life in lives), Counter())
+
+    def calls_made(self) -> int:
+        """Return the number of calls so far that have had no real answer."""
+        return self._simulated_calls().total() + len(self._failed_calls)
+
+    def lines_since(self, since_s: float) -> list[tuple[float, str]]:
+        """Return the lines that programs have printed from a time on."""
+        seconds = self._environment.clock.seconds
+        recent = takewhile(lambda line: seconds(line[0]) >= since_s, reversed(self._log.lines))
+        return [(seconds(at_ns), _COLOURS.sub("", line)) for at_ns, line in recent][::-1]
+
     def result(self) -> Observed:
         """Return the observations."""
-        truth, seconds = self._environment.truth, self._environment.clock.seconds
+        truth = self._environment.truth
         touched = {event.resource for event in self._events if event.write is not None}
         resources = tuple(
             kind.plural
@@ -286,10 +319,22 @@ class Observation:
             if name not in _BUILT_IN
             for obj in truth.objects(name).values()
         )
-        log = tuple((seconds(at_ns), _COLOURS.sub("", line)) for at_ns, line in self._log.lines)
-        events = tuple(self._events)
+        absent = (
+            thing(*key)
+            for key in self._asked_for
+            if key[0] in truth.names() and key[0] not in _UNIMPORTANT and not truth.get(*key)
+        )
         return Observed(
-            events, resources, custom, self._lease_s, self._reads_caches, log, self._streams_lists
+            tuple(self._events),
+            resources,
+            custom,
+            self._lease_s,
+            self._reads_caches,
+            tuple(self.lines_since(-inf)),
+            self._streams_lists,
+            tuple(self._simulated_calls()) if self._hosts else (),
+            tuple(line.partition(" s  ")[2] for line in self._failed_calls.lines()),
+            tuple(absent),
         )
 
 

@@ -26,11 +26,21 @@ from kactors.operators.observation import ObjectEvent, Observed, Written
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.aimed_faults import conflicts, late_caches, late_watches, written
 
-PATTERNS: Final = ("crash", "stale", "unseen", "reordered", "late", "slow", "conflict", "leaders")
+PATTERNS: Final = (
+    "crash",
+    "stale",
+    "unseen",
+    "reordered",
+    "late",
+    "slow",
+    "conflict",
+    "leaders",
+    "spec",
+)
 """A crash after a write; a new life that reads old caches; changes that it does not see; lists of
 one kind that come later than those of others; watches that are late from a write on; a pause after
-a deletion; objects that another client has changed before each update; and a write of a replica
-that leads no more."""
+a deletion; objects that another client has changed before each update; a write of a replica that
+is no longer the leader; and, without any fault, changes of a sample's spec."""
 
 _AWAY_S: Final = 4.0
 #: Long enough that the apiservers can no longer resume a broken watch.

@@ -1,22 +1,84 @@
 """Makes the runs of a perturbation, each in a copy of this process."""
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from functools import partial
+from typing import Final, Self
 
 import attrs
 
 from kactors.operators.component import component_of
 from kactors.operators.observation import Observation, Observed
+from kactors.operators.snapshots import Snapshot, Snapshots
+from kactors.runtime.clock import NANOSECONDS
+from kactors.runtime.sim.garbage import rare_collections
 from kactors.scenario.build import build_id
 from kactors.scenario.oracles import ORACLES
 from kactors.scenario.oracles.end_state import References, SameEnd
-from kactors.scenario.runner.end_differences import Difference
+from kactors.scenario.oracles.informers import Informers
+from kactors.scenario.oracles.watch_caches import WatchCaches
+from kactors.scenario.runner.end_differences import Difference, differences
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.outcome import Outcome
-from kactors.scenario.runner.run import Options, failed_steps, prepare, resume, without_faults
+from kactors.scenario.runner.run import (
+    Course,
+    Options,
+    failed_steps,
+    prepare,
+    resume,
+    without_faults,
+)
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
+
+_FIELD: Final = re.compile(r" has (?:no )?([^ ,]+)")
+#: A run whose damage is known from an earlier finding ends after this time without a change.
+_KNOWN_QUIET_S: Final = 15
+#: A run with a program ends this long after it has reached the end of the run without faults.
+_REJOINED_S: Final = 3
+
+#: Oracles for Kubernetes' own caches, on which a program and its faults have no influence.
+_OF_CONTROL_PLANE: Final = (Informers, WatchCaches)
+
+Waypoints = Mapping[int, tuple[EndState, Snapshot]]
+"""The states of a run without faults before its later steps, by the second."""
+
+
+@attrs.frozen
+class Shortcuts:
+    """Knowledge with which a run can end as soon as its verdict is known.
+
+    Attributes:
+        back_s: the time from which the component is at work again after its faults.
+        known: the objects and fields that earlier findings are about.
+    """
+
+    waypoints: Waypoints
+    back_s: float
+    known: frozenset[tuple[str, str]]
+
+
+def field_of(difference: Difference) -> str:
+    """Return the path in the object that differs; empty if it is the whole object."""
+    match = _FIELD.match(difference.text.removeprefix(difference.title))
+    return match[1] if match else ""
+
+
+class _SameEndSoon(SameEnd):
+    """Does not wait for the recovery from damage that an earlier run has not recovered from."""
+
+    known: frozenset[tuple[str, str]] = frozenset()
+    has_given_up = False
+
+    def waits(self) -> bool:
+        """See `SameEnd.waits`."""
+        waits = super().waits()
+        if waits and self.references is not None:
+            first = self.differences[0]
+            is_quiet = self.scene.now_ns - self.history.changed_ns > _KNOWN_QUIET_S * NANOSECONDS
+            self.has_given_up = is_quiet and (first.title, field_of(first)) in self.known
+        return waits and not self.has_given_up
 
 
 @attrs.frozen
@@ -28,6 +90,7 @@ class Trial:
         ends: the ends without faults that are known after the run; they begin with its own if it
             had no faults.
         failed: the steps that were not carried out.
+        was_cut_short: whether it has ended early with damage that was known.
     """
 
     outcome: Outcome
@@ -35,6 +98,8 @@ class Trial:
     differences: tuple[Difference, ...]
     ends: list[EndState | None]
     failed: list[str]
+    waypoints: Waypoints = attrs.Factory(dict)
+    was_cut_short: bool = False
 
 
 def second_replica(name: str) -> str:
@@ -55,7 +120,12 @@ class Stage:
     name: str
     seed: int
 
-    def run(self, scenario: Scenario, references: References | None = None) -> Trial:
+    def run(
+        self,
+        scenario: Scenario,
+        references: References | None = None,
+        shortcuts: Shortcuts | None = None,
+    ) -> Trial:
         """Run a scenario; this uses up the cluster, so call it in a copy of the process.
 
         Args:
@@ -63,10 +133,36 @@ class Stage:
         """
         environment = self.environment
         oracle = environment.oracles[-1]
-        assert isinstance(oracle, SameEnd), oracle
+        assert isinstance(oracle, _SameEndSoon), oracle
         oracle.references = references
+        oracle.known = shortcuts.known if shortcuts else frozenset()
+        waypoints: dict[int, tuple[EndState, Snapshot]] = {}
+        snapshots = Snapshots(environment.truth, with_status=True)
+        # Other runs than those of programs have goals and clients, which see more than the state.
+        is_plain = bool(scenario.programs) and not (
+            scenario.goals or scenario.calls or scenario.clients
+        )
+        later_steps = sorted({int(step.at_s) - 1 for step in scenario.script})[1:] * is_plain
+
+        def at_second(course: Course, now_s: int) -> None:
+            """Record the state before a step, or end a run that is back on the usual way."""
+            if now_s not in later_steps:
+                return
+            state = (oracle.history.end_state(), snapshots.take())
+            if references is None:
+                waypoints[now_s] = state
+            elif shortcuts and now_s >= shortcuts.back_s and now_s in shortcuts.waypoints:
+                counts, usual = course.injector.counts().values(), shortcuts.waypoints[now_s]
+                is_over = (
+                    all(one.fired >= one.armed for one in counts) and not course.injector.active()
+                )
+                if is_over and state[1] == usual[1] and not differences(state[0], usual[0]):
+                    environment.interrupted = True
+
+        held_s = _REJOINED_S if shortcuts and is_plain else None
         with self.observation.output_kept():
-            outcome = resume(environment, scenario, self.seed)
+            outcome = resume(environment, scenario, self.seed, at_second, held_s=held_s)
+        outcome = attrs.evolve(outcome, interrupted=False)
         ends = [oracle.state] if references is None else references.ends
         return Trial(
             outcome,
@@ -74,6 +170,8 @@ class Stage:
             tuple(oracle.differences),
             ends,
             failed_steps(environment),
+            waypoints,
+            oracle.has_given_up,
         )
 
     def end_without_faults(
@@ -94,9 +192,61 @@ def started(scenario: Scenario, name: str, seed: int) -> Iterator[Stage]:
     component = component_of(scenario, name)
     hosts = (name, second_replica(name)) if component.sort == "program" else ()
     build_id()  # reads all sources: once here, instead of in each copy
-    options = Options(oracles=(*ORACLES, partial(SameEnd, references=None)))
+    skipped = _OF_CONTROL_PLANE if hosts and not scenario.topology.replaced else ()
+    oracles = (oracle for oracle in ORACLES if oracle not in skipped)
+    options = Options(oracles=(*oracles, partial(_SameEndSoon, references=None)))
     with prepare(scenario, seed, options) as environment:
         observation = Observation(environment, component, hosts)
         with observation.output_kept():
             environment.come_up()
         yield Stage(environment, observation, name, seed)
+
+
+class Stages:
+    """The started clusters of a campaign, which all runs that begin alike share; a context manager.
+
+    Attributes:
+        name: the name of the perturbed component.
+        size: the number of clusters that `trim` keeps.
+    """
+
+    size: Final = 5
+
+    def __init__(self, name: str, seed: int) -> None:
+        self.name = name
+        self._seed = seed
+        self._open: list[tuple[Stage, ExitStack]] = []  # the last used one last
+        self._cleanup = ExitStack()
+
+    def __enter__(self) -> Self:
+        # Each cluster restores the garbage collector's settings, but they end in any order.
+        self._cleanup.enter_context(rare_collections())
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        with self._cleanup:
+            while self._open:
+                self._open.pop()[1].close()
+
+    def of(self, scenario: Scenario, seed_offset: int = 0) -> Stage:
+        """Return the cluster from which a scenario continues; start it if necessary."""
+        seed = self._seed + seed_offset
+        suiting = (
+            n for n, (stage, _) in enumerate(self._open) if stage.environment.suits(scenario, seed)
+        )
+        if (index := next(suiting, None)) is not None:
+            self._open.append(self._open.pop(index))
+        else:
+            cleanup = ExitStack()
+            self._open.append((cleanup.enter_context(started(scenario, self.name, seed)), cleanup))
+        return self._open[-1][0]
+
+    @property
+    def is_crowded(self) -> bool:
+        """True if `trim` has something to close."""
+        return len(self._open) > self.size
+
+    def trim(self) -> None:
+        """Close the clusters that were not used for longest; no run may be under way."""
+        while self.is_crowded:
+            self._open.pop(0)[1].close()

@@ -1,6 +1,7 @@
 """The evidence of a finding has the lines of the log and the history that explain it."""
 
-from kactors.operators.findings import _around, _history, _panic, readable
+from kactors.operators.findings import _history
+from kactors.operators.logs import last_panic, lines_around, readable
 from kactors.operators.observation import ObjectEvent, Observed
 
 
@@ -11,7 +12,7 @@ def test_after_a_restart_the_log_shows_the_work_and_unusual_lines_instead_of_the
     later = (*banner, *work, "claim is not ready, try 1", "claim is not ready, try 2")
     log = [(1.0, "creating claim"), *((5.0, text.replace("4f2", "9c1")) for text in later)]
 
-    assert [text for _, text in _around(log, 1.0, usual)] == [
+    assert [text for _, text in lines_around(log, 1.0, usual)] == [
         "creating claim",
         "started part u",
         "request 9c1 for g is done",
@@ -35,7 +36,7 @@ def test_a_panic_is_shown_with_the_places_of_its_calls() -> None:
         "main.reconcile(0x15, {0x13, 0x15})",
         "\t/src/budget.go:42 +0x1f",
     )
-    shown = [text for _, text in _panic([(1.0, text) for text in printed])]
+    shown = [text for _, text in last_panic([(1.0, text) for text in printed])]
 
     assert shown == [*printed[:2], "at /src/budget.go:42"]
 

@@ -69,7 +69,7 @@ def test_a_slow_operator_works_for_a_resource_that_is_gone() -> None:
     _, result = perturbed("goes-on", "--pattern=slow", "--workload=recreate")
 
     (failure,) = result["failures"]
-    assert "Secret db was made again after the last finalizer" in failure["text"]
+    assert "Secret db was created after the last finalizer" in failure["text"]
 
 
 @pytest.mark.usefixtures("deploy")
@@ -77,7 +77,7 @@ def test_work_for_a_resource_that_is_gone_is_a_warning_if_it_needs_no_fault() ->
     _, result = perturbed("goes-on uncached", "--pattern=leaders", "--workload=recreate")
 
     assert result["warnings"][-1] == (
-        "db-recreate: even without faults, Secret db was made again after the last finalizer "
+        "db-recreate: even without faults, Secret db was created after the last finalizer "
         "of its owner had been removed"
     )
 
@@ -161,7 +161,7 @@ def test_a_program_that_ignores_the_sample_is_refused() -> None:
     done, _ = perturbed("")
 
     assert done.exit_code == 2
-    assert "manager changes nothing in db-create: check its rights" in done.stderr
+    assert "manager changes nothing in db-create" in done.stderr
     assert "no such namespace" in done.stderr
 
 
@@ -178,17 +178,16 @@ def test_an_error_that_lasts_without_faults_and_streaming_lists_are_named() -> N
     assert warning in done.stdout
 
 
-def test_a_change_that_the_definition_forbids_is_left_out(deploy: Path) -> None:
+def test_a_change_that_the_schema_forbids_is_not_tried(deploy: Path) -> None:
     spec = "{type: object, properties: {size: {type: integer, maximum: 1}}}"
     schema = f"{{type: object, properties: {{spec: {spec}}}}}"
     definition = (deploy / "crd.yaml").read_text().partition("{type: object")[0]
     (deploy / "crd.yaml").write_text(f"{definition}{schema}}}")
     sample = "{apiVersion: example.com/v1, kind: Database, metadata: {name: db}, spec: {size: 1}}"
     (deploy / "sample.yaml").write_text(sample)
-    _, result = perturbed("", "--workload=up-and-down")
+    done, _ = perturbed("", "--workload=up-and-down")
 
-    (skipped,) = result["skipped"]
-    assert skipped.startswith("db-size-up-and-down: left out, because its change is refused: Data")
+    assert "--workload matches none of db-create" in done.stderr
 
 
 def test_missing_rights_are_named(deploy: Path) -> None:
@@ -203,7 +202,7 @@ def test_missing_rights_are_named(deploy: Path) -> None:
     done, _ = perturbed("", "--deployment=deploy/operator.yaml")
 
     assert done.exit_code == 2
-    assert "403" in done.stderr
+    assert "manager was refused: operator cannot list databases" in done.stderr
 
 
 @pytest.mark.parametrize(
@@ -215,7 +214,7 @@ def test_missing_rights_are_named(deploy: Path) -> None:
         (["--samples=deploy/sample.yaml", "--program=env"], "there is no CustomResourceDefinition"),
         (["--samples=deploy/crd.yaml", "--program=env"], "there is no Database in deploy/crd.yaml"),
         (["--samples=deploy/values.yaml", "--program=env"], "deploy/values.yaml:1: "),
-        (["--samples=deploy", "--program=manager.py", "--workload=x"], "none of db-create, db-rec"),
+        (["--samples=deploy", "--program=manager.py", "--workload=x"], "none of db-create, "),
         (["--samples=deploy", "--program=./absent"], "'./absent' is neither a command"),
         (["--samples=deploy", "--program=x 'y"], "No closing quotation"),
         (

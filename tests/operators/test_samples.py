@@ -11,7 +11,8 @@ from kactors.api.meta import name_of
 from kactors.client.resources import JSON_PATCH
 from kactors.cluster.cert_manager import cert_manager_definitions
 from kactors.operators.installation import Installation
-from kactors.operators.samples import Samples, changes_of
+from kactors.operators.named_fields import changes_of
+from kactors.operators.samples import Samples
 from kactors.programs.native import NativeUnavailable, check_available
 from kactors.scenario import (
     Apply,
@@ -61,11 +62,6 @@ def test_changes_follow_from_the_names_of_fields() -> None:
         ("replsets.0.arbiter.enabled", (True, False, True)),
         ("image", ("mirror.example.com/db:4.4",)),
     ]
-
-
-def test_only_the_secrets_that_samples_name_are_installed(deploy: Path) -> None:
-    objects = Installation("./manager", [str(deploy)]).objects
-    assert [obj["metadata"]["name"] for obj in objects if obj["kind"] == "Secret"] == ["db-admins"]
 
 
 def test_a_deployment_without_a_namespace_goes_where_it_has_its_rights(deploy: Path) -> None:

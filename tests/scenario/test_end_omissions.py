@@ -47,6 +47,9 @@ CONFIGURED = [(None, pod("1")), (obj("ConfigMap", data={}), obj("ConfigMap", dat
 RESTARTED = [*CONFIGURED, (pod("1"), None), (None, pod("2"))]
 DELETING = {"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": ["data"]}
 SECRET = (None, obj("Secret", metadata=OWNED))
+OWNER = (None, obj("Database"))
+OWNED_POD = (None, obj("Pod", metadata=OWNED))
+REPLACED = [(budget(1), None), (None, budget(2))]
 
 
 @pytest.mark.parametrize(
@@ -57,8 +60,13 @@ SECRET = (None, obj("Secret", metadata=OWNED))
         ([status(1, phase="Up")], [status(1, phase="Up", leader="a")], "has no status.leader"),
         ([status(1, phase="Up")], [status(1, phase="Up", lastError="a")], ""),
         ([status(3, phase="Up")], [status(1, phase="Up"), status(2, phase="Up", left="a")], ""),
-        ([(budget(1), None), (None, budget(1))], [], "was deleted and made again, unchanged"),
-        ([(budget(1), None), (None, budget(2))], [], ""),
+        ([OWNER, *REPLACED], [], "was deleted and recreated while its owner existed"),
+        ([OWNER, *REPLACED, *REPLACED], [OWNER, *REPLACED], "2 times; without faults 1"),
+        ([OWNER, SECRET[::-1], SECRET], [], "Secret db was deleted and recreated"),
+        ([OWNER, OWNER[::-1], *REPLACED], [], ""),
+        ([OWNER, OWNED_POD[::-1], OWNED_POD], [], ""),
+        ([(obj("Database", metadata=DELETING), None), REPLACED[1]], [], "after the last finalizer"),
+        ([status(1, phase="Up")], [status(1, phase="Up", members=3)], "has no status.members"),
         ([(obj("Database", metadata=DELETING), None), SECRET], [], "after the last finalizer"),
         ([(obj("Database"), None), SECRET], [], ""),
     ],

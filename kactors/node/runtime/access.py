@@ -7,8 +7,9 @@ text.
 Source: kubernetes cri-api pkg/apis/runtime/v1/api.proto (Exec, Attach, PortForward).
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final, Protocol
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple, Protocol
 
 import attrs
 
@@ -30,6 +31,21 @@ _NOT_FOUND: Final = 127
 #: The time that starting a command takes. It is above the batch period of endpoints: as in real
 #: clusters, an operator that has run a command in a ready pod finds the pod in its Services.
 _EXEC_S: Final = 0.25
+_REQUEST_MAX: Final = 120
+_CALLS_MAX: Final = 1000
+
+
+class SimulatedCall(NamedTuple):
+    """A call that a simulated container could not answer as the real program would.
+
+    Attributes:
+        port: the port that was called; 0 for a command.
+        request: the command, or the client's first bytes; empty if it has sent nothing.
+    """
+
+    image: str
+    port: int
+    request: str
 
 
 class Log(Protocol):
@@ -115,10 +131,24 @@ class SimulatedAccess:
     Attributes:
         runtime: has them.
         wall_ns: reads the node's wall clock.
+        calls: how often each connection and each unknown command has come.
+        executors: functions that answer the commands of containers, by the container's ID. They
+            return the exit status, or None to leave the command to the shell.
     """
 
     runtime: _Runtime
     wall_ns: Callable[[], int]
+    calls: Counter[SimulatedCall] = attrs.field(factory=Counter, eq=False)
+    executors: dict[str, Callable[[Sequence[str], Terminal], Awaitable[int | None]]] = attrs.field(
+        factory=dict, eq=False
+    )
+
+    def _note_call(self, pod: Object, container: str, port: int, request: str) -> SimulatedCall:
+        images = (spec["image"] for spec in every_container(pod) if spec["name"] == container)
+        is_full = len(self.calls) >= _CALLS_MAX
+        call = SimulatedCall(next(images, ""), port, "..." if is_full else request[:_REQUEST_MAX])
+        self.calls[call] += 1
+        return call
 
     def log_of(self, pod: Object, container: ContainerStatus) -> Log:
         """See `ContainerAccess.log_of`."""
@@ -148,7 +178,17 @@ class SimulatedAccess:
     ) -> int:
         """See `ContainerAccess.execute`."""
         await sleep(_EXEC_S)
-        return await self._new_shell(name_of(pod), container, terminal).run(command)
+        executor = self.executors.get(container.id)
+        status = await executor(command, terminal) if executor else None
+        if status is not None:
+            return status
+        status = _NOT_FOUND
+        try:
+            status = await self._new_shell(name_of(pod), container, terminal).run(command)
+        finally:
+            if status == _NOT_FOUND:
+                self._note_call(pod, container.name, 0, " ".join(command))
+        return status
 
     async def attach(self, pod: Object, container: ContainerStatus, terminal: Terminal) -> int:
         """Connect a terminal to a shell; the container ends with it."""
@@ -163,8 +203,15 @@ class SimulatedAccess:
             raise ConnectionRefused(f"nothing listens on port {port}")
         body = f"{text_of(pod, listener.name, 'answer')}\n".encode()
         parser = RequestParser(HttpLimits())
+        # Noted at once: in some protocols the client waits for the server to speak first.
+        silent: SimulatedCall | None = self._note_call(pod, listener.name, port, "")
         try:
             while data := await terminal.read():
+                if silent is not None:
+                    self.calls[silent] -= 1
+                    line = data.partition(b" HTTP/")[0]
+                    self._note_call(pod, listener.name, port, line.decode("latin-1"))
+                    silent = None
                 parser.feed(data)
                 while parser.requests:
                     parser.requests.popleft()

@@ -56,7 +56,7 @@ def differences(
         if other.title not in titles
     ]
     omissions = state.omissions.unlike([reference.omissions for reference in references])
-    omitted = (Difference("value", title, text) for title, text in omissions)
+    omitted = (Difference("value", title, text) for title, text in omissions if title not in titles)
     return [*sorted((*lost, *others), key=_difference_sort_key), *omitted]
 
 

@@ -158,8 +158,8 @@ class History:
         self.has_custom = True
         status = obj.get("status")
         # A state that comes again is no progress: some operators alternate between two for ever.
-        met = sorted(_true_conditions(status))
-        state = repr((uid_of(obj), generation_of(obj), _stable_status(status), met))
+        met = sorted(true_conditions(status))
+        state = repr((uid_of(obj), generation_of(obj), stable_status(status), met))
         if state not in self._states:
             self._states.add(state)
             self.changed_ns = change.at_ns
@@ -201,7 +201,7 @@ class History:
                 title = _UID.sub("<uid>", _title(truth, plural, obj))
                 chosen = _CHOSEN_FOR_PODS if plural == "pods" else _CHOSEN
                 if plural not in _BUILT_IN:
-                    met = _true_conditions(obj.get("status"))
+                    met = true_conditions(obj.get("status"))
                     # Only the condition that became true last is required. Earlier ones may be
                     # skipped: Kueue never sets PodsReady for a job that finishes while it is down.
                     last = max(met.values(), default="")
@@ -235,8 +235,8 @@ class History:
             ],
             "finalizers": list(field(obj, "metadata", "finalizers") or ()),
         }
-        content["status"] = _stable_status(status)
-        met = _true_conditions(status)
+        content["status"] = stable_status(status)
+        met = true_conditions(status)
         content["ready"] = "Ready" in met
         if plural not in _BUILT_IN:
             content["conditions"] = dict.fromkeys(met, True)
@@ -282,13 +282,13 @@ def _spec_key(resource: Object) -> tuple[str, str]:
     return uid_of(resource), json.dumps(resource.get("spec"), sort_keys=True)
 
 
-def _stable_status(status: object) -> dict[str, Any]:
+def stable_status(status: object) -> dict[str, Any]:
     """Return the fields of a status that do not depend on the way; a custom one may be anything."""
     fields = status if isinstance(status, dict) else {}
     return {key: fields[key] for key in _STATUS if key in fields}
 
 
-def _true_conditions(status: object) -> dict[str, str]:
+def true_conditions(status: object) -> dict[str, str]:
     """Return since when each true condition holds; a custom status may be anything."""
     conditions = status.get("conditions") if isinstance(status, dict) else None
     return {

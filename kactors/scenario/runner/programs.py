@@ -88,6 +88,11 @@ class Programs:
             if member.program is None
         ]
 
+    @property
+    def ends(self) -> int:
+        """The number of times that the programs have ended by themselves."""
+        return sum(len(member.program.exits) for member in self._members if member.program)
+
     def look(self, scenario_s: float | None) -> None:
         """Start and upgrade programs, and update their files; called once in each second.
 
@@ -138,7 +143,7 @@ class Programs:
             member.files.clear()
             options = {
                 "environment": {"HOSTNAME": pod["metadata"]["name"], **variables},
-                "files": self._changed_files(member, pod),
+                "files": {**custom.files, **self._changed_files(member, pod)},
                 "user": service_account_user(namespace_of(pod), account),
             }
             # Executables find the cluster both ways; Python programs get one of them.

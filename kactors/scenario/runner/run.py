@@ -144,6 +144,8 @@ def resume(
     scenario: Scenario,
     seed: int,
     at_second: Callable[["Course", int], None] | None = None,
+    *,
+    held_s: int | None = None,
 ) -> Outcome:
     """Run a scenario from time 0 on, in a started environment, which can be used only once.
 
@@ -152,12 +154,15 @@ def resume(
         scenario: the result of `Scenario.drawn`.
         seed: the seed of the run.
         at_second: called at the beginning of each second of the chaos phase, with its number.
+        held_s: the time for which the cluster must stay settled, if it is not the usual one.
     """
     assert environment.suits(scenario, seed), (
         f"seed {seed} of {scenario.name} begins in another way"
     )
     environment.part(scenario, seed)
-    return Course(environment, at_second).run()
+    course = Course(environment, at_second)
+    course.held_s = held_s or course.held_s
+    return course.run()
 
 
 def _reference_for(
@@ -263,6 +268,7 @@ class Course:
     ) -> None:
         self.environment = environment
         self._at_second = at_second
+        self.held_s = _HELD_S
         self.scenario = scenario = environment.scenario
         self.clock = environment.clock
         self.violations = environment.violations
@@ -366,16 +372,16 @@ class Course:
             waiting = list(unsettled(view, environment.scenario.goals))
             # One settled second proves little: controllers act on timers and retries.
             held = 0 if waiting else held + 1
-            may_finish = held >= _HELD_S and not (
+            may_finish = held >= self.held_s and not (
                 self.goal_checker.waits or self.clients.waits or environment.admin.pending
             )
             if may_finish and not any(oracle.waits() for oracle in environment.oracles):
                 break
-        self._finish_run(converged=held >= _HELD_S)
+        self._finish_run(converged=held >= self.held_s)
         if not waiting:
             text = f"it was settled for the last {held} s only: give the scenario more converge_s"
             waiting = [Awaited("time", text)]
-        if held < _HELD_S and not environment.ends and self.liveness:
+        if held < self.held_s and not environment.ends and self.liveness:
             environment.object_to_waiting("did not settle", waiting)
 
     def _has_time(self) -> bool:

@@ -9,7 +9,7 @@ import attrs
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.pods import all_containers
-from kactors.images import HttpCall, Image, Images, StandIn
+from kactors.images import Image, Images, StandIn
 from kactors.node.errors import NoSuchContainer
 from kactors.node.machine import MakeRuntime
 from kactors.node.proxy.table import ServiceTable
@@ -31,7 +31,13 @@ from kactors.node.runtime.programs.limits import watch_limits
 from kactors.node.runtime.programs.log import OnOutput, ProgramLog
 from kactors.node.runtime.programs.probes import run_hook, run_probe
 from kactors.node.runtime.programs.root import make_root
-from kactors.node.runtime.programs.stand_ins import RunningStandIns, as_server, response_of, serve
+from kactors.node.runtime.programs.stand_ins import (
+    RunningStandIns,
+    as_server,
+    execute,
+    probe_error,
+    serve,
+)
 from kactors.node.runtime.programs.volumes import NodeDisk, PodFolders
 from kactors.node.runtime.simulated import SimulatedRuntime
 from kactors.programs.native.container import ContainerProcess
@@ -39,7 +45,6 @@ from kactors.programs.native.disk import Sandbox
 from kactors.programs.native.mounts import Volume
 from kactors.runtime import sleep
 
-_BAD_REQUEST: Final = 400
 #: For containers that start before kube-proxy has read the Services.
 _API_VARIABLES: Final = {
     "KUBERNETES_SERVICE_HOST": "kubernetes.default.svc",
@@ -337,6 +342,7 @@ class ProgramRuntime(SimulatedRuntime):
         else:
             super().remove_container(container_id)
             self._stand_ins.pop(container_id, None)
+            self.simulated_access.executors.pop(container_id, None)
             self._probe_errors.pop(container_id, None)
 
     def _remove(self, program: ProgramContainer) -> None:
@@ -410,18 +416,18 @@ class ProgramRuntime(SimulatedRuntime):
 
         stand_in = self._cluster_stand_ins.start(kind, pod, sandbox.ip, container.environment, runs)
         self._stand_ins[status.id] = stand_in
+        self.simulated_access.executors[status.id] = partial(execute, stand_in)
+        if kind.answer is StandIn.answer and kind.serve is StandIn.serve:
+            return
         for port in (*(declared["containerPort"] for declared in container.ports), *kind.ports):
             self.networks.serve(sandbox, port, partial(serve, stand_in, port, self._clock.wall_ns))
 
     async def _probe_stand_in(self, container_id: str, probe: Object) -> bool:
         stand_in = self._stand_ins.get(container_id)
-        if stand_in is None or "httpGet" not in probe:
+        if stand_in is None:
             return True
         port = port_of_probe(probe, self._containers[container_id].ports) or 0
-        call = HttpCall("GET", probe["httpGet"].get("path") or "/", port)
-        status = (await response_of(stand_in, call)).status
-        error = f"HTTP probe failed with statuscode: {status}" if status >= _BAD_REQUEST else ""
-        self._probe_errors[container_id] = error
+        error = self._probe_errors[container_id] = await probe_error(stand_in, probe, port)
         return not error
 
     def why_unhealthy(self, container_id: str, probe: Object) -> str:

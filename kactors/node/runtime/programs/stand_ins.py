@@ -2,7 +2,7 @@
 
 import json
 import ssl
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from datetime import UTC, datetime
 from functools import cache, partial
@@ -17,12 +17,14 @@ from kactors.api.behaviour_annotations import PREFIX
 from kactors.api.meta import annotations_of, owner_of_controller
 from kactors.api.objects import Object
 from kactors.images import HttpCall, StandIn
+from kactors.node.runtime.shell import Terminal
 from kactors.transport.http.messages import Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits
 from kactors.transport.streams import ByteStream, StreamError
 from kactors.transport.streams.tls import OptionalTlsStream, repeatable_server_context
 
 _OK: Final = 200
+_BAD_REQUEST: Final = 400
 _NOT_FOUND: Final = 404
 
 
@@ -70,6 +72,38 @@ async def response_of(stand_in: StandIn, call: HttpCall) -> Response:
     if isinstance(body, str):
         return Response(status, body.encode(), "text/plain; charset=utf-8")
     return Response(status, json.dumps(body).encode())
+
+
+async def result_of(stand_in: StandIn, command: Sequence[str]) -> tuple[int, str] | None:
+    """Return the exit status and the output of a command; None if the stand-in has no answer."""
+    answer = stand_in.execute(list(command))
+    if isawaitable(answer):
+        answer = await answer
+    if answer is None or isinstance(answer, tuple):
+        return answer
+    return (answer, "") if isinstance(answer, int) else (0, str(answer))
+
+
+async def execute(stand_in: StandIn, command: Sequence[str], terminal: Terminal) -> int | None:
+    """Let a stand-in answer a command; the output of one that fails goes to standard error."""
+    if (result := await result_of(stand_in, command)) is None:
+        return None
+    status, output = result
+    if output:
+        await terminal.write(output.encode(), error=bool(status))
+    return status
+
+
+async def probe_error(stand_in: StandIn, probe: Object, port: int) -> str:
+    """Return the error of an HTTP or exec probe; empty if it succeeds or is of another kind."""
+    if "exec" in probe:
+        status, output = await result_of(stand_in, probe["exec"].get("command") or ()) or (0, "")
+        return (output or f"command terminated with exit code {status}") if status else ""
+    if "httpGet" not in probe:
+        return ""
+    call = HttpCall("GET", probe["httpGet"].get("path") or "/", port)
+    status = (await response_of(stand_in, call)).status
+    return f"HTTP probe failed with statuscode: {status}" if status >= _BAD_REQUEST else ""
 
 
 async def serve(

@@ -56,6 +56,9 @@ class FailedCalls:
         if program in self._programs():
             self._calls.append((self._environment.clock.now_s, program, name))
 
+    def __len__(self) -> int:
+        return len(self._calls)
+
     def lines(self) -> list[str]:
         """Return a line for each kind of failure: when, who called whom, and why it failed."""
         first = dict(self.refusals)

@@ -1,0 +1,120 @@
+"""Explains why an operator has not done its work, and writes stand-ins for what it has called."""
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+from typing import Final
+
+from kactors.api.objects import Object, field
+from kactors.images.names import without_tag
+from kactors.node.runtime.access import SimulatedCall
+from kactors.operators.logs import is_error, readable, shape_of
+from kactors.operators.observation import Observed
+from kactors.scenario.runner.end_state import stable_status
+
+_LAST_LINES: Final = 5
+_SHOWN_MAX: Final = 3
+_LINE_MAX: Final = 400
+_HTTP: Final = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE) (/[^?]*)")
+_UNFINISHED: Final = re.compile(
+    r"(?i)pending|progress|creating|initiali[sz]ing|reconciling|wait|starting|fail|error|not.?ready"
+)
+_TLS: Final = "\x16\x03"
+_HEADER: Final = '''"""Stand-ins for the containers that the operator calls. Fill in the answers."""
+
+from kactors.images import StandIn
+'''
+
+
+def calls_text(calls: Collection[SimulatedCall]) -> str:
+    """Return the ports and commands that were called, such as ``port 5432 of postgres:16``."""
+    texts: dict[tuple[str, int, str], str] = {}
+    for call in calls:
+        request = _HTTP.match(call.request)
+        detail = request[0] if request else "" if call.request else "it waits for a greeting"
+        port = f"port {call.port} of {call.image}" + (f" ({detail})" if detail else "")
+        key = (call.image, call.port, "" if call.port else call.request.partition(" ")[0])
+        texts.setdefault(
+            key, port if call.port else f"the command {call.request!r} in {call.image}"
+        )
+    return _first_few(texts.values())
+
+
+def causes(observed: Observed) -> str:
+    """Return indented lines with everything that may have kept an operator from its work."""
+    lines = list(observed.failed_calls[:_SHOWN_MAX])
+    if observed.calls:
+        lines.append(
+            f"it calls {calls_text(observed.calls)}, but that container is simulated: "
+            "give its image or a stand-in with --images"
+        )
+    if observed.absent:
+        lines.append(f"it asked for objects that do not exist: {_first_few(observed.absent)}")
+    log = [text for _, text in readable(observed.log)]
+    errors = {shape_of(text): text for text in log if is_error(text)}
+    shown = list(errors.values())[-_SHOWN_MAX:] or list(dict.fromkeys(log[-_LAST_LINES:]))
+    half = _LINE_MAX // 2  # the cause is usually at the end
+    lines += (
+        f"log: {text if len(text) <= _LINE_MAX else f'{text[:half]} ... {text[-half:]}'}"
+        for text in shown
+    )
+    return "".join(f"\n  {line}" for line in lines)
+
+
+def unfinished_state(resource: Object) -> str:
+    """Return the part of a status which says that the operator is still waiting; empty if none."""
+    status = stable_status(resource.get("status"))
+    for key in ("phase", "state"):
+        if _UNFINISHED.search(str(status.get(key, ""))):
+            return f"the {key} {status[key]}"
+    conditions = (
+        field(resource, "status", "conditions") if isinstance(resource.get("status"), dict) else ()
+    )
+    for condition in conditions if isinstance(conditions, list) else ():
+        is_ready = isinstance(condition, dict) and condition.get("type") in {"Ready", "Available"}
+        if is_ready and condition.get("status") != "True":
+            return f"the condition {condition['type']}={condition.get('status')}"
+    return ""
+
+
+def _first_few(texts: Iterable[str]) -> str:
+    listed = list(texts)
+    more = f" and {len(listed) - _SHOWN_MAX} more" if listed[_SHOWN_MAX:] else ""
+    return ", ".join(listed[:_SHOWN_MAX]) + more
+
+
+def stand_in_source(calls: Iterable[SimulatedCall]) -> str:
+    """Return a file for ``--images`` with a class for each image; empty without calls."""
+    by_image = defaultdict(list)
+    for call in calls:
+        by_image[without_tag(call.image)].append(call)
+    classes = [_stand_in_class(number, *pair) for number, pair in enumerate(by_image.items())]
+    return "\n\n".join((_HEADER, *classes)) if classes else ""
+
+
+def _stand_in_class(number: int, image: str, calls: list[SimulatedCall]) -> str:
+    words = re.findall(r"[A-Za-z]+", image.rpartition("/")[2])
+    lines = [f"class {''.join(map(str.title, words))}StandIn{number + 1}(StandIn):"]
+    lines.append(f"    image = {image!r}")
+    if ports := sorted({call.port for call in calls} - {0}):
+        lines.append(f"    ports = {tuple(ports)!r}")
+    requests = dict.fromkeys(call.request for call in calls if call.port)
+    paths = dict.fromkeys(match.groups() for text in requests if (match := _HTTP.match(text)))
+    if paths or (requests and all(text.startswith(_TLS) for text in requests)):
+        lines += ("", "    def answer(self, call):")
+        for pair in paths:
+            lines += (f"        if (call.method, call.path) == {pair!r}:", "            return {}")
+        lines.append("        return 200")
+    elif requests:
+        lines += ("", "    async def serve(self, stream):")
+        if "" in requests:
+            lines.append('        await stream.send_all(b"greeting")  # the client waits for this')
+        sent = [text.encode("latin-1") for text in requests if text][:_SHOWN_MAX]
+        lines += (f"        # The client has sent {text!r}" for text in sent)
+        lines.append("        while request := await stream.receive_some():")
+        lines.append('            await stream.send_all(b"answer")')
+    if commands := list(dict.fromkeys(call.request for call in calls if not call.port)):
+        lines += ("", "    def execute(self, command):")
+        lines += (f"        # It was asked to run {text!r}" for text in commands[:_SHOWN_MAX])
+        lines.append('        return 0, ""')
+    return "\n".join(lines) + "\n"

@@ -1,0 +1,352 @@
+"""The part of a campaign that has faults: runs without them, the plans that follow, and results."""
+
+import re
+from collections import deque
+from collections.abc import Callable, Collection, Iterator
+from contextlib import closing
+from functools import partial
+from math import inf
+from typing import Any, Final
+
+import attrs
+
+from kactors.api.meta import finalizers_of, is_being_deleted, kind_of, name_of, namespace_of
+from kactors.evidence.delta_debugging import ddmin
+from kactors.evidence.forked_process import Death, in_copies, in_copy
+from kactors.evidence.verdict import Coverage
+from kactors.faults.fault import Fault
+from kactors.faults.plan import FaultPlan
+from kactors.operators.component import component_of
+from kactors.operators.diagnosis import causes
+from kactors.operators.findings import Found, Tried, evidence_of, lasting_error
+from kactors.operators.ledger import Job, Ledger
+from kactors.operators.moments import Rank
+from kactors.operators.observation import Observed
+from kactors.operators.plans import Perturbed, Planner
+from kactors.operators.stage import Shortcuts, Stages, Trial, second_replica
+from kactors.operators.workloads import Workload
+from kactors.scenario.errors import InvalidScenario
+from kactors.scenario.oracles.end_state import VARIANTS, References
+from kactors.scenario.runner.end_state import EndState
+from kactors.scenario.scenario import Scenario
+
+_WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
+_CANNOT_START: Final = " ends at every start"
+_NO_OLD_CACHES: Final = "streams its lists, which are never old: --kubernetes 1.33 tries old caches"
+_REFUSAL: Final = re.compile(r"^Patch.*? is refused: (.*): make it fit the cluster$")
+
+
+@attrs.define(eq=False)
+class Prepared:
+    """A workload with its run without faults."""
+
+    workload: Workload
+    trial: Trial
+    ends: list[EndState | None]
+    plans: list[Perturbed] = attrs.Factory(list)
+
+
+@attrs.define
+class FaultCampaign:
+    """Yields the runs with faults, the likeliest first.
+
+    Attributes:
+        waiting: the workloads that have not run without faults yet.
+        on_prepared: called with each workload that holds without faults.
+        limits: the limits that the runs without faults have met.
+        idle: the workloads in which the user's controller or program wrote nothing.
+    """
+
+    stages: Stages
+    ledger: Ledger
+    waiting: deque[Workload]
+    patterns: Collection[str]
+    processes: int
+    on_prepared: Callable[[Workload, Observed], None]
+    prepared: list[Prepared] = attrs.Factory(list)
+    limits: list[str] = attrs.Factory(list)
+    idle: list[str] = attrs.Factory(list)
+    _origins: list[tuple[Found, Prepared]] = attrs.Factory(list)
+
+    def jobs(self) -> Iterator[Job | float]:
+        """Yield all plans by rank; a workload runs without faults when its first plan is due.
+
+        A number stands for work that is already done, in virtual seconds.
+        """
+        while self.waiting:
+            prepared = self._prepare(self.waiting.popleft())
+            yield prepared.trial.outcome.timeline.phases["end"] if prepared else 0.0
+            for plan in prepared.plans if prepared else ():
+                if prepared and not plan.rank:
+                    yield self._job(prepared, plan)
+        for rank in tuple(Rank)[1:]:
+            # Each workload's next plan comes before any workload's next but one.
+            ranked = [
+                (position, number, prepared, plan)
+                for number, prepared in enumerate(self.prepared)
+                for position, plan in enumerate(p for p in prepared.plans if p.rank == rank)
+            ]
+            starts = [
+                (p.workload.scenario.setup, p.workload.scenario.workload) for p in self.prepared
+            ]
+            if len({starts.index(start) for start in starts}) > self.stages.size:
+                ranked.sort(key=lambda entry: entry[1])  # changing clusters would cost too much
+            else:
+                ranked.sort(key=lambda entry: entry[:2])
+            yield from (self._job(prepared, plan) for _, _, prepared, plan in ranked)
+        for single in tuple(self.prepared) if "leaders" in self.patterns else ():
+            if double := _with_second_replica(single, self.stages.name):
+                prepared = self._prepare(double, replicas=True)
+                yield 0.0
+                yield from (
+                    (self._job(prepared, plan) for plan in prepared.plans) if prepared else ()
+                )
+
+    # -- runs without faults ---------------------------------------------------------------------
+
+    def _prepare(self, workload: Workload, *, replicas: bool = False) -> Prepared | None:
+        """Run a workload without faults, and derive its plans; return None if it fails."""
+        scenario, ledger, name = workload.scenario, self.ledger, self.stages.name
+        ledger.on_note(f"{scenario.name}: running without faults")
+        is_up = False
+        try:
+            is_up = self.stages.of(scenario).environment.is_up
+            prepared = self._without_faults(workload, replicas=replicas)
+        except InvalidScenario as problem:
+            # These would be the same for each workload.
+            is_general = not self.prepared and (not is_up or _CANNOT_START in str(problem))
+            if is_general or not (self.prepared or self.waiting or ledger.skipped):
+                raise
+            ledger.skip(str(problem))
+            return None
+        trial, observed = prepared.trial, prepared.trial.observed
+        if trial.outcome.violations:
+            self._note_failure(prepared, _WITHOUT_FAULTS, _explained(trial))
+            return None
+        component = component_of(scenario, name)
+        earlier = [plan for other in self.prepared for plan in other.plans if not plan.rank]
+        context = (workload.since_s, workload.known, workload.undoes, earlier)
+        planner = Planner(scenario, component, observed, *context)
+        plans = planner.leader_plans() if replicas else planner.plans()
+        prepared.plans = [plan for plan in plans if plan.pattern in self.patterns]
+        ledger.planned.update(plan.pattern for plan in prepared.plans)
+        writes = sum(write.at_s >= workload.since_s for write, _ in observed.writes)
+        if workload.since_s < inf:
+            ledger.on_note(f"{scenario.name}: {writes} writes, {len(prepared.plans)} plans")
+        self._warn(scenario.name, trial)
+        self.limits += trial.outcome.coverage.limits
+        if workload.since_s < inf and not writes and component.sort != "built-in":
+            self.idle.append(scenario.name)  # kube-proxy, for one, rightly never writes
+        if observed.streams_lists and not (observed.reads_caches or self.prepared):
+            ledger.on_note(f"note: {name} {_NO_OLD_CACHES}")
+        self.prepared.append(prepared)
+        if set(self.patterns) != {"spec"}:
+            # Before the next sample, which matters less.
+            self.waiting.extendleft(reversed(list(workload.further(observed))))
+        self.on_prepared(workload, observed)
+        return prepared
+
+    def _warn(self, workload_name: str, trial: Trial) -> None:
+        """Say once what is wrong in a run without faults; no comparison with it can show that."""
+        ledger, name = self.ledger, self.stages.name
+        ledger.note_calls(workload_name, name, trial.observed.calls)
+        lasting = f"{name} repeats an error even without faults, so its later work may be untested"
+        if (error := lasting_error(trial.observed)) and lasting not in "".join(ledger.warnings):
+            ledger.warn(f"{workload_name}: {lasting}: {error}")
+        if (end := trial.ends[0]) and end.omissions.repeated:
+            needless = "; ".join(map(" ".join, sorted(end.omissions.repeated)))
+            if not any(warning.endswith(needless) for warning in ledger.warnings):
+                ledger.warn(f"{workload_name}: even without faults, {needless}")
+
+    def _without_faults(self, workload: Workload, *, replicas: bool) -> Prepared:
+        """Run a workload without faults; it may still have a panic or a denial.
+
+        Raises:
+            InvalidScenario: the run is no standard for others.
+        """
+        scenario, name = workload.scenario, workload.scenario.name
+        stage = self.stages.of(scenario)
+        functions: list[Callable[[], Any]] = [partial(stage.run, scenario)]
+        sure = not any(step.may_fail for step in scenario.script)
+        if self.processes > 1 and scenario.programs and sure and not self.prepared:
+            # Operators nearly always need them, and each concurrent run would make its own.
+            functions += [
+                partial(stage.end_without_faults, scenario, (), n) for n in range(1, VARIANTS)
+            ]
+        try:
+            with closing(in_copies(functions, self.processes)) as runs:
+                trial, *varied = (result for _, result in sorted(runs, key=lambda run: run[0]))
+        except InvalidScenario as problem:
+            text = str(problem)
+            # A derived change is not the user's, who therefore has nothing to correct.
+            if workload.since_s and (refusal := _REFUSAL.search(text)):
+                text = f"left out, because its change is refused: {refusal[1][:300]}"
+            raise InvalidScenario(f"{name}: {text}", literal=problem.literal) from problem
+        if isinstance(trial, Death):
+            raise InvalidScenario(f"the process of {name} without faults {trial.why}")
+        # A sample that was accepted before may be denied when it is created again.
+        denied = "liveness: step Apply" if 0 < workload.since_s < inf else ""
+        if trial.outcome.signature not in {"", "program: panics", denied}:
+            self.ledger.calls |= dict.fromkeys(trial.observed.calls)
+            text = f"{name} does not hold even without faults: {trial.outcome.violations[0].text}"
+            raise InvalidScenario(text + causes(trial.observed))
+        if workload.needs_writes and not (trial.observed.writes or trial.outcome.violations):
+            reasons = causes(trial.observed) or ": check the namespace that it watches"
+            raise InvalidScenario(f"{stage.name} changes nothing in {name}{reasons}")
+        if replicas and len({write.host for write, _ in trial.observed.writes}) > 1:
+            raise InvalidScenario(f"both replicas in {name} write: they may have one identity")
+        others = (end if isinstance(end, EndState) else None for end in varied)
+        return Prepared(workload, trial, [*trial.ends, *others])
+
+    # -- runs with faults ------------------------------------------------------------------------
+
+    def _job(self, prepared: Prepared, perturbed: Perturbed) -> Job | float:
+        ledger, scenario = self.ledger, prepared.workload.scenario
+        key = f"{scenario.name}: {perturbed.text}: {perturbed.plan!r}"
+        tried = Tried(scenario.name, perturbed.pattern, perturbed.text)
+        if (started := ledger.checkpoint.get(key)) is not None:
+            ledger.tried.append(tried)
+            ledger.cover(Coverage(faults_listed=len(perturbed.plan), faults_started=started))
+            return 0.0
+
+        def finish(trial: Trial | Death) -> float:
+            result = trial if isinstance(trial, Death) else trial.outcome
+            if isinstance(trial, Death):
+                ledger.lost.append(f"{perturbed.text}: its process {trial.why}")
+                ledger.tried.append(tried)
+            else:
+                ledger.tried.append(attrs.evolve(tried, signature=trial.outcome.signature))
+                ledger.cover(trial.outcome.coverage)
+                prepared.ends = max(prepared.ends, trial.ends, key=len)
+                if trial.outcome.violations:  # repeated by --resume, to get the finding again
+                    self._note_failure(prepared, perturbed, trial)
+                else:
+                    ledger.checkpoint.save(key, trial.outcome.coverage.faults_started)
+            ledger.progress(len(ledger.tried), ledger.planned.total(), perturbed, result)
+            if isinstance(result, Death):
+                return 0.0
+            ledger.is_stopped |= ledger.until(result)
+            return result.timeline.phases["end"] * max(1, perturbed.rank)  # these give way sooner
+
+        self.stages.of(scenario)  # here, and not in each copy
+        known = frozenset(
+            (finding.evidence.subject, finding.evidence.field)
+            for finding in ledger.findings
+            if finding.shares_setting(scenario, perturbed.pattern)
+        )
+        shortcuts = Shortcuts(prepared.trial.waypoints, perturbed.chaos_s, known)
+        return Job(partial(self._run_trial, prepared, perturbed, shortcuts), finish)
+
+    def _run_trial(
+        self, prepared: Prepared, perturbed: Perturbed, shortcuts: Shortcuts | None = None
+    ) -> Trial:
+        faultless = prepared.workload.scenario
+        stage = self.stages.of(faultless)
+        chaos_s = max(faultless.chaos_s, perturbed.chaos_s)
+        scenario = attrs.evolve(faultless, faults=perturbed.plan, chaos_s=chaos_s)
+        learned = max((other.ends for other in self.prepared), key=len)
+        references = References(
+            partial(stage.end_without_faults, faultless, prepared.trial.failed),
+            prepared.ends,
+            related=tuple(filter(None, learned)),
+        )
+        return stage.run(scenario, references, shortcuts)
+
+    def _note_failure(self, prepared: Prepared, perturbed: Perturbed, trial: Trial) -> None:
+        findings = self.ledger.findings
+        evidence = evidence_of(perturbed, trial, prepared.trial.observed)
+        finding = Found(perturbed, trial.outcome, 1, evidence, self.ledger.spent_cpu_s)
+        index = next((n for n, other in enumerate(findings) if other.is_same_bug(finding)), None)
+        if index is None:
+            findings.append(finding)
+            self._origins.append((finding, prepared))
+            self.ledger.on_found(finding)
+            return
+        first, name = findings[index], prepared.workload.scenario.name
+        is_here = first.outcome.scenario.name == name
+        # The example is the simplest of its workload, whichever run has ended first.
+        plans = [_WITHOUT_FAULTS, *prepared.plans]
+        examples = [first, finding] if is_here and not trial.was_cut_short else [first]
+        example = min(
+            examples,
+            key=lambda one: (
+                len(one.perturbed.plan),
+                one.perturbed in plans and plans.index(one.perturbed),
+            ),
+        )
+        also = first.also if is_here else tuple(dict.fromkeys((*first.also, name)))
+        findings[index] = attrs.evolve(example, count=first.count + 1, cpu_s=first.cpu_s, also=also)
+
+    def shrink(self, has_time: Callable[[], bool]) -> None:
+        """Leave out the faults that findings do not need."""
+        for index, finding in enumerate(self.ledger.findings):
+            origins = (origin for first, origin in self._origins if first.kind == finding.kind)
+            if len(finding.perturbed.plan) > 1 and has_time():
+                prepared = next(origins)
+                self.stages.of(prepared.workload.scenario)
+                ddmin(
+                    finding.perturbed.plan.faults,
+                    partial(self._fails_with, index, prepared, has_time),
+                )
+                self.stages.trim()
+
+    def _fails_with(
+        self,
+        index: int,
+        prepared: Prepared,
+        has_time: Callable[[], bool],
+        faults: tuple[Fault, ...],
+    ) -> bool:
+        finding = self.ledger.findings[index]
+        if not (faults and has_time()):
+            return False
+        perturbed = attrs.evolve(finding.perturbed, plan=FaultPlan(faults))
+        trial = in_copy(partial(self._run_trial, prepared, perturbed))
+        if isinstance(trial, Death) or trial.outcome.signature != finding.outcome.signature:
+            return False
+        evidence = evidence_of(perturbed, trial, prepared.trial.observed)
+        smaller = attrs.evolve(finding, outcome=trial.outcome, evidence=evidence)
+        if smaller.kind == finding.kind:
+            self.ledger.findings[index] = smaller
+        return smaller.kind == finding.kind
+
+
+def _explained(trial: Trial) -> Trial:
+    """Return a run with a better text if a resource could not be created again as it never left."""
+    violation, observed = trial.outcome.violations[0], trial.observed
+    stuck = [obj for obj in observed.custom if is_being_deleted(obj)]
+    if violation.by != "liveness" or not stuck:
+        return trial
+    names = f"{kind_of(stuck[0])} {name_of(stuck[0])}", ", ".join(finalizers_of(stuck[0]))
+    text = "{} cannot be deleted, because its finalizer {} is never removed".format(*names)
+    violation = attrs.evolve(violation, text="; ".join((text, *observed.failed_calls[:2])))
+    return attrs.evolve(trial, outcome=attrs.evolve(trial.outcome, violations=(violation,)))
+
+
+def comparable(scenario: Scenario) -> Scenario:
+    """Return a scenario without its own faults, whose whole cluster has to settle."""
+    return attrs.evolve(scenario, faults=FaultPlan(), core="everything", budget="recoverable")
+
+
+def _with_second_replica(prepared: Prepared, name: str) -> Workload | None:
+    """Return a workload with two replicas of a program; None unless that elects a leader."""
+    scenario = prepared.workload.scenario
+    programs = {program.name: program for program in scenario.programs}
+    if name not in programs or second_replica(name) in programs:
+        return None
+    if not prepared.trial.observed.lease_s or prepared.workload.since_s == inf:
+        return None
+    first = programs[name]
+    namespace, _, pod_name = first.pod.rpartition("/")
+    pods = [
+        {**pod, "metadata": {**pod["metadata"], "name": second_replica(pod_name)}}
+        for pod in scenario.workload
+        if (pod.get("kind"), name_of(pod)) == ("Pod", pod_name)
+        and (namespace_of(pod) or "default") == (namespace or "default")
+    ]
+    pod = second_replica(first.pod) if pods else first.pod
+    second = attrs.evolve(first, name=second_replica(name), pod=pod, aliases=())
+    double = attrs.evolve(
+        scenario, programs=(*scenario.programs, second), workload=(*scenario.workload, *pods)
+    )
+    return Workload(double, prepared.workload.since_s, known=prepared.workload.known)

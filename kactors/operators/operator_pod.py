@@ -1,0 +1,110 @@
+"""The pod that an operator's program stands for, and the program in the pod's image."""
+
+import os
+import re
+import shlex
+from collections.abc import Iterator
+from pathlib import Path, PurePosixPath
+from typing import Final
+
+from kactors.api.meta import labels_of, name_of, namespace_of
+from kactors.api.objects import Object, field
+from kactors.images import Image
+from kactors.images.names import invalid_reference, without_tag
+from kactors.images.paths import inside
+from kactors.programs.native.machine_disk import HOME
+from kactors.scenario.errors import InvalidScenario
+
+_PLACEMENT: Final = ("affinity", "nodeSelector", "runtimeClassName", "topologySpreadConstraints")
+_SEARCH_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#: The folders of the base image, for which the host has its own.
+_SYSTEM: Final = re.compile(r"s?bin|boot|dev|etc|lib\d*|proc|run|sys|usr|var")
+#: Larger files are executables, and not the templates and manifests that operators read.
+_FILE_MAX: Final = 4 << 20
+
+
+def command_in(image: Image, container: Object) -> str:
+    """Return the command line for a container, with the image's variables and without ``args``.
+
+    Raises:
+        InvalidScenario: the image has no such executable.
+    """
+    words = list(container.get("command") or image.entrypoint)
+    if not (container.get("command") or container.get("args")):
+        words += image.command
+    name = str(words[0]) if words else ""
+    folders = (
+        [image.directory or "/"]
+        if "/" in name
+        else image.environment.get("PATH", _SEARCH_PATH).split(":")
+    )
+    files = (_real(image, str(PurePosixPath(folder, name))) for folder in folders)
+    file = next((file for file in files if file.is_file()), None)
+    if file is None:
+        raise InvalidScenario(
+            f"the image {container['image']} has no executable {name!r}: give --program"
+        )
+    own = {variable.get("name") for variable in container.get("env") or ()}
+    variables = [
+        f"{key}={_real(image, value) if _names_file(image, value) else value}"
+        for key, value in image.environment.items()
+        if key not in {*own, "HOME", "PATH"}
+    ]
+    # The words after a container's own command are added with its arguments.
+    rest = [] if container.get("command") else words[1:]
+    return shlex.join([*(["env", *variables] if variables else ()), str(file), *rest])
+
+
+def _names_file(image: Image, text: str) -> bool:
+    return text.startswith("/") and _real(image, text).exists()
+
+
+def _real(image: Image, path: str) -> Path:
+    return inside(Path(image.root), path)
+
+
+def files_of(image: Image) -> Iterator[tuple[str, str]]:
+    """Yield the image's own files: the path that each has on the host, and its real one."""
+    root, directory = Path(image.root), PurePosixPath(image.directory or "/")
+    for folder, subfolders, names in os.walk(root):
+        subfolders[:] = sorted(
+            name for name in subfolders if folder != image.root or not _SYSTEM.fullmatch(name)
+        )
+        for file in (Path(folder, name) for name in sorted(names)):
+            if file.is_file() and not file.is_symlink() and file.stat().st_size <= _FILE_MAX:
+                path = PurePosixPath("/", file.relative_to(root))
+                yield str(path), str(file)
+                if path.is_relative_to(directory):  # a program's working directory is its home
+                    yield str(PurePosixPath(HOME, path.relative_to(directory))), str(file)
+
+
+def pod_spec(workload: Object) -> Object | None:
+    """Return the spec of a workload's pods; None if it has no containers."""
+    spec: Object | None = field(workload, "spec", "template", "spec")
+    return spec if spec and spec.get("containers") else None
+
+
+def runs(workload: Object, executable: str) -> bool:
+    """Return whether a Deployment's command or image is named after an executable."""
+    container = workload["spec"]["template"]["spec"]["containers"][0]
+    image = without_tag(str(container.get("image", ""))).rpartition("/")[2]
+    return any(name.endswith(executable) for name in (*(container.get("command") or ())[:1], image))
+
+
+def pod_of(workload: Object) -> Object:
+    """Return the pod of a Deployment, with the operator's container first, for any node."""
+    template = workload["spec"]["template"]
+    spec = {key: value for key, value in template["spec"].items() if key not in _PLACEMENT}
+    # Manifests in a source tree have placeholders, such as ko://PACKAGE or NAME:${VERSION}.
+    containers = (
+        {**container, "image": "operator"}
+        if invalid_reference(container.get("image") or "")
+        else container
+        for container in spec["containers"]
+    )
+    spec["containers"] = sorted(
+        containers, key=lambda container: "proxy" in container.get("name", "")
+    )
+    metadata = {**(template.get("metadata") or {}), "labels": dict(labels_of(template))}
+    metadata |= {"name": f"{name_of(workload)}-pod", "namespace": namespace_of(workload)}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

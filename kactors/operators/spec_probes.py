@@ -1,0 +1,157 @@
+"""The experiments with a sample's spec, their steps, and the suspicions that they raise."""
+
+from collections.abc import Callable, Sequence
+from typing import Final, Literal
+
+import attrs
+
+from kactors.api.meta import name_of, namespace_of
+from kactors.api.objects import Object
+from kactors.api.patch.merge_patch import apply_merge_patch, create_merge_patch
+from kactors.api.registry import REGISTRY
+from kactors.client.resources import MERGE_PATCH
+from kactors.operators.spec_changes import SpecChange
+from kactors.operators.spec_rules import (
+    Rule,
+    Wrong,
+)
+from kactors.operators.spec_runs import Experiment, Reaction
+from kactors.scenario.script.steps import Apply, Delete, Patch, Step
+
+Mode = Literal["there and back", "at once", "deleted", "created", "during creation"]
+
+_AT_ONCE_S: Final = 0.3
+_EARLY_S: Final = 2
+_MEANINGS: Final[dict[Mode, str]] = {
+    "there and back": "{}, and then this is taken back",
+    "at once": "{}, and this is taken back at once",
+    "created": "the resource is created, where {}",
+    "during creation": "{} while the resource is being created",
+    "deleted": "{} is deleted",
+}
+
+
+@attrs.frozen(eq=False)
+class Probe:
+    """An experiment that waits for its turn.
+
+    Attributes:
+        changes: usually one. Changes without any effect share one creation until it shows one.
+        victim: the title of the object that is deleted, instead of a change.
+        is_planned: whether it counts as a plan; experiments that follow from others do not.
+    """
+
+    mode: Mode
+    changes: tuple[SpecChange, ...]
+    priority: float
+    victim: str = ""
+    is_planned: bool = False
+
+    @property
+    def change(self) -> SpecChange:
+        """All changes as one."""
+        edits = tuple(edit for change in self.changes for edit in change.edits)
+        return self.changes[0] if len(self.changes) == 1 else SpecChange(edits)
+
+    @property
+    def creates(self) -> bool:
+        """True if the experiment begins without the resource."""
+        return self.mode in {"created", "during creation"}
+
+    @property
+    def name(self) -> str:
+        """A short name for messages."""
+        return self.victim or self.change.name
+
+    def __str__(self) -> str:
+        return _MEANINGS[self.mode].format(self.victim or self.change)
+
+
+@attrs.frozen
+class Suspicion:
+    """A violation of a rule that a short experiment has shown.
+
+    Attributes:
+        key: equal for suspicions that probably have the same cause.
+        steps: the steps that should show it again, with their times.
+        wrongs: the facts that are wrong; none if the operator crashes or the pods do not recover.
+        has_control: whether the operator is known to do such work without its database.
+        subject: the title of the sample.
+    """
+
+    rule: Rule
+    key: str
+    probe: Probe
+    steps: tuple[Step, ...]
+    text: str
+    wrongs: tuple[Wrong, ...] = ()
+    has_control: Callable[[], bool] = lambda: True
+    subject: str = ""
+
+
+@attrs.frozen
+class Steps:
+    """Makes the steps of experiments with one sample; for the attributes see `Subject`.
+
+    Attributes:
+        creation_s: the time that the sample's creation takes.
+    """
+
+    sample: Object
+    stored: Object
+    companions: tuple[Object, ...]
+    resource: str
+    creation_s: int
+
+    def patch(self, change: SpecChange, at_s: float, *, back: bool = False) -> Patch:
+        """Return the step that makes a change, or takes it back."""
+        specs = [self.stored.get("spec") or {}]
+        specs.insert(0 if back else 1, change.applied_to(specs[0]))
+        return Patch(
+            name_of(self.stored),
+            kind=self.resource,
+            namespace=namespace_of(self.stored),
+            patch={"spec": create_merge_patch(*specs)},
+            content_type=MERGE_PATCH,
+            at_s=at_s,
+        )
+
+    def _creation(self, change: SpecChange, at_s: float = 0) -> Apply:
+        sample = self.sample
+        if sample["apiVersion"] != self.stored["apiVersion"]:  # the changes are for this version
+            sample = {**sample, **{key: self.stored.get(key) for key in ("apiVersion", "spec")}}
+        spec = change.applied_to(self.stored.get("spec") or {})
+        patch = create_merge_patch(self.stored.get("spec") or {}, spec)
+        # Whole fields, because the sample may lack defaults that a changed part requires.
+        changed = {key: spec.get(key) for key in patch}
+        without = apply_merge_patch(sample, {"spec": dict.fromkeys(changed)})
+        return Apply((*self.companions, apply_merge_patch(without, {"spec": changed})), at_s=at_s)
+
+    def experiment(self, probe: Probe) -> Experiment:
+        """Return the steps of a probe."""
+        change = probe.change
+        if probe.mode == "deleted":
+            return Experiment(((self._deletion(probe.victim, 0),),))
+        if probe.mode == "there and back":
+            steps = ((self.patch(change, 0),), (self.patch(change, 0, back=True),))
+            return Experiment(steps, is_bad=change.edits[0].sort == "bad")
+        if probe.mode == "at once":
+            return Experiment(((self.patch(change, 0), self.patch(change, _AT_ONCE_S, back=True)),))
+        creation: tuple[Step, ...] = (self._creation(change),)
+        if probe.mode == "during creation":
+            creation = (self._creation(SpecChange(())), self.patch(change, _EARLY_S))
+        return Experiment((creation,), least_s=self.creation_s, returns=False)
+
+    def _deletion(self, title: str, at_s: float) -> Delete:
+        kind, _, key = title.partition(" ")
+        namespace, _, name = key.rpartition("/")
+        plural = REGISTRY.by_name(kind.lower()).plural
+        return Delete(name, kind=plural, namespace=namespace or "default", at_s=at_s)
+
+    def script(self, probe: Probe, reactions: Sequence[Reaction]) -> tuple[Step, ...]:
+        """Return the steps of an experiment at the times at which they were taken."""
+        steps, begin_s = list[Step](), 1
+        for group, reaction in zip(self.experiment(probe).steps, reactions, strict=False):
+            steps += (attrs.evolve(step, at_s=begin_s + step.at_s) for step in group)
+            begin_s += reaction.seconds + 2
+        return tuple(steps)

@@ -1,0 +1,65 @@
+"""A workload of a campaign."""
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Protocol
+
+import attrs
+
+from kactors.api.objects import Object
+from kactors.operators.observation import Observed
+from kactors.scenario.assertions.goals import Goal
+from kactors.scenario.scenario import Scenario
+from kactors.scenario.script.steps import Step
+
+
+class ScenarioMaker(Protocol):
+    """Makes scenarios with one sample."""
+
+    def __call__(
+        self, name: str, steps: Sequence[Step], goals: Sequence[Goal] = (), *, creates: bool
+    ) -> Scenario:
+        """Return a scenario; unless its steps create the sample, that exists at time 0."""
+        ...
+
+
+@attrs.frozen
+class Subject:
+    """A sample whose spec is changed.
+
+    Attributes:
+        stored: the sample as the cluster has it, with its defaults.
+        companions: the samples that are created before it.
+        schema: the schema of its spec.
+        resource: the name of its resource, as steps take it.
+        is_wanted: returns whether a workload with a name is to be tested.
+    """
+
+    sample: Object
+    stored: Object
+    companions: tuple[Object, ...]
+    schema: Object
+    resource: str
+    scenario: ScenarioMaker
+    is_wanted: Callable[[str], bool]
+
+
+@attrs.frozen
+class Workload:
+    """A scenario to perturb.
+
+    Attributes:
+        since_s: earlier moments are not perturbed, because another workload has them, too.
+        further: derives more workloads from the run without faults.
+        needs_writes: whether it is an error if the component changes nothing without faults.
+        known: the resources and names of objects whose creation another workload has, too.
+        undoes: whether a component that misses a step and the next one has nothing new to do.
+        subject: derives the sample for the pattern ``spec`` from the run without faults.
+    """
+
+    scenario: Scenario
+    since_s: float = 0.0
+    further: Callable[[Observed], Iterable["Workload"]] = lambda _: ()
+    needs_writes: bool = False
+    known: frozenset[tuple[str, str]] = frozenset()
+    undoes: bool = False
+    subject: Callable[[Observed], Subject | None] = lambda _: None
