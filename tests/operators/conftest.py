@@ -1,4 +1,4 @@
-"""A folder with the manifests of `database_operator`."""
+"""Folders with the manifests of `database_operator` and of `widget_operator`."""
 
 import shutil
 from pathlib import Path
@@ -78,3 +78,41 @@ def deploy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for name, text in files.items():
         (folder / f"{name}.yaml").write_text(text)
     return folder
+
+
+WIDGETS = """
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: widgets.example.test}
+spec:
+  group: example.test
+  scope: Namespaced
+  names: {kind: Widget, plural: widgets}
+  versions:
+  - name: v1
+    served: true
+    storage: true
+    schema:
+      openAPIV3Schema:
+        type: object
+        properties:
+          spec:
+            type: object
+            properties:
+              service:
+                type: object
+                properties:
+                  port: {type: integer, minimum: 1}
+                  annotations: {type: object, additionalProperties: {type: string}}
+                  labels: {type: object, additionalProperties: {type: string}}
+---
+{apiVersion: example.test/v1, kind: Widget, metadata: {name: w}, spec: {service: {port: 80}}}
+"""
+
+
+@pytest.fixture
+def widgets(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Go to a folder with ``widget.py`` and ``widgets.yaml``."""
+    monkeypatch.chdir(tmp_path)
+    shutil.copy(Path(__file__).with_name("widget_operator.py"), "widget.py")
+    Path("widgets.yaml").write_text(WIDGETS)

@@ -1,0 +1,151 @@
+"""An operator's repository is read as it is, and whatever is not applied is named."""
+
+import json
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from kactors.api.meta import name_of
+from kactors.operators.installation import Installation
+from kactors.operators.samples import Samples
+from kactors.programs.native import NativeUnavailable, check_available
+from kactors.scenario.errors import InvalidScenario
+from tests.operators.conftest import DEFINITION, OPERATOR, SAMPLE
+
+OTHERS = """
+{apiVersion: v1, kind: Service, metadata: {name: backend}, spec: {ports: [{port: 1}]}}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: data}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
+---
+{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: fixed}, provisioner: a.b}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: optional}, stringData: {a: b}}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: <your name>}}
+---
+{apiVersion: monitoring.coreos.com/v1, kind: ServiceMonitor, metadata: {name: metrics}}
+---
+{apiVersion: example.com/v1, kind: Database, metadata: {name: b}, spec: {storageClassName: fixed}}
+"""
+
+
+def test_every_manifest_is_applied_as_it_is_or_named_with_a_reason(deploy):
+    (deploy / "z.yaml").write_text(OTHERS)
+    operator = Installation("./manager", [str(deploy)], str(deploy / "operator.yaml"))
+    objects = {name_of(obj): obj for obj in operator.objects}
+
+    assert {"backend", "data", "db-admins", "optional"} <= objects.keys()
+    assert "allowVolumeExpansion" not in objects["fixed"]
+    assert [text.partition("because ")[2] for text in operator.left_out[1:]] == [
+        "they are patches or have invalid values: ConfigMap <your name>",
+        "the cluster does not know their kinds: ServiceMonitor metrics",
+        "an earlier one has the same name: Secret optional",
+    ]
+
+
+def write(folder, files):
+    for name, text in files.items():
+        Path(folder, name).parent.mkdir(parents=True, exist_ok=True)
+        Path(folder, name).write_text(text)
+
+
+@pytest.mark.skipif(not shutil.which("kubectl"), reason="needs kubectl")
+def test_of_a_kubebuilder_folder_the_default_overlay_and_the_samples_are_read(tmp_path):
+    files = {
+        "default/kustomization.yaml": "{namePrefix: my-, resources: [../manager]}",
+        "manager/kustomization.yaml": "resources: [all.yaml]",
+        "manager/all.yaml": f"{DEFINITION}---{OPERATOR}",
+        "samples/db.yaml": SAMPLE,
+    }
+    write(tmp_path, files)
+    operator = Installation("./manager", [str(tmp_path)], str(tmp_path))
+
+    assert operator.program().pod == "system/my-operator-pod"
+    assert list(map(name_of, operator.samples)) == ["db"]
+
+
+def test_a_kustomization_that_does_not_render_is_read_file_by_file(deploy):
+    (deploy / "kustomization.yaml").write_text("resources: [missing.yaml]")
+    operator = Installation("./manager", [str(deploy)])
+
+    assert list(map(name_of, operator.samples)) == ["db"]
+    assert "the files of deploy were read one by one" in operator.left_out[1]
+
+
+@pytest.mark.skipif(not shutil.which("helm"), reason="needs helm")
+def test_a_chart_is_rendered_with_its_values(tmp_path):
+    files = {
+        "chart/Chart.yaml": "{apiVersion: v2, name: db, version: 1.0.0}",
+        "chart/crds/db.yaml": DEFINITION,
+        "chart/templates/all.yaml": OPERATOR.replace("$(MODE)", "{{ .Values.mode }}"),
+        "values.yaml": "mode: quick",
+    }
+    write(tmp_path, files)
+    chart, values = str(tmp_path / "chart"), [str(tmp_path / "values.yaml")]
+
+    assert (
+        Installation("./manager", [chart], chart, values=values).program().program
+        == "./manager quick"
+    )
+
+
+def test_the_operator_comes_from_the_image_of_its_deployment(deploy):
+    write("root", {"manager": "#!/bin/sh\n", "templates/db.conf": "a", "etc/passwd": ""})
+    file = deploy / "operator.yaml"
+    file.write_text(file.read_text().replace("${VERSION}", "1"))
+    program = Installation("", [str(deploy)], images=["operator:1=root"]).program()
+
+    assert program.program == f"{Path('root').resolve()}/manager '$(MODE)'"
+    assert ("/templates/db.conf" in program.files, "/etc/passwd" in program.files) == (True, False)
+    with pytest.raises(InvalidScenario, match="or the image operator:1 with --images"):
+        Installation("", [str(deploy)], images=["other=root"])
+
+
+def test_the_main_resource_comes_before_its_backups_and_further_samples(deploy):
+    backups = DEFINITION.replace("databases", "backups").replace("Database", "Backup")
+    samples = [("Backup", "nightly"), ("Database", "first")]
+    objects = [
+        {"apiVersion": "example.com/v1", "kind": kind, "metadata": {"name": name}}
+        for kind, name in samples
+    ]
+    (deploy / "a.yaml").write_text("\n---\n".join((backups, *map(json.dumps, objects))))
+    workloads = Samples("python manager.py", ("deploy",)).workloads()
+
+    assert [one.scenario.name for one in workloads] == [
+        "first-create",
+        "nightly-create",
+        "db-create",
+    ]
+
+
+BURN = """
+import os
+from kactors.actors import World
+from kactors.evidence.forked_process import in_copy
+
+def plan():
+    loop = 'i=0; while [ $i -lt 400000 ]; do i=$((i+1)); done'
+    world.add_host("a").run_program(f"sh -c '{loop}; sleep 99'")
+    world.run_for(5.0)
+    return sum(os.times()[:2])
+
+with World(seed=1) as world:
+    own = in_copy(plan)
+print(sum(os.times()[2:4]) - own)
+"""
+
+
+def test_the_cpu_time_of_an_executable_in_a_copy_is_counted():
+    try:
+        check_available()
+    except NativeUnavailable as problem:
+        pytest.skip(str(problem))
+    done = subprocess.run([sys.executable, "-c", BURN], capture_output=True, text=True, check=True)
+
+    assert float(done.stdout) > 0.15

@@ -1,0 +1,182 @@
+"""Changes of a spec show an operator's bugs, and raise no alarm for a correct one."""
+
+import json
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+
+from kactors.api.custom.validation import compile_schema
+from kactors.operators.snapshots import EXISTS, Fact
+from kactors.operators.spec_changes import Edit, SpecChange, spec_changes
+from kactors.operators.spec_checks import SpecChecks
+from kactors.operators.spec_probes import Probe, Steps
+from kactors.operators.spec_runs import Baseline, Reaction
+from tests.operators.test_operators import kactors
+
+
+def perturbed(bugs, *options):
+    program = ("--program", f"python widget.py {bugs}")
+    done = kactors(
+        "perturb", "--samples=widgets.yaml", *program, "-j1", "--json=out.json", *options
+    )
+    return done, json.loads(Path("out.json").read_text()) if done.exit_code != 2 else None
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("widgets")
+def test_each_rule_finds_its_bug_once_and_the_reports_have_them():
+    reports = ("--report=report.html", "--junit=junit.xml")
+    done, result = perturbed("merges once ignores crashes remembers", "--pattern=spec", *reports)
+
+    failures = {failure["signature"]: failure for failure in result["failures"]}
+    assert len(failures) == len(result["failures"])
+    assert {
+        signature: failure["text"].split(": ")[0] for signature, failure in failures.items()
+    } == {
+        "spec: the operator crashes": "The operator crashes (it ends)",
+        "spec: a value stays after it was removed": "The change was taken back, but Service w "
+        "still has metadata.annotations.probe0003",
+        "spec: a change is not applied": "The state differs from that of a resource which is "
+        "created with this spec",
+        "spec: a field has no effect": "spec.service.labels has no effect on any object, unlike "
+        "spec.service.annotations",
+        "spec: a deleted object is not recreated": "Even after a restart of the operator, "
+        "Service w is missing",
+    }, done.stdout
+    replayed = kactors("replay", failures["spec: a value stays after it was removed"]["file"])
+    assert (replayed.exit_code, "probe0003" in replayed.stdout) == (1, True)
+    assert len(ET.parse("junit.xml").findall(".//failure")) == 5
+    assert "widget: 5 findings" in Path("report.html").read_text()
+
+
+@pytest.mark.usefixtures("widgets")
+def test_an_operator_that_declines_a_change_holds_and_a_resumed_campaign_repeats_no_run():
+    options = ("--pattern=spec", "--resume=state.jsonl")
+    done, result = perturbed("declines", *options)
+    saved = Path("state.jsonl").read_text()
+    Path("state.jsonl").write_text(saved.replace("not supported", "is recorded") + '["cut off')
+    _, again = perturbed("declines", *options)
+
+    assert (done.exit_code, result["complete"]) == (0, True), done.stdout
+    assert (
+        "spec.service.port = 31002, and then this is taken back (no effect, declined)"
+        in done.stderr
+    )
+    assert (again["runs"], again["failures"]) == (result["runs"], [])
+    assert Path("state.jsonl").read_text().endswith('["cut off\n')
+    assert "another command" in perturbed("merges", *options)[0].stderr
+
+
+@pytest.mark.usefixtures("widgets")
+def test_an_operator_that_waits_for_a_greeting_is_not_tested_until_a_stand_in_answers():
+    done, result = perturbed("greeted", "--workload=service.port-set")
+
+    assert (done.exit_code, result["verdict"]) == (3, "inconclusive")
+    assert "widget calls port 3306 of db:1 (it waits for a greeting)" in done.stdout
+    Path("db.py").write_text(result["stand_ins"])
+    done, result = perturbed("greeted", "--workload=service.port-set", "--images=db.py")
+    assert (done.exit_code, result["stand_ins"]) == (0, None)
+
+
+@pytest.mark.usefixtures("widgets")
+def test_a_config_map_that_is_read_by_name_is_applied_and_its_absence_is_named():
+    done, _ = perturbed("defaults", "--budget=0.001s")
+    assert "objects that do not exist: ConfigMap widget-defaults" in done.stderr
+
+    Path("more.yaml").write_text(
+        "{apiVersion: v1, kind: ConfigMap, metadata: {name: widget-defaults}}"
+    )
+    done, _ = perturbed("defaults", "--budget=0.001s", "--samples=more.yaml")
+    assert "w-create: 2 writes" in done.stderr
+
+
+def part(required=(), **properties):
+    return {"type": "object", "properties": properties, "required": list(required)}
+
+
+def test_changes_come_from_the_schema_and_none_violates_it():
+    flag, text = {"type": "boolean"}, {"type": "string"}
+    schema = part(
+        ["size"],
+        size={"type": "integer", "minimum": 1},
+        spare={"type": "integer"},
+        mode={**text, "enum": ["a", "b"]},
+        paused=flag,
+        ui=part(["host"], enabled=flag, host=text, port={"type": "integer", "maximum": 9}),
+    )
+    spec = {"size": 1, "spare": 2, "mode": "a"}
+    specs = [change.applied_to(spec) for change in spec_changes(schema, spec, spec)]
+
+    assert not any(map(compile_schema(schema).errors, specs))
+    assert {changed.get("spare") for changed in specs} == {None, 0, 2, 3}
+    assert {changed["size"] for changed in specs} == {1, 2}
+    assert {changed.get("mode") for changed in specs} == {None, "a", "b"}
+    assert {changed["ui"].get("enabled") for changed in specs if "ui" in changed} == {True, None}
+    assert not any("paused" in changed for changed in specs)
+
+
+SAMPLE = {"apiVersion": "a.b/v1", "kind": "Db", "metadata": {"name": "db"}, "spec": {}}
+SELECTOR = Fact("StatefulSet db", "spec.template.spec.nodeSelector.probe0001", "probe0001")
+BAD = SpecChange((Edit("bad", ("nodeSelector",), {"probe0001": "probe0001"}, ("probe0001",)),))
+
+
+def checks_after(*reactions, change=BAD, asks=False):
+    checks = SpecChecks(
+        Baseline(SAMPLE, "Db db", 4, 10), Steps(SAMPLE, SAMPLE, (), "dbs", 10), asks=asks
+    )
+    checks.learn(Probe("there and back", (change,), 0), reactions)
+    return checks
+
+
+def reaction(*added, waiting=""):
+    return Reaction(added, (), waiting=waiting, moved_pods=True, spec="{}")
+
+
+def test_pods_that_stay_pending_after_a_bad_value_are_suspected():
+    pending = reaction(SELECTOR, waiting="pod db-0 is pending")
+    (kept,) = checks_after(pending, pending).suspicions
+    (stuck,) = checks_after(pending, reaction(waiting=pending.waiting)).suspicions
+
+    assert (kept.rule, kept.wrongs[0].fact) == ("no recovery", SELECTOR)
+    assert (stuck.rule, stuck.wrongs) == ("no recovery", ())
+    assert checks_after(pending, reaction()).suspicions == []
+
+
+def test_an_operator_that_may_wait_for_its_database_is_judged_only_after_a_control():
+    checks = checks_after(reaction(SELECTOR), reaction(SELECTOR), asks=True)
+    (suspicion,) = checks.suspicions
+    assert not suspicion.has_control()
+
+    other = reaction(Fact("StatefulSet db", "spec.template.spec.hostname", "a"))
+    checks.learn(Probe("there and back", (BAD,), 0), [other, reaction()])
+    assert suspicion.has_control()
+
+
+@pytest.mark.parametrize(
+    ("fact", "is_suspected"),
+    [
+        (Fact("PodDisruptionBudget db", EXISTS, ""), True),
+        (Fact("Service db", "spec.ports[metrics].port", "9121"), True),
+        (Fact("Secret db-probe0001", EXISTS, ""), True),
+        (Fact("Secret db-tls", EXISTS, ""), False),
+        (Fact("PersistentVolumeClaim db-3", EXISTS, ""), False),
+        (Fact("ConfigMap db", "data.state", "existing"), False),
+        (Fact("StatefulSet db", "spec.template.metadata.annotations.restarted", "<time>"), False),
+    ],
+)
+def test_what_operators_keep_on_purpose_is_not_suspected(fact, is_suspected):
+    assert bool(checks_after(reaction(fact), reaction(fact)).suspicions) == is_suspected
+
+
+def test_a_change_that_works_is_also_tried_during_the_creation_and_taken_back_at_once():
+    change = SpecChange((Edit("changed", ("port",), 81),))
+    port = reaction(Fact("Service db", "spec.ports[].port", "81"))
+    checks = checks_after(port, reaction(), change=change)
+    checks.usual = reaction()
+    checks.learn(Probe("created", (change,), 0), [port])
+    assert {probe.mode for probe in checks.queue} == {"created", "during creation", "at once"}
+
+    checks.learn(Probe("during creation", (change,), 0), [reaction()])
+    checks.learn(Probe("at once", (change,), 0), [port])
+    assert [suspicion.rule for suspicion in checks.suspicions] == ["not applied", "stays"]

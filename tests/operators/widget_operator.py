@@ -1,0 +1,84 @@
+"""An operator that keeps a Service and a ConfigMap for each Widget; each argument adds a bug.
+
+* ``merges``: it adds annotations to the Service, and never removes one.
+* ``once``: it sets the port only when it creates the Service.
+* ``ignores``: it does not read ``spec.service.labels``.
+* ``crashes``: it needs ``spec.service``, which is optional.
+* ``remembers``: it does not create a Service a second time.
+* ``declines``: no bug; it refuses to change the port, and says so.
+* ``defaults``: no bug; it works only if the ConfigMap ``widget-defaults`` exists.
+* ``greeted``: no bug; it first reads the greeting of its database.
+"""
+
+# ruff: noqa: T201, TID251 - an ordinary program
+
+import json
+import os
+import socket
+import sys
+import time
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+CONFIG = json.loads(Path(os.environ.get("KUBECONFIG", os.devnull)).read_text() or "null")
+CORE = "/api/v1/namespaces/default"
+
+
+def call(method, path, body=None):
+    """Send a request; return None if it fails."""
+    url = CONFIG["clusters"][0]["cluster"]["server"] + path
+    data = body and json.dumps(body).encode()
+    request = urllib.request.Request(url, data, {"Content-Type": "application/json"}, method=method)
+    try:
+        return json.load(urllib.request.urlopen(request))
+    except urllib.error.HTTPError:
+        return None
+
+
+def has_greeted(metadata):
+    """Start the database, and wait for its first byte."""
+    pod = call("GET", f"{CORE}/pods/{metadata['name']}")
+    if not pod:
+        spec = {"containers": [{"name": "db", "image": "db:1", "ports": [{"containerPort": 3306}]}]}
+        call("POST", f"{CORE}/pods", {"metadata": metadata, "spec": spec})
+    elif pod["status"].get("phase") == "Running":
+        with socket.create_connection((pod["status"]["podIP"], 3306)) as connection:
+            return connection.recv(1)
+    return False
+
+
+def reconcile(widget):
+    """Make the Service what the Widget asks for."""
+    name, uid = widget["metadata"]["name"], widget["metadata"]["uid"]
+    owner = {"apiVersion": "example.test/v1", "kind": "Widget", "name": name, "uid": uid}
+    metadata = {"name": name, "ownerReferences": [owner]}
+    if "defaults" in sys.argv and not call("GET", f"{CORE}/configmaps/widget-defaults"):
+        return
+    if "greeted" in sys.argv and not has_greeted(metadata):
+        return
+    spec = widget["spec"]
+    wish = spec["service"] if "crashes" in sys.argv else spec.get("service", {})
+    old = call("GET", f"{CORE}/services/{name}")
+    annotations, port = wish.get("annotations", {}), wish.get("port", 80)
+    if old and "merges" in sys.argv:
+        annotations = old["metadata"].get("annotations", {}) | annotations
+    if old and {"once", "declines"} & {*sys.argv} and port != old["spec"]["ports"][0]["port"]:
+        port = old["spec"]["ports"][0]["port"]
+        if "declines" in sys.argv:
+            print("a change of the port is not supported")
+    labels = {} if "ignores" in sys.argv else wish.get("labels", {})
+    service = {"metadata": {**metadata, "annotations": annotations, "labels": labels}}
+    service["spec"] = {"ports": [{"port": port}]}
+    if old:
+        service["metadata"]["resourceVersion"] = old["metadata"]["resourceVersion"]
+        call("PUT", f"{CORE}/services/{name}", service)
+    elif call("POST", f"{CORE}/configmaps", {"metadata": metadata}) or "remembers" not in sys.argv:
+        call("POST", f"{CORE}/services", service)
+
+
+if __name__ == "__main__":
+    while True:
+        for item in (call("GET", "/apis/example.test/v1/widgets") or {}).get("items", ()):
+            reconcile(item)
+        time.sleep(3)
