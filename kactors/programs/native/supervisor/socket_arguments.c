@@ -81,7 +81,8 @@ static bool copy(long call, struct thread *t, const struct transfer *transfer, s
     pieces[count++] = (struct iovec){(char *)piece.iov_base + skip, piece.iov_len - skip};
     skip = 0;
   }
-  return !ours.iov_len || syscall(call, t->tid, &ours, 1, pieces, count, 0) == (long)ours.iov_len;
+  /* The last argument goes on the stack, where clang would leave the upper half of an int undefined. */
+  return !ours.iov_len || syscall(call, t->tid, &ours, 1L, pieces, count, 0L) == (long)ours.iov_len;
 }
 
 bool copy_from_program(struct thread *t, const struct transfer *transfer, size_t skip, void *to, size_t size) {
