@@ -247,7 +247,7 @@ def _run(
             on_note=partial(echo, err=True),
             on_tried=estimate.tell,
             on_total=partial(setattr, estimate, "total"),
-            checkpoint=resume and _checkpoint(resume, first, subject, options["seed"]),
+            checkpoint=_checkpoint(resume, first, subject, options["seed"]) if resume else None,
             **options,
         )
     wanted, names = subject["workload"], samples.names if samples else ()

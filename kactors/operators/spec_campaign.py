@@ -235,7 +235,7 @@ class SpecCampaign:
     def _next_confirmation(self, sample: _Sample) -> Job | None:
         suspicions = sample.checks.suspicions
         for suspicion in tuple(suspicions):
-            key = (suspicion.rule, suspicion.key)
+            key = suspicion.cause
             index = self._confirmed.get(key)
             if not suspicion.has_control() or (key in self._confirmed and index is None):
                 continue
@@ -244,12 +244,12 @@ class SpecCampaign:
                 self._confirmed[key] = None
                 return self._confirmation(sample, suspicion)
             first = self.ledger.findings[index]
-            also = (*first.also, f"{suspicion.probe}: {suspicion.text}")[:_ALSO_MAX]
+            also = (*first.also, f"{suspicion.description}: {suspicion.text}")[:_ALSO_MAX]
             self.ledger.findings[index] = attrs.evolve(first, count=first.count + 1, also=also)
         return None
 
     def _confirmation(self, sample: _Sample, suspicion: Suspicion) -> Job:
-        probe, key = suspicion.probe, (suspicion.rule, suspicion.key)
+        probe, key = suspicion.probe, suspicion.cause
         last_s = max(step.at_s for step in suspicion.steps)
         within_s = _CONFIRM_S + 2 * ceil(sample.full.setup_s)
         goals = self._goals(suspicion, ceil(last_s), within_s)
@@ -288,7 +288,7 @@ class SpecCampaign:
         violation = trial.outcome.violations[0]
         if (violation.by == "program") > (suspicion.rule == "crashes"):
             return  # its experiment has shown no crash, so this run is another matter
-        perturbed = Perturbed(PATTERN, str(suspicion.probe), trial.outcome.scenario.plan)
+        perturbed = Perturbed(PATTERN, suspicion.description, trial.outcome.scenario.plan)
         perturbed = attrs.evolve(perturbed, at_s=max(step.at_s for step in suspicion.steps))
         about = suspicion.wrongs[0].fact.title if suspicion.wrongs else ""
         evidence = attrs.evolve(evidence_of(perturbed, trial, sample.observed, about), usual=())
@@ -300,7 +300,7 @@ class SpecCampaign:
         violation = attrs.evolve(violation, signature=signature, text=text)
         outcome = attrs.evolve(trial.outcome, violations=(violation,))
         finding = Found(perturbed, outcome, 1, evidence, self.ledger.spent_cpu_s)
-        self._confirmed[suspicion.rule, suspicion.key] = len(self.ledger.findings)
+        self._confirmed[suspicion.cause] = len(self.ledger.findings)
         self.ledger.findings.append(finding)
         self.ledger.on_found(finding)
         self.ledger.is_stopped |= self.ledger.until(outcome)

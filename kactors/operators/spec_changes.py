@@ -271,6 +271,11 @@ class _SchemaWalk:
             self.visit_object((*template.path, 0), item, template)
         elif item.get("type") and new not in members:
             self._add(template, "added", [*members, new])
+            if item.get("properties") and not members:
+                parents = (*template.parents, (template.path, [new]))
+                self.visit_object(
+                    (*template.path, 0), item, attrs.evolve(template, parents=parents)
+                )
 
     def _visit_part(self, template: Edit, schema: Object, present: Any, marker: str) -> None:
         path = template.path

@@ -111,8 +111,7 @@ class SpecChecks:
         first, last = reactions[0], reactions[-1]
         failed = first.refused or first.crash or first.waiting or first.objection
         if failed and probe.mode == "there and back" and len(probe.change.edits) > 1:
-            parts = (SpecChange((edit,), probe.priority + 0.3) for edit in probe.change.edits)
-            self.queue += (Probe(probe.mode, (part,), part.priority) for part in parts)
+            self._split(probe)
         elif probe.changes[1:]:
             self._learn_shared_creation(probe, first)
         elif last.crash:
@@ -143,6 +142,11 @@ class SpecChecks:
                 )
             rule: Rule = "stays" if probe.mode == "at once" else "not applied"
             self._suspect_facts(rule, probe, reactions, wrongs, self._restored if asked else None)
+
+    def _split(self, probe: Probe) -> None:
+        """Queue the edits of a change one by one, because one may have spoiled the others."""
+        parts = (SpecChange((edit,), probe.priority + 0.3) for edit in probe.change.edits)
+        self.queue += (Probe("there and back", (part,), part.priority) for part in parts)
 
     def _learn_change(self, probe: Probe, forward: Reaction) -> None:
         change = probe.change
@@ -235,7 +239,11 @@ class SpecChecks:
                 (self._ineffective if is_silent else self._effective).append(edit)
         wrongs = not_applied(change, self.base, forward, (self.usual, direct), asked=asked)
         fixed = [marker for edit in change.edits if edit.may_stay for marker in edit.markers]
-        if len(change.edits) > 1 or not change.edits[0].may_stay:
+        changed = {fact.part for fact in forward.changed}
+        is_blocked = wrongs and not any(wrong.fact.part in changed for wrong in wrongs)
+        if is_blocked and change.edits[1:]:
+            self._split(probe)
+        elif change.edits[1:] or not change.edits[0].may_stay:
             wrongs = [wrong for wrong in wrongs if not arrived(fixed, [wrong.fact])]
             control = self._updated if asked or forward.asked else None
             self._suspect_facts(

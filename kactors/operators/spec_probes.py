@@ -72,7 +72,7 @@ class Suspicion:
     """A violation of a rule that a short experiment has shown.
 
     Attributes:
-        key: equal for suspicions that probably have the same cause.
+        key: the place of a crash, or the part of the objects that is wrong.
         steps: the steps that should show it again, with their times.
         wrongs: the facts that are wrong; none if the operator crashes or the pods do not recover.
         has_control: whether the operator is known to do such work without its database.
@@ -87,6 +87,19 @@ class Suspicion:
     wrongs: tuple[Wrong, ...] = ()
     has_control: Callable[[], bool] = lambda: True
     subject: str = ""
+
+    @property
+    def cause(self) -> tuple[str, str]:
+        """Equal for suspicions that are probably one bug."""
+        # What is not removed shows both when a change is taken back and against a creation.
+        stays = self.rule == "not applied" and not self.wrongs[0].is_wanted
+        return "stays" if stays else self.rule, self.key
+
+    @property
+    def description(self) -> str:
+        """The steps in words; an experiment may have gone wrong before its change is taken back."""
+        is_half = self.probe.mode == "there and back" and len(self.steps) == 1
+        return str(self.probe.change if is_half else self.probe)
 
 
 @attrs.frozen

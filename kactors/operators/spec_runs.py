@@ -7,7 +7,7 @@ saves repeating the executable's past. `spec_checks` confirms a suspicion with a
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 import attrs
@@ -52,6 +52,10 @@ class Experiment:
     returns: bool = True
 
 
+def _as_snapshot(facts: Iterable[Fact]) -> Snapshot:
+    return frozenset(facts)
+
+
 @attrs.frozen
 class Reaction:
     """The state after a group of steps, compared with that before the experiment.
@@ -67,8 +71,8 @@ class Reaction:
         spec: the resource's spec as it is stored, in JSON.
     """
 
-    added: Snapshot = attrs.field(converter=frozenset[Fact])
-    removed: Snapshot = attrs.field(converter=frozenset[Fact])
+    added: Snapshot = attrs.field(converter=_as_snapshot)
+    removed: Snapshot = attrs.field(converter=_as_snapshot)
     seconds: int = 0
     refused: str = ""
     crash: str = ""

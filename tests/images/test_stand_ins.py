@@ -5,7 +5,18 @@ from pathlib import Path
 import pytest
 
 from kactors.images import ImageError, load_images
-from kactors.scenario import Scale, Scenario, Topology, deployment, service
+from kactors.operators.snapshots import Settled
+from kactors.scenario import (
+    Always,
+    Apply,
+    Exec,
+    Not,
+    Scale,
+    Scenario,
+    Topology,
+    deployment,
+    service,
+)
 
 DATABASE = """
 from kactors.images import StandIn
@@ -172,3 +183,39 @@ def test_a_file_without_a_usable_stand_in_is_refused(
 def test_the_stand_ins_of_the_documentation_can_be_loaded() -> None:
     images = load_images(Path(__file__).parents[2] / "docs" / "found" / "databases.py")
     assert images.find("apache/nifi:1.12.1").stand_in.__name__ == "Nifi"
+
+
+COMMANDS = """
+from kactors.images import StandIn
+
+class Database(StandIn):
+    image = "example.org/database"
+    started = False
+
+    def execute(self, command):
+        self.started |= command == ["db", "start"]
+        if command[0] == "db":
+            return "running" if self.started else (1, "stopped")
+"""
+
+
+def test_a_stand_in_answers_commands_and_exec_probes(tmp_path: Path) -> None:
+    (tmp_path / "database.py").write_text(COMMANDS)
+    container = {"name": "db", "image": "example.org/database:3"}
+    container |= {"readinessProbe": {"exec": {"command": ["db", "status"]}, "periodSeconds": 1}}
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "db"}}
+    commands = {25: ["db", "start"], 26: ["echo", "shell"]}
+    outcome = Scenario(
+        name="commands",
+        topology=Topology.of(masters=1, nodes=1, dns_replicas=0),
+        script=(
+            Apply({**pod, "spec": {"containers": [container]}}, at_s=0),
+            *(Exec("db", command=command, at_s=at_s) for at_s, command in commands.items()),
+        ),
+        goals=(Always("not ready before its start", Not(Settled()), after=1, until=24),),
+        images=(tmp_path / "database.py",),
+        chaos_s=27,
+    ).run()
+
+    assert not outcome.violations
+    assert [step.output.strip() for step in outcome.timeline.steps[1:]] == ["running", "shell"]
