@@ -1,6 +1,9 @@
 """Timeouts of the tracer: a wait for the kernel that it gives up is reported."""
 
+import os
 from contextlib import closing
+
+import pytest
 
 from kactors.actors import World
 from kactors.programs.native import keeper
@@ -26,6 +29,7 @@ def test_a_killed_process_that_does_not_end_is_reported(c_program):
         assert "takes long in real time" in world.simulation.limits_met[0]
 
 
+@pytest.mark.skipif("KACTORS_TRACER_FLAGS" in os.environ, reason="ASan needs rt_sigaction")
 def test_an_orphan_that_is_not_removed_is_reported(c_program, monkeypatch, tmp_path):
     """Without rt_sigaction (13), a host's init cannot tell the kernel to remove its children."""
     launcher = tmp_path / "keeper"
