@@ -139,7 +139,14 @@ def fix(result: Result, group: Sequence[Finding]) -> str:
     if not finding.remedies:
         is_searched = result.trial.is_complete and not result.interrupted
         return "No patch is known for this." if is_searched else "No patch was searched for."
-    text = "; ".join(remedy.summary for remedy in finding.remedies)
+    needing: dict[str, list[str]] = {}
+    for member in group:
+        for remedy in member.remedies:
+            needing.setdefault(remedy.summary, []).append(member.workload)
+    text = "; ".join(
+        summary if len(labels) == len(group) else f"{summary} (only {listed(labels)})"
+        for summary, labels in needing.items()
+    )
     if finding.verified:
         return f"Fix, verified by running the events again: {text}."
     problem = "the command was interrupted" if result.interrupted else "the finding remained"
