@@ -35,7 +35,7 @@ from kactors.programs.module_space import leave
 from kactors.programs.modules import ModuleGlobals
 from kactors.programs.patches.locks import is_real_queue
 from kactors.programs.process import Process, ProcessGlobals
-from kactors.programs.thread import ProgramThread
+from kactors.programs.thread import ProgramThread, swap_running
 from kactors.runtime import interface
 from kactors.runtime.aio.bridge import run_on_loop
 from kactors.runtime.aio.runtime import AsyncioRuntime
@@ -244,15 +244,15 @@ class _ActorProcess(Process):
     def entered(self) -> Iterator[None]:
         """Let the calling code run as part of the process."""
         kernel = self.host.kernel
-        task, thread, loop = kernel.task, current.thread, asyncio._get_running_loop()
+        task, thread = kernel.task, current.thread
         before = self.globals.enter()
         kernel.task, current.thread = self._driver, self._direct_call
         current.turn += 1
-        asyncio._set_running_loop(self.loop)
+        running = swap_running(self.loop, asyncio.current_task(self.loop))
         try:
             yield
         finally:
-            asyncio._set_running_loop(loop)
+            swap_running(*running)
             kernel.task, current.thread = task, thread
             self.globals.leave(before)
 

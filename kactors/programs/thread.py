@@ -34,6 +34,26 @@ _ASKED_MAX: Final = 10_000
 _SLOWEST: Final = 256
 _ASK_SECONDS: Final = 0.000_000_1
 """The time that it takes to ask for the time."""
+_TASK_IS_OF_THREAD: Final[bool] = sys.version_info >= (3, 14)
+
+Running = tuple["asyncio.AbstractEventLoop | None", "asyncio.Task[Any] | None"]
+"""The running event loop, and its current task."""
+
+
+def swap_running(loop: asyncio.AbstractEventLoop | None, task: asyncio.Task[Any] | None) -> Running:
+    """Make a loop and its task the running ones; return those that were.
+
+    Python 3.14 keeps the current task for each real thread, which all simulated threads share.
+    Earlier versions keep it for each loop, so there the task is ignored.
+    """
+    loop_before, task_before = asyncio._get_running_loop(), None
+    tasks: Any = asyncio.tasks
+    if _TASK_IS_OF_THREAD and loop_before is not None:
+        task_before = tasks._swap_current_task(loop_before, None)
+    asyncio._set_running_loop(loop)
+    if _TASK_IS_OF_THREAD and task is not None:
+        tasks._swap_current_task(loop, task)
+    return loop_before, task_before
 
 
 class ProgramThread:
@@ -64,7 +84,7 @@ class ProgramThread:
         self._ending = False
         self.until = 0.0
         self.nap: object = None
-        self._running_loop: asyncio.AbstractEventLoop | None = None
+        self._running: Running = (None, None)
         self._hooks = _NO_HOOKS
 
     def _run_function(self) -> None:
@@ -135,11 +155,11 @@ class ProgramThread:
         outside = current.thread
         if outside is None:
             watch()
-        loop, hooks = asyncio._get_running_loop(), sys.get_asyncgen_hooks()
+        hooks = sys.get_asyncgen_hooks()
         world = process.globals.enter()
         current.thread = self
         current.turn += 1
-        asyncio._set_running_loop(self._running_loop)
+        running = swap_running(*self._running)
         sys.set_asyncgen_hooks(*self._hooks)
         self._greenlet.parent = getcurrent()
         try:
@@ -149,9 +169,8 @@ class ProgramThread:
                 seconds = self._greenlet.throw(error)
             return seconds
         finally:
-            self._running_loop = asyncio._get_running_loop()
+            self._running = swap_running(*running)
             self._hooks = sys.get_asyncgen_hooks()
-            asyncio._set_running_loop(loop)
             sys.set_asyncgen_hooks(*hooks)
             current.thread = outside
             process.globals.leave(world)
