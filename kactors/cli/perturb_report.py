@@ -18,6 +18,12 @@ if TYPE_CHECKING:
     from kactors.operators.logs import Line
 
 _LINE_MAX: Final = 200
+#: The findings are the page's content here, and not a short list above charts.
+_STYLE: Final = """pre, code { white-space: pre-wrap; overflow-wrap: anywhere; }
+.violations:has(summary) { max-height: none; padding: 10px 14px 10px 36px; }
+.violations small { display: block; margin: 0; white-space: normal; }
+.violations li + li { margin-top: 18px; }
+"""
 
 
 def as_json(
@@ -199,7 +205,7 @@ def as_html(result: Perturbation, files: Sequence[Path | None], judgement: Judge
     )
     return CAMPAIGN_PAGE.substitute(
         title=escape(title),
-        style=STYLE + "pre { white-space: pre-wrap; overflow-wrap: anywhere; }\n",
+        style=STYLE + _STYLE,
         head=verdict_header(judgement, title, facts),
         failures=tag("ol", "".join(findings), class_="violations") if findings else "",
         rows="".join(rows),

@@ -29,6 +29,7 @@ from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.oracles.end_state import VARIANTS, References
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.scenario import Scenario
+from kactors.scenario.script.etcd_steps import AnyStep
 
 _WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
 _CANNOT_START: Final = " ends at every start"
@@ -122,6 +123,13 @@ class FaultCampaign:
         trial, observed = prepared.trial, prepared.trial.observed
         if trial.outcome.violations:
             self._note_failure(prepared, _WITHOUT_FAULTS, _explained(trial))
+            return None
+        if workload.since_s < inf and (step := _unanswered_step(scenario, observed)):
+            self._warn(scenario.name, trial)
+            ledger.skip(
+                f"{scenario.name} was not tested: {name} writes nothing after the step at "
+                f"{step.at_s:g} s, probably because it waits for a simulated container"
+            )
             return None
         component = component_of(scenario, name)
         earlier = [plan for other in self.prepared for plan in other.plans if not plan.rank]
@@ -309,6 +317,17 @@ class FaultCampaign:
         if smaller.kind == finding.kind:
             self.ledger.findings[index] = smaller
         return smaller.kind == finding.kind
+
+
+def _unanswered_step(scenario: Scenario, observed: Observed) -> AnyStep | None:
+    """Return a last step that an operator ignores while it calls simulated containers.
+
+    Such a run is no standard for others: one with a fault may get further, and would differ.
+    """
+    last = max(scenario.script, key=lambda step: step.at_s, default=None)
+    times = [write.at_s for write, _ in observed.writes]
+    is_stuck = last and observed.calls and times and max(times) < last.at_s
+    return last if is_stuck else None
 
 
 def _explained(trial: Trial) -> Trial:

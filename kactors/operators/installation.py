@@ -9,11 +9,12 @@ from typing import Final
 
 from kactors.api.errors import ApiError
 from kactors.api.meta import annotations_of, kind_of, labels_of, name_of, namespace_of
-from kactors.api.objects import Object, deep_copy, field
+from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.api.releases import DEFAULT_RELEASE
 from kactors.api.resource import Resource
 from kactors.api.rest import before_create
+from kactors.api.schema.conform import conform
 from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.cert_manager import GROUP, CertManager, cert_manager_definitions
 from kactors.cluster.custom_components import CustomProgram
@@ -430,17 +431,11 @@ def _is_incomplete(obj: Object) -> bool:
 
 def _is_valid(resource: Resource, obj: Object) -> bool:
     """Return whether the API server would accept an object; examples often have placeholders."""
-    candidate = deep_copy(obj)
     try:
+        candidate = conform(resource.schema, obj).obj
         resource.strategy.default(candidate)
         before_create(resource, candidate)
-    except (
-        ApiError,
-        AttributeError,
-        KeyError,
-        TypeError,
-        ValueError,
-    ):  # also fields of wrong types
+    except ApiError:
         return False
     return True
 

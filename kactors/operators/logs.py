@@ -28,7 +28,8 @@ _LOG_FIELDS: Final = ("level", "log.level", "msg", "message", "error")
 _ERROR: Final = re.compile(r"^error: |\bERROR\b|level=error|^E\d{4} ")
 #: The first line of a panic of Go, also of one that controller-runtime or client-go has recovered.
 PANIC: Final = re.compile(r"^panic: |^fatal error: |Observed a panic")
-_FRAME_IN_TEXT: Final = re.compile(r"(?:\t|\\t)(\S+?\.go:\d+)")
+#: A call in a stack trace, which a logger may have escaped: the function and its place.
+_CALL: Final = re.compile(r"(\w+)\([^()\n]*\)(?:\n\t|\\n\\t)(\S+?\.go:\d+)")
 _LIBRARY: Final = re.compile(r"/src/runtime/|^runtime/|k8s\.io/")
 _SHAPE_MAX: Final = 60
 
@@ -94,6 +95,7 @@ def panic_place(log: Sequence[Line]) -> str:
     start = next((number for number, (_, text) in enumerate(log) if PANIC.search(text)), None)
     if start is None:
         return ""
-    places = (place for _, text in log[start:] for place in _FRAME_IN_TEXT.findall(text))
-    own = next((place for place in places if not _LIBRARY.search(place)), "")
-    return f"at {'/'.join(own.split('/')[-2:])}" if own else "with a panic"
+    for function, place in _CALL.findall("\n".join(text for _, text in log[start:])):
+        if not _LIBRARY.search(place):
+            return f"at {'/'.join(place.split('/')[-2:])} in {function}"
+    return "with a panic"

@@ -6,6 +6,7 @@ becomes a finding only if an ordinary scenario with long timeouts shows it again
 """
 
 import json
+import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -116,7 +117,8 @@ class SpecChecks:
             self._learn_shared_creation(probe, first)
         elif last.crash:
             text = f"The operator crashes ({last.crash})"
-            self._suspect("crashes", last.crash, probe, reactions, text)
+            # Several lines of one function usually lack the same check.
+            self._suspect("crashes", re.sub(r":\d+ ", " ", last.crash), probe, reactions, text)
         elif first.refused:
             return
         elif probe.mode == "there and back":
@@ -256,7 +258,10 @@ class SpecChecks:
         """Return the edits that have changed nothing, neither in a creation nor later."""
         effective = {edit.path for edit in self._effective}
         return [
-            edit for edit in self._ineffective if edit.path not in effective and not edit.may_stay
+            edit
+            for edit in self._ineffective
+            if edit.path not in effective and not edit.may_stay
+            if edit.sort not in {"added", "empty", "removed"}
         ]
 
     def _suspect_ignored_fields(self) -> None:

@@ -52,7 +52,7 @@ class Wrong:
     def area(self) -> str:
         """The kind and the part of the object; one mistake usually affects all fields of one."""
         path = self.fact.path
-        part = "" if path == EXISTS else "metadata" if path.startswith("metadata.") else "content"
+        part = "" if path == EXISTS else "metadata" if "metadata." in path else "content"
         return f"{self.fact.kind} {part}"
 
     def __str__(self) -> str:

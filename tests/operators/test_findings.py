@@ -1,7 +1,9 @@
 """The evidence of a finding has the lines of the log and the history that explain it."""
 
+import json
+
 from kactors.operators.findings import _history
-from kactors.operators.logs import last_panic, lines_around, readable
+from kactors.operators.logs import last_panic, lines_around, panic_place, readable
 from kactors.operators.observation import ObjectEvent, Observed
 
 
@@ -39,6 +41,9 @@ def test_a_panic_is_shown_with_the_places_of_its_calls() -> None:
     shown = [text for _, text in last_panic([(1.0, text) for text in printed])]
 
     assert shown == [*printed[:2], "at /src/budget.go:42"]
+    assert panic_place([(1.0, text) for text in printed]) == "at src/budget.go:42 in reconcile"
+    recovered = json.dumps({"msg": "Observed a panic", "stacktrace": "\n".join(printed[2:])})
+    assert panic_place([(1.0, recovered)]) == "at src/budget.go:42 in reconcile"
 
 
 def test_the_history_of_a_varying_name_has_all_objects_that_fit_it() -> None:

@@ -6,8 +6,10 @@ from pathlib import Path
 
 import attrs
 
+from kactors.node.runtime.access import SimulatedCall
 from kactors.operators import perturb
 from kactors.operators.component import Component
+from kactors.operators.fault_campaign import _unanswered_step
 from kactors.operators.findings import lasting_error
 from kactors.operators.observation import Effect, ObjectEvent, Observed, Written
 from kactors.operators.plans import Perturbed, Planner
@@ -130,3 +132,13 @@ def test_a_lasting_error_is_one_line() -> None:
     seen = Observed((), (), (), 0, reads_caches=True, log=tuple((n, line) for n in range(1, 20)))
 
     assert lasting_error(seen) == "error: exec failed: sh: a sh: b"
+
+
+def test_a_workload_whose_last_step_waits_for_a_database_is_no_standard() -> None:
+    early, late = write(2, "changed", "statefulsets/db"), write(61, "changed", "statefulsets/db")
+    seen = Observed((early,), (), (), 0, reads_caches=True, log=())
+    waiting = attrs.evolve(seen, calls=(SimulatedCall("db", 6379, ""),))
+
+    assert _unanswered_step(STEPS, waiting) == STEPS.script[-1]
+    assert _unanswered_step(STEPS, seen) is None
+    assert _unanswered_step(STEPS, attrs.evolve(waiting, events=(early, late))) is None

@@ -29,6 +29,8 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 ---
 {apiVersion: v1, kind: ConfigMap, metadata: {name: <your name>}}
 ---
+{apiVersion: v1, kind: Secret, metadata: {name: blank}, data: {key: <base64>}}
+---
 {apiVersion: monitoring.coreos.com/v1, kind: ServiceMonitor, metadata: {name: metrics}}
 ---
 {apiVersion: example.com/v1, kind: Database, metadata: {name: b}, spec: {storageClassName: fixed}}
@@ -43,7 +45,7 @@ def test_every_manifest_is_applied_as_it_is_or_named_with_a_reason(deploy):
     assert {"backend", "data", "db-admins", "optional"} <= objects.keys()
     assert "allowVolumeExpansion" not in objects["fixed"]
     assert [text.partition("because ")[2] for text in operator.left_out[1:]] == [
-        "they are patches or have invalid values: ConfigMap <your name>",
+        "they are patches or have invalid values: ConfigMap <your name>, Secret blank",
         "the cluster does not know their kinds: ServiceMonitor metrics",
         "an earlier one has the same name: Secret optional",
     ]
