@@ -294,6 +294,12 @@ def kill_on_input(descriptor: int, owner: int) -> None:
     fcntl.fcntl(descriptor, fcntl.F_SETFL, fcntl.fcntl(descriptor, fcntl.F_GETFL) | os.O_ASYNC)
 
 
+def signal_group(group: int, number: int) -> None:
+    """Send a signal to a process group; no error if it has ended."""
+    with suppress(ProcessLookupError, PermissionError):  # macOS gives the latter for zombies
+        os.killpg(group, number)
+
+
 def terminate_with_parent() -> None:
     """Let Linux send SIGTERM when the parent ends, even by SIGKILL; macOS has no way to do so."""
     if IS_LINUX:

@@ -12,6 +12,7 @@ from typing import Any, Final
 import click
 import trio  # noqa: TID251 - live only
 
+from kactors import platforms
 from kactors.cli.output import echo
 from kactors.cli.play_commands import clock_of, line_of
 from kactors.errors import KactorsError
@@ -167,7 +168,4 @@ class Session:
 
 def _end_session(process: trio.Process) -> None:
     """Kill remaining processes of a command."""
-    try:
-        os.killpg(process.pid, signal.SIGTERM)
-    except ProcessLookupError:
-        return
+    platforms.signal_group(process.pid, signal.SIGTERM)

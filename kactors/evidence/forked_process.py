@@ -108,7 +108,7 @@ def end_with_parent(pipe: int, *, group: bool = False) -> None:
     """
     platforms.kill_on_input(pipe, -os.getpgrp() if group else os.getpid())
     poll = select.poll()
-    poll.register(pipe, 0)
+    poll.register(pipe, select.POLLHUP)  # macOS reports only what is asked for
     if poll.poll(0):  # it had ended before
         os._exit(1)
 

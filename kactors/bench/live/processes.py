@@ -1,6 +1,5 @@
 """The processes that a live measurement starts: our control plane, and another scheduler."""
 
-import os
 import signal
 import subprocess
 import sys
@@ -55,11 +54,10 @@ def _running(
     try:
         yield Child(process, log)
     finally:
-        with suppress(ProcessLookupError, subprocess.TimeoutExpired):
-            os.killpg(process.pid, signal.SIGTERM)
+        platforms.signal_group(process.pid, signal.SIGTERM)
+        with suppress(subprocess.TimeoutExpired):
             process.wait(_STOP_SECONDS)
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
+        platforms.signal_group(process.pid, signal.SIGKILL)
         process.wait()
 
 

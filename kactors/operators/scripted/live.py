@@ -16,7 +16,7 @@ import sys
 import tempfile
 import time  # noqa: TID251 - live only
 from collections.abc import Generator, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 from urllib.error import HTTPError, URLError
@@ -24,6 +24,7 @@ from urllib.request import Request, urlopen
 
 import attrs
 
+from kactors import platforms
 from kactors.api.meta import is_true, labels_of
 from kactors.api.objects import Object
 from kactors.errors import KactorsError
@@ -64,8 +65,7 @@ class LiveProgram:
 
     def signal(self, number: int) -> None:
         """Send a signal to the process and its children."""
-        with suppress(ProcessLookupError):
-            os.killpg(self.process.pid, number)
+        platforms.signal_group(self.process.pid, number)
 
     def end(self) -> None:
         """Kill the process and do not restart it."""
@@ -233,7 +233,7 @@ def live_cluster(options: Options, folder: Path) -> Generator[LiveCluster]:
             try:
                 process.wait(_STOP_S)
             except subprocess.TimeoutExpired:
-                os.killpg(process.pid, signal.SIGKILL)
+                platforms.signal_group(process.pid, signal.SIGKILL)
                 process.wait()
 
 

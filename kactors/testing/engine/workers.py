@@ -6,7 +6,7 @@ import multiprocessing
 import os
 import signal
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from functools import partial
 from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import attrs
 
+from kactors import platforms
 from kactors.testing.engine.dask_workers import DaskWorkers, Workers
 
 if TYPE_CHECKING:
@@ -162,5 +163,4 @@ def _kill_worker(pipe: Connection, worker: _Worker) -> None:
     process.join()
     worker.held.close()
     if process.exitcode and process.pid is not None:
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
+        platforms.signal_group(process.pid, signal.SIGKILL)

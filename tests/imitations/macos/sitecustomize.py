@@ -38,7 +38,7 @@ MISSING_IN_LIBC = {"personality", "prctl", "sched_getcpu", "setns", "unshare"}
 F_FULLFSYNC = 51
 LOCAL_PEERCRED = (0, 1)
 
-real_fcntl, real_peercred = fcntl.fcntl, socket.SO_PEERCRED
+real_fcntl, real_killpg, real_peercred = fcntl.fcntl, os.killpg, socket.SO_PEERCRED
 
 
 def caller_is_kactors():
@@ -97,6 +97,14 @@ def getsockopt_with_xucred(self, *arguments):
     return struct.pack("IIh16I", 0, user, 1, group, *[0] * 15)
 
 
+def killpg_refusing_ended_groups(group, number):
+    """Give EPERM for a group that has ended, as macOS does while it still has zombies."""
+    try:
+        real_killpg(group, number)
+    except ProcessLookupError:
+        raise PermissionError(errno.EPERM, os.strerror(errno.EPERM)) from None
+
+
 def answer_to_kactors(real, answer):
     return lambda: answer if caller_is_kactors() else real()
 
@@ -108,6 +116,7 @@ hide(sys, ["platform"], "darwin")
 platform.machine = answer_to_kactors(platform.machine, "arm64")
 platform.system = answer_to_kactors(platform.system, "Darwin")
 fcntl.F_FULLFSYNC, fcntl.fcntl = F_FULLFSYNC, fcntl_with_full_sync
+os.killpg = killpg_refusing_ended_groups
 socket.socket.getsockopt = getsockopt_with_xucred
 multiprocessing.util.abstract_sockets_supported = False
 multiprocessing.set_start_method("spawn")
