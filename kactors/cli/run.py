@@ -97,6 +97,7 @@ if TYPE_CHECKING:
 @click.pass_context
 def run(
     context: click.Context,
+    /,
     scenario: Path,
     seed: int | None,
     images: tuple[str, ...],

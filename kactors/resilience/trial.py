@@ -113,9 +113,9 @@ def _placement(environment: RunEnvironment, trial: Trial) -> dict[str, list[str]
 def _observe(
     environment: RunEnvironment, installation: Installation, event: Event
 ) -> tuple[dict[str, Impact], tuple[str, ...]] | Death:
-    impacts = None
+    impacts: dict[str, Impact] = {}
     with environment.bugs_found():
-        impacts = Observation(environment, installation, event).run()
-    if impacts is None:
+        impacts |= Observation(environment, installation, event).run()
+    if not impacts:
         return Death(f"met a bug of kactors: {environment.violations[-1].text}")
     return impacts, environment.limits_met
