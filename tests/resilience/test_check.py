@@ -169,7 +169,7 @@ def test_a_given_cluster_with_one_zone_loses_none_and_says_so():
 @pytest.mark.parametrize(
     ("settings", "message"),
     [
-        ({"assume": ["stard=5s"]}, "did you mean start"),
+        ({"assume": ["startt=5s"]}, "did you mean start"),
         ({"assume": ["wb.start=5s"]}, "no workload is called 'wb': give one of web"),
         ({"assume": ["start=soon"]}, "give a duration"),
         ({"assume": ["quorum=3"]}, "fewer replicas than a quorum of 3"),
