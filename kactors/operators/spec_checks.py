@@ -8,6 +8,7 @@ becomes a finding only if an ordinary scenario with long timeouts shows it again
 import json
 import re
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Final
 
 import attrs
@@ -283,7 +284,8 @@ class SpecChecks:
     def _witnesses(self, edit: Edit) -> Iterator[Edit]:
         """Yield the effective edits of a neighbour of a field, or of the same field elsewhere."""
         path, spec = edit.path, self.steps.stored.get("spec")
-        if edit.sort != "known" or not edit.markers:
+        # An operator that is held up may not have come to the object that the field is for.
+        if self.asks or edit.sort != "known" or not edit.markers:
             return
         # A more specific field of the same name may rightly override this one.
         if any(
@@ -296,6 +298,7 @@ class SpecChecks:
                 other
                 for other in self._effective
                 if other.sort == "known" and other.path[:-1] == path[:-1]
+                if _is_metadata(other) <= _is_metadata(edit)  # labels arrive without any pod
             )
 
     def _has_twin(self, edit: Edit) -> bool:
@@ -333,15 +336,22 @@ class SpecChecks:
             edits = [edit for edit in probe.change.edits if arrived(edit.markers, [fact])][:1]
             own = attrs.evolve(probe, changes=(SpecChange(tuple(edits)),)) if edits else probe
 
-            def has_control(fact: Fact = fact) -> bool:
-                return (
-                    control is None
-                    or fact.part in control
-                    or (fact.path == EXISTS and rule != "not recreated" and bool(control))
-                )
-
+            has_control = partial(_has_control, rule, fact, control)
             steps, text = self.steps.script(own, reactions), "; ".join(map(str, group))
             key = "" if rule == "not recreated" else group[0].area
             self.suspicions.append(
                 Suspicion(rule, key, own, steps, text, tuple(group), has_control)
             )
+
+
+def _has_control(rule: Rule, fact: Fact, changed: set[str] | None) -> bool:
+    """Return whether the operator has done work like that which a wrong fact lacks."""
+    if changed is None or fact.part in changed:
+        return True
+    if fact.kind == "PersistentVolumeClaim":  # nothing else changes one
+        return any(part.endswith(" template") for part in changed)
+    return fact.path == EXISTS and rule != "not recreated" and bool(changed)
+
+
+def _is_metadata(edit: Edit) -> bool:
+    return str(edit.path[-1]).lower().endswith(("labels", "annotations"))

@@ -29,9 +29,11 @@ _HOPELESS_S: Final = 8
 _DECLINES: Final = re.compile(
     r"(?i)not (supported|allowed|permitted)|unsupported|ignoring|can(no|')t|immutable|invalid"
 )
-#: Errors that are not the operator's decision: races, and its own requests that were refused.
+#: Errors that are not the operator's decision: races, its own requests that were refused, and
+#: calls without an answer, which are counted separately.
 _ACCIDENTS: Final = re.compile(
     r'has been modified|already exists|" is invalid: |Forbidden: updates|Precondition failed'
+    r"|dial tcp|connection refused|\bEOF\b|i/o timeout|no such host|executable file not found"
 )
 
 

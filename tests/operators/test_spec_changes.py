@@ -180,3 +180,19 @@ def test_a_change_that_works_is_also_tried_during_the_creation_and_taken_back_at
     checks.learn(Probe("during creation", (change,), 0), [reaction()])
     checks.learn(Probe("at once", (change,), 0), [port])
     assert [suspicion.rule for suspicion in checks.suspicions] == ["not applied", "stays"]
+
+
+@pytest.mark.parametrize(
+    ("neighbour", "asks", "is_suspected"),
+    [("tolerations", False, True), ("tolerations", True, False), ("labels", False, False)],
+)
+def test_a_field_without_effect_needs_a_neighbour_that_has_reached_a_pod(
+    neighbour, asks, is_suspected
+):
+    fields = {neighbour: "probe0001", "affinity": "probe0002"}
+    change = SpecChange(tuple(Edit("known", (key,), text, (text,)) for key, text in fields.items()))
+    checks = checks_after(reaction(SELECTOR), reaction(), change=change, asks=asks)
+    checks.usual = reaction()
+    checks.learn(Probe("created", (change,), 0), [reaction(SELECTOR)])
+
+    assert [suspicion.rule for suspicion in checks.suspicions] == ["no effect"] * is_suspected
