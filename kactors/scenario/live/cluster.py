@@ -74,6 +74,7 @@ class _Outside:
     host: LiveHost
     main: MainThread
     zone: str = ""
+    up: bool = True
     on_change: list[Callable[[str], None]] = attrs.field(factory=list)
 
     def spawn(self, function: Any, *args: Any, name: str | None = None) -> None:
