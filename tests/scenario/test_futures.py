@@ -142,10 +142,9 @@ def test_a_hunt_counts_a_run_and_its_futures_as_one(tmp_path: Path) -> None:
     assert found.signature == "goal: all run"
     assert alone.signature == ""
     assert found.virtual_s > alone.virtual_s
-    later_seeds = Token.parse(found.replay).later_seeds
-    assert later_seeds
+    assert Token.parse(found.replay).later_seeds
 
-    (small,) = shrink_seeds(path, False, later_seeds, [found.seed])
+    (small,) = shrink_seeds(path, False, found.replay, [found.seed])
     assert isinstance(small, Smaller)
     assert small.signature == found.signature
     Path(path).write_text(small.source)

@@ -102,7 +102,7 @@ async def report(system: System, host: str = "s1") -> SchedulerReport:
 
 def test_watched_kinds() -> None:
     """Every kind that the plugins ask about is watched, but those that few clusters serve."""
-    assert set(ClusterView.KINDS) - {*VIEWED, *STORAGE} == {"PodGroup"}
+    assert set(ClusterView.KINDS) - {*VIEWED, *STORAGE} == {"PodGroup", "CompositePodGroup"}
 
 
 def test_pods_are_bound() -> None:
