@@ -88,7 +88,8 @@ def _new_rlock() -> Any:
     return _original_rlock() if outside else _PythonRLock()
 
 
-_RealQueue: Final[Any] = queue.SimpleQueue
+# If this module is imported again, `queue.SimpleQueue` is already its earlier replacement.
+_RealQueue: Final[Any] = queue.SimpleQueue.__mro__[-2]
 _PythonQueue: Final[Any] = queue._PySimpleQueue  # type: ignore[attr-defined]
 
 
