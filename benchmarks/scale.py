@@ -52,6 +52,7 @@ class Checkout:
         # With -P a program's own folder hides no module, as benchmarks/requests.py would.
         command = (str(self.python), "-P", *map(str, words))
         environment = {**os.environ, "PYTHONPATH": str(self.root)}
+        # The command is the Python of the checkout, with words that this benchmark chooses.
         return subprocess.Popen(command, stdout=subprocess.PIPE, cwd=self.root, env=environment)  # noqa: S603
 
     def command_seconds(self, *words: object) -> float:

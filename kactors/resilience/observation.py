@@ -23,6 +23,7 @@ from kactors.api.meta import (
 from kactors.api.objects import Object, field
 from kactors.api.placement import tolerates
 from kactors.cluster.traffic import Call, CallOutcome, Traffic
+from kactors.controllers.pods import node_of
 from kactors.faults.injector import Injector
 from kactors.node.machine import Life
 from kactors.resilience.chain import chain_of
@@ -63,11 +64,6 @@ def pods_by_workload(environment: RunEnvironment) -> dict[str, list[Object]]:
         if label and field(pod, "status", "phase") not in {"Succeeded", "Failed"}:
             pods.setdefault(label, []).append(pod)
     return pods
-
-
-def node_of(pod: Object) -> str:
-    """Return the node of a pod; empty if it has none."""
-    return str(pod["spec"].get("nodeName") or "")
 
 
 class Observation:

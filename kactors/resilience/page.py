@@ -10,7 +10,17 @@ from kactors.resilience.events import BEGIN_S, EVENTS
 from kactors.resilience.findings import Finding
 from kactors.resilience.impact import Impact, Second
 from kactors.resilience.result import Result
-from kactors.scenario.report.markup import WIDTH, heading, key, plot, rect, row, tag, text_at
+from kactors.scenario.report.markup import (
+    VERDICT_MARKS,
+    WIDTH,
+    heading,
+    key,
+    plot,
+    rect,
+    row,
+    tag,
+    text_at,
+)
 from kactors.scenario.report.style import STYLE
 
 _LANE: Final = 22
@@ -21,7 +31,6 @@ _HEADS: Final = {
     "rollout": "Rollout", "bad-rollout": "Bad rollout", "drain": "Drain", "upgrade": "Upgrade",
     "node-loss": "Node lost", "zone-loss": "Zone lost", "control-plane": "Control plane lost",
 }  # fmt: skip
-_MARKS: Final = {"held": ("✓", "good"), "violated": ("✗", "bad"), "inconclusive": ("○", "unsure")}
 _STYLE: Final = """
 body { max-width: 1280px; } h1 { font-size: 21px; font-weight: 600; overflow-wrap: anywhere; }
 h2 { text-transform: none; letter-spacing: 0; font-size: 14px; }
@@ -50,7 +59,7 @@ h2 { text-transform: none; letter-spacing: 0; font-size: 14px; }
 def draw(result: Result) -> str:
     """Return the page, which needs no other file and no script."""
     judgement = result.judgement
-    mark, look = _MARKS[judgement.verdict]
+    mark, look = VERDICT_MARKS[judgement.verdict]
     verdict = tag("span", f"{mark} {judgement.verdict}", class_="verdict")
     facts = escape(f"{result.name} · {wording.conditions(result)}")
     if judgement.warnings:

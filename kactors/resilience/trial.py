@@ -7,11 +7,12 @@ from functools import partial
 import attrs
 
 from kactors.api.meta import is_true, name_of
+from kactors.controllers.pods import node_of
 from kactors.evidence.forked_process import Death, in_copies
 from kactors.resilience.events import Event, events_for
 from kactors.resilience.impact import Impact, worst_of
 from kactors.resilience.installation import Installation
-from kactors.resilience.observation import Observation, node_of, pods_by_workload
+from kactors.resilience.observation import Observation, pods_by_workload
 from kactors.scenario.runner.run import Options, prepare
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.why.unready import not_created, reason_of

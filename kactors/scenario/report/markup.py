@@ -8,7 +8,7 @@ from kactors.evidence.verdict import Judgement
 #: Units from the left to the right of a drawing; it is stretched to the page's width.
 WIDTH = 1000.0
 #: The mark and the CSS class of each verdict.
-_VERDICTS = {"held": ("✓", "good"), "violated": ("✗", "bad"), "inconclusive": ("○", "unsure")}
+VERDICT_MARKS = {"held": ("✓", "good"), "violated": ("✗", "bad"), "inconclusive": ("○", "unsure")}
 
 
 def tag(name: str, content: str = "", /, *, title: str = "", **attributes: object) -> str:
@@ -111,7 +111,7 @@ def verdict_header(judgement: Judgement, title: str, details: str, answer: str =
     Args:
         answer: the result as one sentence, which stands right below the title.
     """
-    mark, look = _VERDICTS[judgement.verdict]
+    mark, look = VERDICT_MARKS[judgement.verdict]
     verdict = tag("span", f"{mark} {judgement.verdict}", class_="verdict")
     has_reason = judgement.reason and judgement.reason not in answer
     notes = [tag("b", escape(f"Inconclusive, because {judgement.reason}."))] if has_reason else []
