@@ -11,8 +11,7 @@ import attrs
 import click
 
 from benchmarks.report import Report, Row, machine, show
-from kactors.evidence.delta_debugging import ddmin
-from kactors.evidence.forked_process import Death, in_copy
+from kactors.forks.forked_process import Death, in_copy
 from kactors.scenario import Scenario
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.planted_bugs import Catch, Planted, catching, load_planted
@@ -20,6 +19,7 @@ from kactors.scenario.detail import with_detail
 from kactors.scenario.loader import find_files, load
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options
+from kactors.search.delta_debugging import ddmin
 
 _HERE: Final = Path(__file__).parents[1]
 #: As many as ``kactors corpus`` tries.

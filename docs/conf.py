@@ -3,8 +3,8 @@
 import re
 
 from kactors.api import costs
+from kactors.scenario.chaos_manifests.fields import table
 from kactors.scenario.reference import as_markdown
-from kactors.testing.chaos_manifests.fields import table
 
 project = "kactors"
 author = "the kactors engineers"

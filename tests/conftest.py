@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, settings
 
-from kactors.evidence.forked_process import in_copy
+from kactors.forks.forked_process import in_copy
 
 WORLD_KINDS = ("sim", "trio", "asyncio")
 
@@ -128,7 +128,7 @@ def without_default_roles(request: pytest.FixtureRequest, monkeypatch: pytest.Mo
 def jobs_here(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let hunts do their jobs in this process, where a mutant may be planted."""
     from kactors.cli import hunting
-    from kactors.testing.engine.workers import JobResult
+    from kactors.search.workers import JobResult
 
     def run_here(function: Any, series: Any, *_: Any) -> Generator[JobResult[Any], None, None]:
         results = (outcome for arguments, _size in series for outcome in function(*arguments))

@@ -61,6 +61,15 @@ def test_an_earlier_name_of_a_module_is_the_module_itself() -> None:
     assert today.__spec__.name == today.__name__ == "kactors.scenario.runner.run"
 
 
+def test_the_modules_of_a_moved_package_move_with_it() -> None:
+    """The earlier name must not load a second copy, whose classes would differ."""
+    earlier = importlib.import_module("kactors.testing.engine.subject")
+
+    assert earlier is importlib.import_module("kactors.search.subject")
+    with pytest.raises(ModuleNotFoundError, match="nonsense"):
+        importlib.import_module("kactors.testing.engine.nonsense")
+
+
 def test_a_name_that_never_was_is_missed() -> None:
     with pytest.raises(AttributeError, match="Nonsense"):
         importlib.import_module("kactors.actors").Nonsense  # noqa: B018

@@ -121,7 +121,7 @@ def test_real_containers_are_refused(runtime):
 
 _ORPHAN = """
 import os
-from kactors.evidence.forked_process import Copy
+from kactors.forks.forked_process import Copy
 started, tell = os.pipe()
 def compute_for_ever():
     os.write(tell, b"!")

@@ -10,7 +10,7 @@ from kactors.cli.subjects import hunt_command
 from kactors.faults import At, Bounce, FaultPlan, For, Isolate, Loss
 from kactors.faults.fault import Fault
 from kactors.runtime import Random, stream
-from kactors.testing.engine import Subject, items_of, milder
+from kactors.search import Subject, items_of, milder
 
 
 @attrs.frozen

@@ -18,7 +18,7 @@ from kactors.cli.options import (
     seed_option,
 )
 from kactors.cli.output import OutputPath
-from kactors.evidence.output_file import printable
+from kactors.safe_output import printable
 
 #: The names of `kactors.bench.cases.CASES` and `kactors.bench.run.METERS`, which load slowly.
 CASES: Final = ("basic", "node-affinity", "spread", "preemption")

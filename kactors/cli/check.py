@@ -25,7 +25,7 @@ from kactors.cli.options import (
     time_limit_option,
 )
 from kactors.cli.output import is_stdout, write_json, write_text
-from kactors.testing.cpu_limit import interrupted_after
+from kactors.search.cpu_limit import interrupted_after
 
 if TYPE_CHECKING:
     from kactors.checking.any_history import AnyHistory
@@ -65,7 +65,7 @@ def _model_of(name: str) -> Model[Any] | None:
     """Return a model by name, or a custom one; None for the key-value store."""
     from kactors.checking.model import Model
     from kactors.checking.object_models import OBJECT_MODELS
-    from kactors.testing.user_code import CannotLoad, load_named
+    from kactors.search.user_code import CannotLoad, load_named
 
     if name in {"", "register"}:
         return None

@@ -21,7 +21,7 @@ from kactors.cli.scenarios import VIOLATED, broken_files_end
 
 if TYPE_CHECKING:
     from kactors.scenario.campaigns.planted_bugs import Catch, Planted
-    from kactors.testing.engine.campaign import Run
+    from kactors.search.campaign import Run
 
 
 @click.command()
@@ -99,7 +99,7 @@ def _write_replay(files: FailureFiles, result: Catch) -> None:
 
 def _run_of(package: str, result: Catch) -> Run:
     """Return the hunt for a bug as a run of a campaign, which fails if the bug was not caught."""
-    from kactors.testing.engine.campaign import Run
+    from kactors.search.campaign import Run
 
     missed = "" if result.caught else "not caught"
     return Run(
@@ -134,9 +134,9 @@ def _catch(
     detail: str | None = None,
 ) -> Iterator[Catch]:
     """Search for one bug; runs in a worker, perhaps on another machine."""
-    from kactors.evidence.delta_debugging import ddmin
     from kactors.scenario.campaigns.planted_bugs import catching
     from kactors.scenario.campaigns.shrink import RUNS_MAX
+    from kactors.search.delta_debugging import ddmin
 
     (planted,) = _chosen(package, (name,))
     with TemporaryDirectory() as folder:

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Final
 import attrs
 
 from kactors.cli.output import warn_unwritten
-from kactors.evidence.output_file import replace_file
+from kactors.safe_output import replace_file
 
 if TYPE_CHECKING:
-    from kactors.testing.engine.campaign import Run
+    from kactors.search.campaign import Run
 
 _LONGEST: Final = 60
 

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from kactors.cli.failure_files import FailureFiles
     from kactors.cli.shrinking import Smaller
     from kactors.evidence.verdict import Judgement
-    from kactors.testing.engine.campaign import Campaign, Run
+    from kactors.search.campaign import Campaign, Run
 
 #: Seeds of a hunt that ends with its time limit.
 _SEEDS_OF_A_TIME_LIMIT = 10_000
@@ -108,7 +108,7 @@ def hunt(
     from kactors.scenario.campaigns.seed_runs import run_file, spread_seeds
     from kactors.scenario.loader import find_files, load
     from kactors.scenario.runner.run_environment import SHARED
-    from kactors.testing.engine.campaign import Campaign, Run
+    from kactors.search.campaign import Campaign, Run
 
     is_default = context.get_parameter_source("seeds") is ParameterSource.DEFAULT
     if is_open_ended := hunting.until < inf and is_default:

@@ -27,13 +27,13 @@ from kactors.cli.options import (
 from kactors.cli.output import is_stdout, warns_unwritten, write_json, write_text
 from kactors.cli.progress import progress, say_interrupted
 from kactors.evidence.verdict import Judgement, judge
-from kactors.testing.engine.dask_workers import SchedulerLost, Workers
-from kactors.testing.engine.workers import JobResult, run_series
+from kactors.search.dask_workers import SchedulerLost, Workers
+from kactors.search.workers import JobResult, run_series
 
 if TYPE_CHECKING:
-    from kactors.evidence.forked_process import Death
-    from kactors.testing.engine.campaign import Campaign
-    from kactors.testing.engine.journal import Journal
+    from kactors.forks.forked_process import Death
+    from kactors.search.campaign import Campaign
+    from kactors.search.journal import Journal
 
 T = TypeVar("T")
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
@@ -205,7 +205,7 @@ class Hunting:
             self.lost += runs.lost
 
     def _open_journal(self, kind: type[T], options: str) -> Journal[T] | None:
-        from kactors.testing.engine.journal import Journal, JournalError
+        from kactors.search.journal import Journal, JournalError
 
         if self.resume is None:
             return None
@@ -258,7 +258,7 @@ class Hunting:
         wall_s = self.wall_s
         write_json(body if judgement is None else body | judgement.as_json(), self.json_file)
         if self.junit is not None:
-            from kactors.testing.engine.junit import as_junit
+            from kactors.search.junit import as_junit
 
             command = click.get_current_context().command_path
             write_text(as_junit(campaign, command, judgement), self.junit)

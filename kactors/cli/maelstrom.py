@@ -19,7 +19,7 @@ from kactors.cli.subjects import hunt_subject, shrink_option, untested_faults, v
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
     from kactors.faults import FaultPlan
-    from kactors.testing.engine.campaign import Campaign, Run
+    from kactors.search.campaign import Campaign, Run
     from kactors.testing.maelstrom.run import MaelstromOutcome
     from kactors.testing.maelstrom.settings import Settings
 
@@ -404,7 +404,7 @@ def _read_plan(
     if file is None:
         return None, []
     from kactors.errors import KactorsError
-    from kactors.testing.chaos_manifests import read_fault_file
+    from kactors.scenario.chaos_manifests import read_fault_file
 
     try:
         fault_file = read_fault_file(

@@ -16,7 +16,7 @@ from kactors.cli.options import import_from_here, markdown_option, replays_optio
 from kactors.cli.planted_bugs import BugHunt, Column, check_all, corpus_option, only_option
 
 if TYPE_CHECKING:
-    from kactors.testing.engine.campaign import Run
+    from kactors.search.campaign import Run
     from kactors.testing.mutants.grading import Grade, Try
     from kactors.testing.mutants.mutant import Mutant
 
@@ -131,7 +131,7 @@ def _rerun_command(result: Try, package: str) -> str:
 
 def _run_of(package: str, result: Try) -> Run:
     """Return a try as a run of a campaign, which fails if it has not found the bug."""
-    from kactors.testing.engine.campaign import Run
+    from kactors.search.campaign import Run
 
     missed = "" if result.found is not None else "not found"
     return Run(

@@ -17,7 +17,7 @@ import click
 from kactors import platforms
 from kactors.cli.output import OutputPath
 from kactors.errors import KactorsError
-from kactors.testing.engine.dask_workers import DaskWorkers, EngineError, Workers
+from kactors.search.dask_workers import DaskWorkers, EngineError, Workers
 
 if TYPE_CHECKING:
     from kactors.transport.tls import TlsConfig

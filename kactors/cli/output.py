@@ -13,7 +13,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
-from kactors.evidence.output_file import OutputFile, printable
+from kactors.safe_output import OutputFile, printable
 
 if TYPE_CHECKING:
     _FileType = click.ParamType[IO[str]]

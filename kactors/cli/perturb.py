@@ -32,11 +32,11 @@ from kactors.cli.output import echo, is_stdout, write_json, write_text
 from kactors.cli.perturb_report import as_html, as_json, as_junit, show
 from kactors.cli.progress import say_interrupted
 from kactors.cli.scenarios import ScenarioFile, broken_files_end, images_option
-from kactors.testing.engine.dask_workers import Workers
+from kactors.search.dask_workers import Workers
 
 if TYPE_CHECKING:
     from kactors.cli.failure_files import FailureFiles
-    from kactors.evidence.forked_process import Death
+    from kactors.forks.forked_process import Death
     from kactors.operators import Found, Perturbation, Workload
     from kactors.operators.findings import Tried
     from kactors.operators.ledger import Checkpoint
@@ -384,7 +384,7 @@ def _told(
     result: Outcome | Death,
 ) -> None:
     """Display the progress, with the workload's name unless it is the first one."""
-    from kactors.evidence.forked_process import Death
+    from kactors.forks.forked_process import Death
 
     if isinstance(result, Death):
         workload, verdict = "", result.why

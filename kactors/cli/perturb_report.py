@@ -228,7 +228,7 @@ def as_junit(result: Perturbation, files: Sequence[Path | None], judgement: Judg
     """
     from xml.etree import ElementTree as ET
 
-    from kactors.testing.engine.junit import add_untested, xml_text
+    from kactors.search.junit import add_untested, xml_text
 
     root = ET.Element("testsuites", name="kactors perturb")
     count = str(len(result.found))

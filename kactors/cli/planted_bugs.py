@@ -15,7 +15,7 @@ from kactors.cli.output import is_stdout, write_json, write_text
 if TYPE_CHECKING:
     from rich.table import Table
 
-    from kactors.testing.engine.campaign import Run
+    from kactors.search.campaign import Run
 
 T = TypeVar("T")
 RowT = TypeVar("RowT")
@@ -159,7 +159,7 @@ class BugHunt(Generic[T, RowT]):
     ) -> None:
         from rich.console import Console
 
-        from kactors.testing.engine.campaign import Campaign
+        from kactors.search.campaign import Campaign
 
         def show_results() -> None:
             if is_stdout(self.markdown):

@@ -27,7 +27,7 @@ from kactors.cli.subjects import (
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
     from kactors.raft.trace import TraceEvent
-    from kactors.testing.engine.campaign import Campaign
+    from kactors.search.campaign import Campaign
     from kactors.testing.raft.protocol import Capability
     from kactors.testing.raft.schedule import Schedule
     from kactors.testing.raft.subject import Scope
@@ -221,7 +221,7 @@ def _save_failure(
 
     A text of the same name as the page holds the explanation and the command that replays it.
     """
-    from kactors.evidence.output_file import replace_file
+    from kactors.safe_output import replace_file
     from kactors.testing.raft.load import load_implementation
     from kactors.testing.raft.survive import explain
 
@@ -240,7 +240,7 @@ def _check(implementation: str, members: tuple[int, ...]) -> tuple[int, ...]:
     Raises:
         UsageError: the implementation fails even without faults.
     """
-    from kactors.testing.cpu_limit import EndlessLoop, endless_loops_end
+    from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
     from kactors.testing.raft.adapter_check import check_adapter, elects_alone
     from kactors.testing.raft.load import load_implementation
 

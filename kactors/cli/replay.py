@@ -83,7 +83,7 @@ def replay(
     from kactors.scenario.loader import load, located
     from kactors.scenario.runner.run import Options, run
     from kactors.scenario.token import Token
-    from kactors.testing.engine.job_files import split_selector
+    from kactors.search.job_files import split_selector
 
     with broken_files_end(context):
         if split_selector(Path(source))[0].is_file():
@@ -130,7 +130,7 @@ def _load_by_name(folder: Path, name: str, images: tuple[str, ...]) -> LoadedSce
     from kactors.scenario.errors import UnknownToken
     from kactors.scenario.loader import find_files, load
     from kactors.scenario.shipped import named_in
-    from kactors.testing.engine.job_files import split_selector
+    from kactors.search.job_files import split_selector
 
     path = folder if split_selector(folder)[0].is_file() else named_in(folder, name)
     if path is not None and len(find_files([path])) > 1:

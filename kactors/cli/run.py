@@ -211,7 +211,7 @@ def _with_faults(loaded: LoadedScenario, text: str) -> tuple[LoadedScenario, lis
         UsageError: the file contains no faults.
     """
     from kactors.errors import KactorsError
-    from kactors.testing.chaos_manifests import read_fault_file
+    from kactors.scenario.chaos_manifests import read_fault_file
 
     scenario = loaded.scenario
     try:
@@ -300,8 +300,8 @@ def _write_junit(
     loaded: LoadedScenario, outcome: Outcome, junit: IO[str] | None, saved: Path | None
 ) -> None:
     from kactors.scenario.campaigns.seed_runs import run_of
-    from kactors.testing.engine.campaign import Campaign
-    from kactors.testing.engine.junit import as_junit
+    from kactors.search.campaign import Campaign
+    from kactors.search.junit import as_junit
 
     if junit is not None:
         campaign = Campaign()

@@ -19,7 +19,7 @@ from kactors.cli.output import OutputPath, echo, is_stdout, warns_unwritten, wri
 from kactors.cli.progress import StatusLine
 from kactors.cli.scenarios import BROKEN, ScenarioFile
 from kactors.errors import KactorsError
-from kactors.evidence.output_file import replace_file
+from kactors.safe_output import replace_file
 
 if TYPE_CHECKING:
     from kactors.resilience.result import Result

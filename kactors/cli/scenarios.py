@@ -13,8 +13,8 @@ import click
 
 from kactors.cli.loading import loading_modules
 from kactors.cli.output import echo, warns_unwritten, write_text
-from kactors.evidence.output_file import printable, replace_file
 from kactors.evidence.verdict import EXIT_STATUS
+from kactors.safe_output import printable, replace_file
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -19,7 +19,7 @@ from kactors.cli.scenarios import (
     broken_files_end,
     images_option,
 )
-from kactors.evidence.delta_debugging import RUNS_MAX
+from kactors.search.delta_debugging import RUNS_MAX
 
 if TYPE_CHECKING:
     from kactors.cli.shrinking import Smaller
@@ -73,7 +73,7 @@ def shrink(
     """
     from kactors.cli.shrinking import shrink_file
     from kactors.scenario.shipped import shipped_scenarios
-    from kactors.testing.engine.job_files import YAML_SUFFIXES, split_selector
+    from kactors.search.job_files import YAML_SUFFIXES, split_selector
 
     folder = Path() if scenario in shipped_scenarios().values() else scenario.parent
     file, name = split_selector(scenario)
@@ -119,7 +119,7 @@ def shrink(
 
 def _write(path: Path, source: str, *, first: bool = False) -> bool:
     """Write the replay file; return whether that succeeded, and warn of the first failure."""
-    from kactors.evidence.output_file import replace_file
+    from kactors.safe_output import replace_file
 
     try:
         replace_file(path, source)

@@ -8,8 +8,7 @@ from time import time  # noqa: TID251 - a time limit is real time, which no run 
 
 import attrs
 
-from kactors.evidence.delta_debugging import ddmin
-from kactors.evidence.forked_process import Death
+from kactors.forks.forked_process import Death
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.shrink import RUNS_MAX, shrink
 from kactors.scenario.errors import ScenarioError
@@ -20,7 +19,8 @@ from kactors.scenario.runner.run import Options
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.token import Token
-from kactors.testing.engine.campaign import Run
+from kactors.search.campaign import Run
+from kactors.search.delta_debugging import ddmin
 
 
 @attrs.frozen

@@ -25,7 +25,7 @@ from kactors.cli.subjects import (
 
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
-    from kactors.testing.engine.campaign import Campaign
+    from kactors.search.campaign import Campaign
     from kactors.testing.stores import Store
     from kactors.testing.stores.run import Schedule, StoreOutcome, StoreSubject
 
@@ -205,7 +205,7 @@ def _run_one(
     subject: StoreSubject, schedule: Schedule, command: str
 ) -> tuple[Campaign, StoreOutcome]:
     """Run one schedule, which the command repeats."""
-    from kactors.testing.engine.campaign import Campaign, run_of
+    from kactors.search.campaign import Campaign, run_of
 
     outcome = subject.run(schedule)
     campaign = Campaign(unit="schedule")

@@ -15,11 +15,11 @@ from kactors.cli.options import seed_option
 from kactors.cli.output import echo
 from kactors.cli.progress import progress
 from kactors.evidence.supervision_log import quiet_supervisors
-from kactors.testing.engine import Subject, shrink
+from kactors.search import Subject, shrink
 
 if TYPE_CHECKING:
     from kactors.evidence.verdict import Judgement
-    from kactors.testing.engine.campaign import Campaign, Run
+    from kactors.search.campaign import Campaign, Run
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 _NOT_SHRUNK: Final = "the schedule below is not fully shrunk."
@@ -101,8 +101,8 @@ def hunt_subject(
     Raises:
         ClickException: a schedule never ends.
     """
-    from kactors.testing.cpu_limit import EndlessLoop
-    from kactors.testing.engine.campaign import Campaign, Run, run_schedules
+    from kactors.search.campaign import Campaign, Run, run_schedules
+    from kactors.search.cpu_limit import EndlessLoop
 
     subject = make(*arguments)
     schedules = hunting.number_of(schedules)

@@ -32,6 +32,16 @@ _ALIASED: Final = frozenset(
 )
 
 
+def _present_name(name: str) -> str | None:
+    """Return the name of a module that has moved, alone or with its package; otherwise None."""
+    if name in MODULES:
+        return MODULES[name]
+    package, _, module = name.rpartition(".")
+    if package and (present := _present_name(package)) is not None:
+        return MODULES.get(f"{present}.{module}", f"{present}.{module}")
+    return None
+
+
 class _Finder(MetaPathFinder):
     """Finds modules by their deprecated names, and modules with deprecated attributes."""
 
@@ -42,8 +52,8 @@ class _Finder(MetaPathFinder):
         name = fullname.removeprefix(_ROOT)
         if name == fullname:
             return None
-        if name in MODULES:
-            return ModuleSpec(fullname, _Renamed(_ROOT + MODULES[name]))
+        if (present := _present_name(name)) is not None:
+            return ModuleSpec(fullname, _Renamed(_ROOT + present))
         if name not in _ALIASED:
             return None
         spec = PathFinder.find_spec(fullname, path, target)

@@ -7,7 +7,7 @@ present module.
 from collections.abc import Mapping
 from typing import Final
 
-#: Modules: earlier name -> name of today.
+#: Modules: earlier name -> name of today. The entry of a package also covers its modules.
 MODULES: Final[Mapping[str, str]] = {
     "api.discovery": "api.registry",
     "api.node_affinity": "api.placement",
@@ -22,6 +22,11 @@ MODULES: Final[Mapping[str, str]] = {
     "etcd.driver.storage": "etcd.driver.driver",
     "etcd.member": "etcd.server.member",
     "etcd.wakeup": "replication.wakeup",
+    "evidence.delta_debugging": "search.delta_debugging",
+    "evidence.forked_process": "forks.forked_process",
+    "evidence.output_file": "safe_output",
+    "evidence.planting_modules": "search.planting_modules",
+    "evidence.waiting_copy": "forks.waiting_copy",
     "node.proxy.affinity": "node.proxy.routing",
     "node.proxy.tracker": "node.kube_proxy",
     "pytest_plugin.cluster": "operators.scripted.cluster",
@@ -39,21 +44,18 @@ MODULES: Final[Mapping[str, str]] = {
     "pytest_plugin.text_timeline": "operators.scripted.text_timeline",
     "scenario.campaigns.campaign": "scenario.campaigns.seed_runs",
     "scenario.perturbation": "operators",
-    "scenario.perturbation.campaign": "operators.campaign",
-    "scenario.perturbation.component": "operators.component",
-    "scenario.perturbation.findings": "operators.findings",
-    "scenario.perturbation.installation": "operators.installation",
-    "scenario.perturbation.moments": "operators.moments",
-    "scenario.perturbation.observation": "operators.observation",
-    "scenario.perturbation.plans": "operators.plans",
-    "scenario.perturbation.samples": "operators.samples",
-    "scenario.perturbation.stage": "operators.stage",
     "scenario.report.campaign": "scenario.report.campaign_page",
     "scenario.run": "scenario.runner.run",
     "scheduler.framework.status": "scheduler.framework.plugin",
     "storage.record": "storage.segment",
+    "testing.chaos_manifests": "scenario.chaos_manifests",
+    "testing.cpu_limit": "search.cpu_limit",
+    "testing.engine": "search",
+    "testing.etcd": "etcd_harness",
     "testing.mutants.campaign": "testing.mutants.grading",
     "testing.raft.dances": "testing.raft.fault_scripts",
+    "testing.services": "operators.services",
+    "testing.user_code": "search.user_code",
     "transport.base": "transport.envelope",
     "transport.certificate": "transport.tls",
 }
@@ -83,9 +85,9 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "images.loading": {"cache_folder": "images.cache:cache_folder"},
     "runtime": {"RuntimeFaceError": "RuntimeInterfaceError"},
     "scenario.campaigns.branches": {"Place": "BranchPoint"},
-    "testing.engine": {"Outcome": "SubjectOutcome"},
-    "testing.engine.campaign": {"as_junit": "testing.engine.junit:as_junit"},
-    "testing.etcd": {"Outcome": "EtcdOutcome"},
+    "search": {"Outcome": "SubjectOutcome"},
+    "search.campaign": {"as_junit": "search.junit:as_junit"},
+    "etcd_harness": {"Outcome": "EtcdOutcome"},
     "testing.raft": {"Outcome": "RaftOutcome"},
     "testing.raft.fault_scripts": {"DANCES": "FAULT_SCRIPTS", "Dance": "FaultScript"},
 }

@@ -1,4 +1,4 @@
 """Records of a run: a digest, a trace, the comparison of two runs, and the verdict.
 
-This is the lowest layer. It does not depend on the types of worlds, hosts or messages.
+This layer does not depend on the types of worlds, hosts or messages.
 """

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.evidence.forked_process import Death, in_copies
 from kactors.evidence.verdict import Coverage
+from kactors.forks.forked_process import Death, in_copies
 from kactors.operators.diagnosis import stand_in_source
 from kactors.operators.fault_campaign import FaultCampaign, comparable
 from kactors.operators.findings import Found, Perturbation, Tried

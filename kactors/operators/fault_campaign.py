@@ -11,11 +11,10 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.meta import finalizers_of, is_being_deleted, kind_of, name_of, namespace_of
-from kactors.evidence.delta_debugging import ddmin
-from kactors.evidence.forked_process import Death, in_copies, in_copy
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
+from kactors.forks.forked_process import Death, in_copies, in_copy
 from kactors.operators.component import component_of
 from kactors.operators.diagnosis import causes
 from kactors.operators.findings import Found, Tried, evidence_of, lasting_error
@@ -30,6 +29,7 @@ from kactors.scenario.oracles.end_state import VARIANTS, References
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.etcd_steps import AnyStep
+from kactors.search.delta_debugging import ddmin
 
 _WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
 _CANNOT_START: Final = " ends at every start"

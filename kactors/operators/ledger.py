@@ -9,8 +9,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.evidence.forked_process import Death
 from kactors.evidence.verdict import Coverage
+from kactors.forks.forked_process import Death
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.diagnosis import calls_text
 from kactors.operators.findings import Found, Tried

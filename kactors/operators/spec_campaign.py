@@ -9,10 +9,10 @@ from typing import Final
 import attrs
 
 from kactors.api.meta import name_of, namespace_of
-from kactors.evidence.forked_process import Death, in_copy
 from kactors.evidence.verdict import Coverage
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At
+from kactors.forks.forked_process import Death, in_copy
 from kactors.operators.component import component_of
 from kactors.operators.diagnosis import unfinished_state
 from kactors.operators.findings import Found, Tried, evidence_of, lasting_error

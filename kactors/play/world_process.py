@@ -24,7 +24,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.evidence.forked_process import leave_signals_to_parent
+from kactors.forks.forked_process import leave_signals_to_parent
 from kactors.play.directory import connected
 from kactors.play.errors import CannotPlay
 from kactors.play.fault_text import parse_fault

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kactors.evidence.forked_process import Death, in_copy
+from kactors.forks.forked_process import Death, in_copy
 
 if TYPE_CHECKING:
     from kactors.pytest_plugin.run import Facts, Running

@@ -19,8 +19,8 @@ from _pytest.runner import runtestprotocol
 from _pytest.skipping import evaluate_skip_marks
 
 from kactors.errors import KactorsError
-from kactors.evidence.forked_process import Copy, Death
 from kactors.evidence.verdict import Coverage, judge
+from kactors.forks.forked_process import Copy, Death
 from kactors.operators.scripted import prepared
 from kactors.operators.scripted.options import Options, options_of
 from kactors.operators.scripted.schedule import Aim, Replay
@@ -35,7 +35,7 @@ from kactors.pytest_plugin.runs import (
     result_of,
 )
 from kactors.pytest_plugin.verdicts import mark_reports
-from kactors.testing.engine import Subject, items_of, shrink
+from kactors.search import Subject, items_of, shrink
 
 _SEEDS: Final = 20
 _SHRINKING_RUNS_MAX: Final = 60

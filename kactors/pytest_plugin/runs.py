@@ -14,7 +14,7 @@ import pytest
 
 from kactors import platforms
 from kactors.errors import KactorsError
-from kactors.evidence.forked_process import Copy, Death
+from kactors.forks.forked_process import Copy, Death
 from kactors.operators.scripted.schedule import Replay
 from kactors.pytest_plugin.run import Run
 

@@ -10,7 +10,7 @@ from kactors.resilience import wording
 from kactors.resilience.events import EVENTS
 from kactors.resilience.findings import Finding
 from kactors.resilience.result import Result
-from kactors.testing.engine.junit import add_untested, xml_text
+from kactors.search.junit import add_untested, xml_text
 
 _WIDTH: Final = 96
 _MARKUP: Final = re.compile(r"[\\`*_\[\]<>|&#~$@]")

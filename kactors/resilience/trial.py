@@ -8,7 +8,7 @@ import attrs
 
 from kactors.api.meta import is_true, name_of
 from kactors.controllers.pods import node_of
-from kactors.evidence.forked_process import Death, in_copies
+from kactors.forks.forked_process import Death, in_copies
 from kactors.resilience.events import Event, events_for
 from kactors.resilience.impact import Impact, worst_of
 from kactors.resilience.installation import Installation

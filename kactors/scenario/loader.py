@@ -24,7 +24,7 @@ from kactors.errors import KactorsError
 from kactors.scenario.errors import BrokenFile
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.shipped import find_scenario
-from kactors.testing.engine.job_files import YAML_SUFFIXES, split_selector
+from kactors.search.job_files import YAML_SUFFIXES, split_selector
 from kactors.wire.documents import MalformedDocument, decoded
 
 _UNEXPECTED = re.compile(r"(\w+)\.__init__\(\) got an unexpected keyword argument '(\w+)'")

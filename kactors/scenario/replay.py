@@ -15,11 +15,11 @@ import attrs
 
 import kactors.scenario
 from kactors.cluster.topology import Topology
-from kactors.evidence.output_file import printable
+from kactors.safe_output import printable
 from kactors.scenario.build import build_id
 from kactors.scenario.loader import LoadedScenario, modules_beside
 from kactors.scenario.scenario import Scenario
-from kactors.testing.engine.dask_workers import original_path
+from kactors.search.dask_workers import original_path
 
 #: The marker that begins the last section of a replay file.
 MARK: Final = "# -- as it was run "

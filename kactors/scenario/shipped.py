@@ -14,7 +14,7 @@ from typing import Final
 
 import kactors
 from kactors.scenario.errors import BrokenFile
-from kactors.testing.engine.job_files import split_selector
+from kactors.search.job_files import split_selector
 
 #: Where an installation has the built-in scenarios.
 _INSTALLED: Final = Path(__file__).with_name("built_in")

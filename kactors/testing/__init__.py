@@ -1,1 +1,4 @@
-"""Test harnesses for Raft implementations, stores and other protocols."""
+"""Test harnesses for Raft implementations, stores and other protocols.
+
+Each harness is a subject of `kactors.search`. None of them depends on Kubernetes.
+"""

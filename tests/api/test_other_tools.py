@@ -9,8 +9,8 @@ from kactors.bench.document import read_document
 from kactors.cluster.live.kubectl.manifests import read_manifests
 from kactors.errors import KactorsError
 from kactors.scenario import manifests
+from kactors.scenario.chaos_manifests import read_fault_file
 from kactors.scenario.loader import load
-from kactors.testing.chaos_manifests import read_fault_file
 from kactors.whatif.additions import read_objects
 from kactors.whatif.dump import read_dump
 

@@ -24,7 +24,7 @@ from kactors.evidence.verdict import Judgement
 from kactors.operators import Perturbation
 from kactors.resilience.check import Check
 from kactors.scenario.runner.run import run
-from kactors.testing.engine.campaign import Campaign
+from kactors.search.campaign import Campaign
 from tests.resilience.releases import Web
 from tests.scenario.tiny import tiny
 

@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from kactors.cli.options import json_option, parse_duration, report_option
 from kactors.cli.output import is_stdout, write_json
-from kactors.evidence.output_file import replace_file
+from kactors.safe_output import replace_file
 
 
 @click.command()

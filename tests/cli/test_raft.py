@@ -18,7 +18,7 @@ from click.testing import CliRunner, Result
 from kactors.cli import hunting, progress, subjects
 from kactors.cli.main import main
 from kactors.cli.raft import _replay_command
-from kactors.testing.engine.workers import JobResult
+from kactors.search.workers import JobResult
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import hunt
 from kactors.testing.raft.schedule import Calm, Kind

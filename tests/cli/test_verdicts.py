@@ -10,8 +10,8 @@ import pytest
 from kactors.cli import hunting, perturb
 from kactors.faults import At, FaultPlan, For, Pause, to_yaml
 from kactors.operators import campaign
-from kactors.testing.engine.dask_workers import SchedulerLost
-from kactors.testing.engine.workers import JobResult
+from kactors.search.dask_workers import SchedulerLost
+from kactors.search.workers import JobResult
 from tests.cli.test_run import FAILING, call
 from tests.node.busybox import busybox_root
 from tests.scenario.tiny import LINES

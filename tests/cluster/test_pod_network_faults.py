@@ -7,7 +7,7 @@ from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.traffic import Target
 from kactors.faults import At, Constant, For, PodDelay, PodLoss, PodPartition, PodThrottle
 from kactors.node.proxy.dataplane import POD_NETWORK_FAULT
-from kactors.testing.chaos_manifests import read_chaos_manifests
+from kactors.scenario.chaos_manifests import read_chaos_manifests
 from tests.node.test_program_routes import Network, pod
 
 pytestmark = pytest.mark.own_copy

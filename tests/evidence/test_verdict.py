@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.evidence.output_file import printable
 from kactors.evidence.verdict import Coverage, judge
+from kactors.safe_output import printable
 
 NO_FAULT = Coverage(faults_listed=1, random_faults=True, untested={"storm": "no fault"})
 COVERAGES = st.builds(

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from kactors.cli.main import main
 from kactors.scenario import deployment
 from kactors.scenario.loader import load
-from kactors.testing.engine.job_files import yaml_files_of
+from kactors.search.job_files import yaml_files_of
 
 GUIDES = Path(__file__).parents[2] / "docs" / "guides"
 HEADER = "apiVersion: kactors.dev/v1\nkind: Scenario\n"

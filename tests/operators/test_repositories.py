@@ -129,7 +129,7 @@ def test_the_main_resource_comes_before_its_backups_and_further_samples(deploy):
 BURN = """
 import os
 from kactors.actors import World
-from kactors.evidence.forked_process import in_copy
+from kactors.forks.forked_process import in_copy
 
 def plan():
     loop = 'i=0; while [ $i -lt 400000 ]; do i=$((i+1)); done'

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from kactors.evidence.forked_process import in_copy
 from kactors.faults import At, Bounce, Crash, Cut, For, KillActor, Pause
+from kactors.forks.forked_process import in_copy
 from kactors.operators.scripted import prepared
 from kactors.operators.scripted.cluster import Cluster
 from kactors.operators.scripted.options import Options

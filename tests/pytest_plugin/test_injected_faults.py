@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 
 from kactors.client import Controller
-from kactors.evidence.forked_process import in_copy
 from kactors.faults import (
     ActorDied,
     ActorStarted,
@@ -29,6 +28,7 @@ from kactors.faults import (
     VolumeLost,
     When,
 )
+from kactors.forks.forked_process import in_copy
 from kactors.operators.scripted import prepared
 from kactors.operators.scripted.cluster import Cluster
 from kactors.operators.scripted.injected_faults import FaultWithoutEffect

@@ -9,7 +9,7 @@ import pytest
 
 from kactors.checking import Get, Put
 from kactors.checking.object_models import Call, SetModel
-from kactors.evidence.forked_process import in_copy
+from kactors.forks.forked_process import in_copy
 from kactors.scenario import (
     At,
     Bounce,

@@ -7,7 +7,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors.evidence.forked_process import Death, in_copy
+from kactors.forks.forked_process import Death, in_copy
 from kactors.scenario import Scale, Storm
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.seed_runs import run_file
@@ -15,7 +15,7 @@ from kactors.scenario.errors import BrokenFile
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, prepare, resume, run
 from kactors.scenario.runner.run_environment import SHARED, beginning_of
-from kactors.testing.engine.campaign import Run
+from kactors.search.campaign import Run
 from tests.scenario.tiny import LINES, tiny
 
 

@@ -9,8 +9,7 @@ import attrs
 import pytest
 
 from kactors.cli.shrinking import Smaller, shrink_seeds
-from kactors.evidence.delta_debugging import ddmin
-from kactors.evidence.forked_process import Death
+from kactors.forks.forked_process import Death
 from kactors.scenario import Always, Running, Scenario, Storm, Topology, deployment
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
@@ -22,7 +21,8 @@ from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import run
 from kactors.scenario.runner.run_environment import RunEnvironment
 from kactors.scenario.token import Token, token_for
-from kactors.testing.engine.campaign import Run
+from kactors.search.campaign import Run
+from kactors.search.delta_debugging import ddmin
 from tests.scenario.tiny import tiny
 
 #: A file whose storms often break its goal.

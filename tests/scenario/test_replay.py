@@ -5,7 +5,6 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors.evidence.delta_debugging import ddmin
 from kactors.evidence.digest import Checkpoint, DigestEvent
 from kactors.faults.injector import Counts
 from kactors.scenario import (
@@ -32,7 +31,8 @@ from kactors.scenario.replay import MARK, replay_source
 from kactors.scenario.runner.run import run
 from kactors.scenario.runner.run_environment import SHARED
 from kactors.scenario.token import Token, token_for
-from kactors.testing.engine.campaign import Campaign, Run
+from kactors.search.campaign import Campaign, Run
+from kactors.search.delta_debugging import ddmin
 from tests.scenario.tiny import LINES, tiny
 
 BOUNCE = """FaultPlan((

@@ -19,9 +19,9 @@ from typing import Any, Protocol, Self, TypeVar
 
 import attrs
 
-from kactors.evidence.forked_process import Death, in_copy
-from kactors.evidence.waiting_copy import CopyServer, WaitingCopy, leave_copy
 from kactors.faults.plan import FaultPlan
+from kactors.forks.forked_process import Death, in_copy
+from kactors.forks.waiting_copy import CopyServer, WaitingCopy, leave_copy
 from kactors.scenario.build import build_id
 from kactors.scenario.detail import at_needed_detail
 from kactors.scenario.runner.outcome import Outcome

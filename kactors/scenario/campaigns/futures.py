@@ -18,7 +18,7 @@ from typing import Final, TypeVar
 
 import attrs
 
-from kactors.evidence.forked_process import Death
+from kactors.forks.forked_process import Death
 from kactors.runtime.random import derive_seed
 from kactors.scenario.campaigns.branches import Branches, BranchPoint
 from kactors.scenario.campaigns.states import Feature, features_of

@@ -13,9 +13,8 @@ from pathlib import Path
 
 import attrs
 
-from kactors.evidence.output_file import replace_file
-from kactors.evidence.planting_modules import planting_modules
 from kactors.operators import perturb
+from kactors.safe_output import replace_file
 from kactors.scenario.campaigns.shrink import RUNS_MAX, Minimise, shrink
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import NothingPlanted
@@ -24,6 +23,7 @@ from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options, run
 from kactors.scenario.scenario import Scenario
+from kactors.search.planting_modules import planting_modules
 
 #: The number of times that a replay file has to fail again.
 REPLAYS = 3

@@ -8,8 +8,8 @@ from typing import Final
 
 import attrs
 
-from kactors.evidence.forked_process import Death
-from kactors.evidence.output_file import printable
+from kactors.forks.forked_process import Death
+from kactors.safe_output import printable
 from kactors.scenario.campaigns.branches import Branches
 from kactors.scenario.campaigns.futures import COPIES_MAX, run_with_futures
 from kactors.scenario.detail import for_hunt, with_detail
@@ -19,7 +19,7 @@ from kactors.scenario.replay import replay_source
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import Options
 from kactors.scenario.runner.run_environment import SHARED
-from kactors.testing.engine.campaign import Campaign, Run
+from kactors.search.campaign import Campaign, Run
 
 __all__ = ["of_file", "run_file", "run_of", "spread_seeds"]
 

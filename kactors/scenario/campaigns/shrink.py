@@ -19,7 +19,6 @@ from typing import Any, Final, Protocol, TypeVar
 import attrs
 
 from kactors.cluster.errors import InvalidTopology
-from kactors.evidence.delta_debugging import RUNS_MAX, Search, ddmin
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For, Until
 from kactors.scenario.clients import ApiClients
@@ -27,6 +26,7 @@ from kactors.scenario.errors import InvalidScenario, ScenarioError
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import run
 from kactors.scenario.scenario import Scenario
+from kactors.search.delta_debugging import RUNS_MAX, Search, ddmin
 
 __all__ = ["RUNS_MAX", "Attempt", "Minimise", "Shrunk", "shrink"]
 
@@ -44,7 +44,7 @@ class _OutOfTime(Exception):
 
 
 class Minimise(Protocol):
-    """A delta debugging function such as `kactors.evidence.delta_debugging.ddmin`."""
+    """A delta debugging function such as `kactors.search.delta_debugging.ddmin`."""
 
     def __call__(
         self, items: Sequence[T], fails: Callable[[tuple[T, ...]], bool], /

@@ -17,7 +17,7 @@ import attrs
 
 from kactors.evidence.compare import Difference, differing_window, first_difference
 from kactors.evidence.digest import Checkpoint, Digest, DigestEvent
-from kactors.evidence.forked_process import end_with_parent, leave_signals_to_parent
+from kactors.forks.forked_process import end_with_parent, leave_signals_to_parent
 from kactors.scenario.detail import with_detail
 from kactors.scenario.errors import BrokenFile, ScenarioError
 from kactors.scenario.loader import load, located

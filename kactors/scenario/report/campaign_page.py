@@ -23,7 +23,7 @@ from kactors.scenario.report.markup import (
     verdict_header,
 )
 from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
-from kactors.testing.engine.campaign import Campaign, Failure, Result
+from kactors.search.campaign import Campaign, Failure, Result
 
 #: Names of scenarios and probes are longer than those of a run's rows.
 _STYLE: Final = STYLE + ".name { width: 290px; }\n"

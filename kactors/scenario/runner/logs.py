@@ -18,8 +18,8 @@ from kactors.api.behaviour_annotations import PREFIX
 from kactors.api.meta import annotations_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.cluster.simulated import SimulatedCluster
-from kactors.evidence.output_file import printable
 from kactors.node.runtime.log import ContainerLog
+from kactors.safe_output import printable
 from kactors.scenario.runner.ground_truth import Change, GroundTruth, Name
 
 #: The size of the lines that are kept for each source, as a kubelet's ``containerLogMaxSize``, ...

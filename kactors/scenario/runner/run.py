@@ -15,12 +15,12 @@ import attrs
 
 from kactors.cluster.custom_controllers import controller_hosts
 from kactors.evidence.digest import Digest
-from kactors.evidence.forked_process import Death, in_copy
 from kactors.evidence.trace import Recorder
 from kactors.faults.injector import Injector
 from kactors.faults.network import Delay
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
+from kactors.forks.forked_process import Death, in_copy
 from kactors.scenario.clients import ApiLoad
 from kactors.scenario.detail import at_needed_detail
 from kactors.scenario.oracle import Oracle, Scene

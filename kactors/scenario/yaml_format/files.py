@@ -22,7 +22,7 @@ from kactors.scenario.scenario import Scenario
 from kactors.scenario.yaml_format.records import Field, Record, in_yaml_terms
 from kactors.scenario.yaml_format.values import Choice, Count, Flag, Place, Schema, Text
 from kactors.scenario.yaml_format.vocabulary import record_of
-from kactors.testing.engine.job_files import YAML_SUFFIXES, split_selector
+from kactors.search.job_files import YAML_SUFFIXES, split_selector
 from kactors.wire.documents import Document, MalformedDocument, read_documents, resolve_plain
 
 API_VERSION: Final = "kactors.dev/v1"

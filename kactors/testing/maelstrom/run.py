@@ -11,7 +11,7 @@ import orjson
 from kactors.evidence.verdict import Coverage
 from kactors.faults import FaultPlan, to_yaml
 from kactors.runtime.random import stream
-from kactors.testing.engine import Subject, items_of
+from kactors.search import Subject, items_of
 from kactors.testing.maelstrom.cluster import Cluster
 from kactors.testing.maelstrom.workloads import WORKLOADS
 from kactors.testing.maelstrom.workloads.workload import Finding, OperationHistory

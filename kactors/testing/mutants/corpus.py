@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.evidence.planting_modules import planting_modules
-from kactors.testing.engine import Subject
+from kactors.search import Subject
+from kactors.search.planting_modules import planting_modules
 from kactors.testing.mutants.mutant import Mutant, MutantError
 from kactors.testing.raft.schedule import Schedule
 from kactors.testing.raft.subject import AIMED, RaftSubject, Scope, nth_schedule

@@ -13,9 +13,9 @@ from typing import Any
 
 import attrs
 
-from kactors.testing.cpu_limit import EndlessLoop
-from kactors.testing.engine import Subject, shrink
-from kactors.testing.engine.campaign import run_schedules
+from kactors.search import Subject, shrink
+from kactors.search.campaign import run_schedules
+from kactors.search.cpu_limit import EndlessLoop
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.mutants.mutant import Mutant
 

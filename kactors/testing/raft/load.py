@@ -4,11 +4,11 @@ from functools import cache
 from typing import Any, Final
 
 from kactors.errors import KactorsError
+from kactors.search.user_code import CannotLoad, load_named, located
 from kactors.testing.raft.class_adapter import ClassRaft, UnknownShape
 from kactors.testing.raft.ours import OURS
 from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.traits import missing_for_traits
-from kactors.testing.user_code import CannotLoad, load_named, located
 
 
 class NoImplementation(KactorsError):

@@ -1,4 +1,4 @@
-"""Raft implementations as subjects of `kactors.testing.engine`."""
+"""Raft implementations as subjects of `kactors.search`."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
@@ -6,8 +6,8 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.testing.engine import Hunt as AnyHunt
-from kactors.testing.engine import Subject, explore, plainer, shrink
+from kactors.search import Hunt as AnyHunt
+from kactors.search import Subject, explore, plainer, shrink
 from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.dice import Dice
 from kactors.testing.raft.knobs import Knobs

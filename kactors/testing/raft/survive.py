@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from kactors.checking.raft_invariants import Violation
-from kactors.evidence.output_file import replace_file
+from kactors.safe_output import replace_file
 from kactors.testing.raft.diagram import draw
 from kactors.testing.raft.load import implementation_of
 from kactors.testing.raft.ours import OURS

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from kactors.checking.raft_invariants import RaftObserver, Violation
+from kactors.search.user_code import located
 from kactors.testing.raft.clients import Clients
 from kactors.testing.raft.coverage import Coverage
 from kactors.testing.raft.errors import HarnessError
@@ -19,7 +20,6 @@ from kactors.testing.raft.protocol import Implementation
 from kactors.testing.raft.recorder import Recorder
 from kactors.testing.raft.rules import Rulebook
 from kactors.testing.raft.schedule import Effect, Moment, Tally
-from kactors.testing.user_code import located
 
 _MS = 1_000_000
 #: The invariant that a member breaks by raising an exception, whose name follows.

@@ -16,9 +16,9 @@ from kactors.checking import Cas, Get, Operation, Put
 from kactors.faults import For, Stop
 from kactors.faults.injector import Injector
 from kactors.runtime import Random, stream
+from kactors.search.user_code import located
 from kactors.testing.stores.schedule import Schedule, Step
 from kactors.testing.stores.store import BrokenPromise, Refused, Store
-from kactors.testing.user_code import located
 
 Action = Get | Put | Cas
 

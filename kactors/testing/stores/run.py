@@ -16,7 +16,7 @@ from kactors.evidence.verdict import Coverage
 from kactors.faults import FaultPlan
 from kactors.faults.injector import Counts
 from kactors.faults.vocabulary import add_roles, damaged_hosts
-from kactors.testing.engine import Subject, items_of, milder
+from kactors.search import Subject, items_of, milder
 from kactors.testing.stores.clients import PAUSE_S, Clients
 from kactors.testing.stores.history import check_history
 from kactors.testing.stores.schedule import CLIENTS, STORM_S, Schedule, draw_schedule

@@ -11,7 +11,7 @@ import attrs
 
 from kactors.errors import KactorsError
 from kactors.faults.vocabulary import VOCABULARY
-from kactors.testing.user_code import located
+from kactors.search.user_code import located
 
 #: The properties that a store can promise.
 PROMISES: Final = ("linearizable", "durable")

@@ -7,7 +7,7 @@ from contextlib import nullcontext
 
 import attrs
 
-from kactors.testing.engine import Subject, items_of
+from kactors.search import Subject, items_of
 from kactors.testing.mutants import Edit, Mutant, edited
 
 

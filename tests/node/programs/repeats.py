@@ -16,7 +16,7 @@ import click
 from benchmarks.containers import deployment, lay_out
 from kactors.cluster import SimulatedCluster
 from kactors.cluster.topology import Topology
-from kactors.evidence.forked_process import in_copy
+from kactors.forks.forked_process import in_copy
 from kactors.scenario import Storm
 from kactors.scenario.storms.fault_patterns import POD_PATTERNS
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import attrs
 import pytest
 
-from kactors.evidence.forked_process import in_copy
 from kactors.faults import At, Bounce, For
+from kactors.forks.forked_process import in_copy
 from kactors.images import Image, load_images
 from kactors.runtime import current_time, sleep
 from tests.node.programs.conftest import cluster_with

@@ -10,7 +10,7 @@ from kactors.api.errors import ApiError
 from kactors.api.meta import is_true
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.cluster.traffic import CallOutcome, Target
-from kactors.evidence.forked_process import in_copy
+from kactors.forks.forked_process import in_copy
 from kactors.images import Image
 from kactors.operators.scripted import prepared
 from kactors.operators.scripted.cluster import Cluster

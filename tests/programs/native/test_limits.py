@@ -12,7 +12,7 @@ import psutil
 import pytest
 
 from kactors.actors import World
-from kactors.evidence.forked_process import in_copy
+from kactors.forks.forked_process import in_copy
 from kactors.programs.native import NativeUnavailable, limits
 from kactors.runtime import sleep
 from kactors.transport.streams import connect

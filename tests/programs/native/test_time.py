@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from kactors.actors import World
-from kactors.evidence.forked_process import in_copy
+from kactors.forks.forked_process import in_copy
 from tests.programs.native.conftest import Compile, Run
 
 

@@ -9,7 +9,7 @@ from kactors.faults import FAULTS
 from kactors.faults.injector import Counts
 from kactors.scenario.report import draw_campaign
 from kactors.scenario.runner.run_environment import SHARED
-from kactors.testing.engine.campaign import Campaign, Run
+from kactors.search.campaign import Campaign, Run
 from tests.scenario.report.test_page import Nesting
 
 

@@ -5,7 +5,7 @@ from typing import Any
 import attrs
 import pytest
 
-from kactors.testing.engine import Subject
+from kactors.search import Subject
 from kactors.testing.mutants import MutantError
 from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.mutants.grading import (

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kactors.testing.cpu_limit import EndlessLoop, endless_loops_end
+from kactors.search.cpu_limit import EndlessLoop, endless_loops_end
 from kactors.testing.raft import hunt
 from kactors.testing.raft.adapter_check import check_adapter, elects_alone
 from kactors.testing.raft.class_adapter import ClassRaft, UnknownShape

@@ -8,7 +8,7 @@ import pytest
 
 from kactors.faults import At, DiskWriteError, FaultPlan, For, Stop
 from kactors.faults.vocabulary import damaged_hosts
-from kactors.testing.engine.subject import shrink
+from kactors.search.subject import shrink
 from kactors.testing.stores import Refused, Store, StoreError
 from kactors.testing.stores.run import Schedule, StoreSubject
 from kactors.testing.stores.schedule import Step

@@ -1,0 +1,5 @@
+"""Copies of the running process, which isolate a run and let several runs share one start.
+
+`forked_process` calls a function in a fork, and `waiting_copy` keeps forks from which later runs
+can continue.
+"""

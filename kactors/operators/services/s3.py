@@ -1,0 +1,314 @@
+"""An in-memory S3 server with conditional writes and multipart uploads."""
+
+import re
+import time  # noqa: TID251 - of the host on which it runs
+from collections.abc import Coroutine, Mapping
+from email.utils import formatdate
+from hashlib import md5
+from html import escape
+from typing import Any, Final
+from urllib.parse import unquote
+
+import attrs
+
+from kactors.operators.services.http import ServiceRequest, ServiceResponse, serve_requests
+
+_SPACE: Final = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
+_LISTED_MAX: Final = 1000
+_STORED_HEADERS: Final = (
+    "content-type",
+    "content-encoding",
+    "cache-control",
+    "content-disposition",
+)
+
+
+@attrs.frozen
+class Stored:
+    """A stored object.
+
+    Attributes:
+        body: its bytes.
+        headers: the content type, and the metadata from its writer.
+        tag: names the content.
+        at: seconds since the epoch.
+    """
+
+    body: bytes
+    headers: Mapping[str, str]
+    tag: str
+    at: float
+
+
+class S3Error(Exception):
+    """An error response."""
+
+    def __init__(self, status: int, code: str) -> None:
+        super().__init__(code)
+        self.status = status
+        self.code = code
+
+
+class S3:
+    """A server for programs under test: ``cluster.run_service(S3("backups"), name="s3")``.
+
+    Its address is ``http://s3``, with buckets in the path, as for MinIO. It accepts any signature.
+    Its data survives restarts of the host, as if it were on a disk.
+
+    Args:
+        buckets: the initial buckets.
+        port: the port of the server.
+
+    Attributes:
+        buckets: the objects of each, by their keys.
+    """
+
+    def __init__(self, *buckets: str, port: int = 80) -> None:
+        self.port = port
+        self.buckets: dict[str, dict[str, Stored]] = {name: {} for name in buckets}
+        self._uploads: dict[str, dict[int, bytes]] = {}
+        self._begun = 0
+
+    def __call__(self) -> Coroutine[Any, Any, None]:
+        """Return the main coroutine."""
+        return serve_requests(self.port, self._handle_request)
+
+    def _handle_request(self, request: ServiceRequest) -> ServiceResponse:
+        _, bucket, key = (*request.path.split("/", 2), "", "")[:3]
+        try:
+            if not bucket:
+                return _xml_response("ListAllMyBucketsResult", _buckets_xml(self.buckets))
+            if not key:
+                return self._handle_bucket(request, bucket)
+            return self._handle_object(request, self._bucket_objects(bucket), key)
+        except S3Error as problem:
+            text = _xml_elements(
+                {"Code": problem.code, "Message": problem.code, "Resource": request.path}
+            )
+            return _xml_response("Error", text, status=problem.status)
+
+    def _bucket_objects(self, bucket: str) -> dict[str, Stored]:
+        if bucket not in self.buckets:
+            raise S3Error(404, "NoSuchBucket")
+        return self.buckets[bucket]
+
+    # -- buckets -------------------------------------------------------------------------------
+
+    def _handle_bucket(self, request: ServiceRequest, name: str) -> ServiceResponse:
+        if request.method == "PUT":
+            if name in self.buckets:
+                raise S3Error(409, "BucketAlreadyOwnedByYou")
+            self.buckets[name] = {}
+            return ServiceResponse(headers={"Location": f"/{name}"})
+        objects = self._bucket_objects(name)
+        match request.method:
+            case "HEAD":
+                return ServiceResponse()
+            case "DELETE":
+                if objects:
+                    raise S3Error(409, "BucketNotEmpty")
+                del self.buckets[name]
+                return ServiceResponse(204)
+            case "GET" if "location" in request.query:
+                return _xml_response("LocationConstraint", "")
+            case "GET":
+                return _list_objects(name, objects, request.query)
+            case "POST" if "delete" in request.query:
+                keys = re.findall(r"<Key>(.*?)</Key>", request.body.decode())
+                for key in keys:
+                    objects.pop(_xml_unescaped(key), None)
+                gone = "".join(f"<Deleted><Key>{key}</Key></Deleted>" for key in keys)
+                return _xml_response("DeleteResult", gone)
+        raise S3Error(501, "NotImplemented")
+
+    # -- objects -------------------------------------------------------------------------------
+
+    def _handle_object(
+        self, request: ServiceRequest, objects: dict[str, Stored], key: str
+    ) -> ServiceResponse:
+        if "uploads" in request.query or "uploadId" in request.query:
+            return self._handle_multipart(request, objects, key)
+        match request.method:
+            case "PUT" if "x-amz-copy-source" in request.headers:
+                source = unquote(request.headers["x-amz-copy-source"]).lstrip("/")
+                bucket, _, original = source.partition("/")
+                copied = _require_object(self._bucket_objects(bucket), original)
+                stored = _store_object(objects, key, copied.body, copied.headers)
+                return _xml_response("CopyObjectResult", _xml_elements({"ETag": stored.tag}))
+            case "PUT":
+                _check_preconditions(request.headers, objects.get(key))
+                headers = {
+                    name: value
+                    for name, value in request.headers.items()
+                    if name in _STORED_HEADERS or name.startswith("x-amz-meta-")
+                }
+                stored = _store_object(objects, key, _body(request), headers)
+                return ServiceResponse(headers={"ETag": stored.tag})
+            case "GET" | "HEAD":
+                return _get_object(_require_object(objects, key), request.headers.get("range", ""))
+            case "DELETE":
+                objects.pop(key, None)
+                return ServiceResponse(204)
+        raise S3Error(501, "NotImplemented")
+
+    def _handle_multipart(
+        self, request: ServiceRequest, objects: dict[str, Stored], key: str
+    ) -> ServiceResponse:
+        """Handle a request of a multipart upload: start, part, completion or abortion."""
+        if request.method == "POST" and "uploads" in request.query:
+            self._begun += 1
+            name = f"upload-{self._begun}"
+            self._uploads[name] = {}
+            return _xml_response(
+                "InitiateMultipartUploadResult", _xml_elements({"Key": key, "UploadId": name})
+            )
+        name = request.query.get("uploadId", "")
+        if name not in self._uploads:
+            raise S3Error(404, "NoSuchUpload")
+        if request.method == "PUT":
+            body = _body(request)
+            self._uploads[name][int(request.query["partNumber"])] = body
+            return ServiceResponse(headers={"ETag": _etag(body)})
+        parts = self._uploads.pop(name)
+        if request.method == "DELETE":
+            return ServiceResponse(204)
+        wanted = [int(digits) for digits in re.findall(rb"<PartNumber>(\d+)<", request.body)]
+        if not wanted or any(number not in parts for number in wanted):
+            raise S3Error(400, "InvalidPart")
+        stored = _store_object(objects, key, b"".join(parts[number] for number in wanted), {})
+        return _xml_response(
+            "CompleteMultipartUploadResult", _xml_elements({"Key": key, "ETag": stored.tag})
+        )
+
+
+def _etag(body: bytes) -> str:
+    return f'"{md5(body, usedforsecurity=False).hexdigest()}"'
+
+
+def _store_object(
+    objects: dict[str, Stored], key: str, body: bytes, headers: Mapping[str, str]
+) -> Stored:
+    objects[key] = Stored(body, headers, _etag(body), time.time())
+    return objects[key]
+
+
+def _require_object(objects: dict[str, Stored], key: str) -> Stored:
+    if key not in objects:
+        raise S3Error(404, "NoSuchKey")
+    return objects[key]
+
+
+def _check_preconditions(headers: Mapping[str, str], present: Stored | None) -> None:
+    """Raise an error unless the conditions of a write are met."""
+    wanted = headers.get("if-match")
+    if wanted is not None and (present is None or wanted != present.tag):
+        raise S3Error(404 if present is None else 412, "PreconditionFailed")
+    if headers.get("if-none-match") == "*" and present is not None:
+        raise S3Error(412, "PreconditionFailed")
+
+
+def _body(request: ServiceRequest) -> bytes:
+    """Return the object in a request, without the chunk signatures of clients."""
+    if "aws-chunked" not in request.headers.get("content-encoding", ""):
+        return request.body
+    body, rest = bytearray(), request.body
+    while rest:
+        line, _, rest = rest.partition(b"\r\n")
+        size = int(line.partition(b";")[0], 16)
+        if not size:
+            return bytes(body)
+        body += rest[:size]
+        rest = rest[size + 2 :]
+    raise S3Error(400, "IncompleteBody")
+
+
+def _get_object(stored: Stored, wanted: str) -> ServiceResponse:
+    """Return an object, or the requested range of it."""
+    headers = {
+        **stored.headers,
+        "ETag": stored.tag,
+        "Last-Modified": formatdate(stored.at, usegmt=True),
+        "Accept-Ranges": "bytes",
+    }
+    match = re.fullmatch(r"bytes=(\d*)-(\d*)", wanted)
+    size = len(stored.body)
+    if match is None or match.group(1) == match.group(2) == "":
+        return ServiceResponse(200, stored.body, headers)
+    first, last = match.groups()
+    begin = int(first) if first else max(0, size - int(last))
+    end = min(size, int(last) + 1) if first and last else size
+    if begin >= end:
+        raise S3Error(416, "InvalidRange")
+    headers["Content-Range"] = f"bytes {begin}-{end - 1}/{size}"
+    return ServiceResponse(206, stored.body[begin:end], headers)
+
+
+# -- XML -----------------------------------------------------------------------------------------
+
+
+def _xml_response(name: str, content: str, *, status: int = 200) -> ServiceResponse:
+    space = "" if name == "Error" else f" {_SPACE}"
+    text = f'<?xml version="1.0" encoding="UTF-8"?><{name}{space}>{content}</{name}>'
+    return ServiceResponse(status, text.encode(), {"Content-Type": "application/xml"})
+
+
+def _xml_elements(values: Mapping[str, Any]) -> str:
+    return "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in values.items())
+
+
+def _xml_unescaped(text: str) -> str:
+    for sign, escaped in (("<", "&lt;"), (">", "&gt;"), ('"', "&quot;"), ("&", "&amp;")):
+        text = text.replace(escaped, sign)
+    return text
+
+
+def _iso_time(at: float) -> str:
+    return time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(at))
+
+
+def _buckets_xml(names: Mapping[str, Any]) -> str:
+    date = _iso_time(0.0)
+    buckets = (
+        f"<Bucket>{_xml_elements({'Name': n, 'CreationDate': date})}</Bucket>" for n in names
+    )
+    return f"<Buckets>{''.join(buckets)}</Buckets>"
+
+
+def _list_objects(
+    bucket: str, objects: Mapping[str, Stored], query: Mapping[str, str]
+) -> ServiceResponse:
+    """Return the sorted keys of a bucket, grouped by a delimiter."""
+    prefix, delimiter = query.get("prefix", ""), query.get("delimiter", "")
+    after = query.get("continuation-token") or query.get("start-after") or query.get("marker", "")
+    limit = min(_LISTED_MAX, int(query.get("max-keys", _LISTED_MAX)))
+    entries: dict[str, str] = {}
+    last = ""
+    more = False
+    for key in sorted(objects):
+        if not key.startswith(prefix) or key <= after:
+            continue
+        rest = key[len(prefix) :]
+        common = delimiter and delimiter in rest
+        name = prefix + rest.partition(delimiter)[0] + delimiter if common else key
+        if name not in entries and len(entries) >= limit:
+            more = True
+            break
+        last = key
+        if common:
+            entries[name] = f"<CommonPrefixes>{_xml_elements({'Prefix': name})}</CommonPrefixes>"
+            continue
+        stored = objects[key]
+        about = {
+            "Key": key,
+            "LastModified": _iso_time(stored.at),
+            "ETag": stored.tag,
+            "Size": len(stored.body),
+        }
+        entries[name] = (
+            f"<Contents>{_xml_elements({**about, 'StorageClass': 'STANDARD'})}</Contents>"
+        )
+    facts = {"Name": bucket, "Prefix": prefix, "KeyCount": len(entries), "MaxKeys": limit}
+    facts |= {"IsTruncated": str(more).lower()}
+    if more:
+        facts |= {"NextContinuationToken": last, "NextMarker": last}
+    return _xml_response("ListBucketResult", _xml_elements(facts) + "".join(entries.values()))

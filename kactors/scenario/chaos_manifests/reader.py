@@ -1,0 +1,375 @@
+"""Reads manifests, and combines their faults to one plan."""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+import attrs
+import yaml
+
+from kactors.api.cron_schedule import MalformedSchedule, parse_schedule
+from kactors.api.other_tools import other_tool_advice
+from kactors.faults import FaultPlan, from_yaml
+from kactors.faults.errors import InvalidFaultError
+from kactors.faults.fault import Fault
+from kactors.scenario.chaos_manifests.chaos_mesh import KINDS, Result, Span, is_one_shot
+from kactors.scenario.chaos_manifests.fields import CHAOS_MESH, LITMUS, LITMUS_VARIABLES, notes
+from kactors.scenario.chaos_manifests.litmus import experiment
+from kactors.scenario.chaos_manifests.selection import Hosts
+from kactors.scenario.chaos_manifests.values import InvalidManifest, NoCounterpart, seconds, whole
+
+Spec = Mapping[str, Any]
+
+_PAUSE: Final = "experiment.chaos-mesh.org/pause"
+#: Kinds of Chaos Mesh without a corresponding fault, besides those of `KINDS`.
+_OTHER_KINDS: Final = (
+    "AWSChaos", "AzureChaos", "DNSChaos", "GCPChaos", "HTTPChaos", "JVMChaos", "KernelChaos",
+    "PhysicalMachineChaos", "StressChaos",
+)  # fmt: skip
+#: Kinds of manifests that are read, and their API groups; those without a group are read, too.
+_KINDS: Final = (*KINDS, "Schedule", "Workflow", "ChaosEngine", "ChaosExperiment")
+_GROUPS: Final = ("", "chaos-mesh.org", "litmuschaos.io")
+#: Field of a Schedule or a template -> kind of the experiment in it.
+_EMBEDDED: Final = {
+    re.sub(r"^[A-Z]+(?=[A-Z]|Chaos)|^[A-Z]", lambda start: start[0].lower(), kind): kind
+    for kind in (*KINDS, *_OTHER_KINDS)
+} | {"physicalmachineChaos": "PhysicalMachineChaos"}
+
+
+@attrs.frozen
+class ChaosPlan:
+    """The fault plan for some manifests.
+
+    Attributes:
+        ignored: the ignored fields with their manifests, and the reasons.
+    """
+
+    plan: FaultPlan
+    ignored: tuple[str, ...]
+
+
+def read_chaos_manifests(text: str, hosts: Sequence[str], until_s: float) -> ChaosPlan:
+    """Return the fault plan for manifests of Chaos Mesh and Litmus.
+
+    Args:
+        text: YAML, with any number of documents.
+        hosts: the available hosts.
+        until_s: the end of schedules, and of faults without a duration.
+
+    Raises:
+        InvalidManifest: a manifest is invalid, or all of them together have no target.
+    """
+    if advice := other_tool_advice(text):
+        raise InvalidManifest(advice)
+    try:
+        documents = [document for document in yaml.safe_load_all(text) if document is not None]
+    except yaml.YAMLError as problem:
+        raise InvalidManifest(f"this is not YAML: {problem}") from problem
+    if not documents:
+        raise InvalidManifest("there is no manifest")
+    reader = _Reader(Hosts(hosts), until_s)
+    for document in _manifests_of(documents):
+        reader.read(document)
+    if not reader.faults:
+        why = "; ".join(reader.ignored) or "no manifest runs an experiment"
+        raise InvalidManifest(f"nothing would be struck: {why}")
+    return ChaosPlan(FaultPlan(tuple(reader.faults)), tuple(reader.ignored))
+
+
+def read_fault_file(
+    text: str, hosts: Sequence[str], until_s: float, zones: Sequence[str] = ()
+) -> ChaosPlan:
+    """Return the fault plan in a file, which contains a plan of this project or manifests.
+
+    Args:
+        zones: the zones that a plan may name instead of hosts.
+
+    Raises:
+        SchemaError, UnknownHostError: the fault plan is invalid.
+        InvalidManifest: a manifest is.
+    """
+    if other_tool_advice(text) or re.search(
+        r"^\s*[\"']?(apiVersion|kind)[\"']?\s*:", text, re.MULTILINE
+    ):
+        return read_chaos_manifests(text, hosts, until_s)
+    plan = from_yaml(text)
+    plan.check((*hosts, *zones))
+    return ChaosPlan(plan, ())
+
+
+def _manifests_of(documents: Sequence[Any]) -> list[Any]:
+    """Return the manifests, including those in lists, with Litmus' defaults first."""
+    flattened = []
+    for document in documents:
+        inner = document.get("items") if isinstance(document, Mapping) else None
+        flattened += _manifests_of(inner) if isinstance(inner, list) else [document]
+    return sorted(flattened, key=lambda document: not _is_of_kind(document, "ChaosExperiment"))
+
+
+def _is_of_kind(document: Any, kind: str) -> bool:
+    return isinstance(document, Mapping) and document.get("kind") == kind
+
+
+class _Reader:
+    """Collects the faults of all manifests."""
+
+    def __init__(self, hosts: Hosts, until_s: float) -> None:
+        self.faults: list[Fault] = []
+        self.ignored: list[str] = []
+        self._hosts = hosts
+        self._until_s = until_s
+        self._name = ""
+        self._namespace = ""
+        #: Values of Litmus' experiments that are defined by manifests.
+        self._defaults: dict[str, dict[str, str]] = {}
+
+    def read(self, document: Any) -> None:
+        """Convert one manifest."""
+        if not isinstance(document, Mapping) or "kind" not in document:
+            raise InvalidManifest(f"{str(document)[:60]!r} is no manifest: it has no kind")
+        kind = str(document["kind"])
+        metadata = document.get("metadata") or {}
+        self._name = f"{kind} {metadata.get('name', '')}".strip()
+        self._namespace = str(metadata.get("namespace") or "")
+        group = str(document.get("apiVersion", "")).partition("/")[0]
+        if kind not in _KINDS or group not in _GROUPS:
+            known = group in _GROUPS[1:] or (not group and kind in _OTHER_KINDS)
+            why = "no fault does that" if known else "it is none of Chaos Mesh or Litmus"
+            self._record_ignored(f"kind {kind}: {why}")
+            return
+        spec = document.get("spec")
+        if not isinstance(spec, Mapping):
+            raise InvalidManifest(f"{self._name} has no spec")
+        if str((metadata.get("annotations") or {}).get(_PAUSE)).lower() == "true":
+            self._record_ignored(f"it is paused by the annotation {_PAUSE}")
+            return
+        try:
+            match kind:
+                case "Schedule":
+                    self._add_schedule(spec, 0.0, self._until_s)
+                case "Workflow":
+                    self._add_workflow(spec, 0.0, self._until_s)
+                case "ChaosExperiment":
+                    definition = spec.get("definition") or {}
+                    self._defaults[str(metadata.get("name"))] = self._variables(definition)
+                case "ChaosEngine":
+                    self._add_engine(spec)
+                case _:
+                    self._add_experiment(kind, spec, 0.0, self._until_s)
+        except (InvalidFaultError, InvalidManifest, MalformedSchedule) as problem:
+            raise InvalidManifest(f"{self._name}: {problem}") from problem
+        except (AttributeError, KeyError, TypeError, ValueError) as problem:
+            text = f"{self._name} has a field of a wrong type: {problem}"
+            raise InvalidManifest(text) from problem
+
+    def _record_ignored(self, *texts: str) -> None:
+        for remark in texts:
+            text = f"{self._name}: {remark}"
+            if text not in self.ignored:
+                self.ignored.append(text)
+
+    def _add_results(self, results: Iterable[Result]) -> None:
+        for result in results:
+            if isinstance(result, str):
+                self._record_ignored(result)
+            else:
+                self.faults.append(result)
+
+    # -- Chaos Mesh ----------------------------------------------------------------------
+
+    def _add_experiment(self, kind: str, spec: Spec, start_s: float, end_s: float) -> float:
+        """Add the faults of one experiment; return its end time."""
+        if kind not in KINDS:
+            self._record_ignored(f"kind {kind}: no fault does that")
+            return start_s
+        left_out = [*notes(CHAOS_MESH[kind], spec, kind)]
+        once = is_one_shot(kind, spec)
+        length = seconds(spec["duration"]) if spec.get("duration") and not once else end_s - start_s
+        length = min(length, end_s - start_s)
+        if spec.get("remoteCluster") or length <= 0:
+            self._record_ignored(*left_out)
+            return start_s
+        span = Span(round(start_s, 6), round(length, 6))
+        try:
+            sources = self._hosts.selection(spec, self._namespace)
+            target = spec.get("target")
+            targets = self._hosts.selection(target, self._namespace) if target else None
+            if target and targets == sources and len(sources.hosts) == 1:  # one, and another one
+                targets = self._hosts.selection(target, self._namespace, skip=1)
+            results = [*KINDS[kind](spec, sources, targets, span)]
+            self._record_ignored(*left_out, *self._hosts.whole_hosts_note(sources))
+            self._add_results(results)
+        except NoCounterpart as missing:
+            self._record_ignored(str(missing))
+        return start_s if once else start_s + length
+
+    def _add_schedule(self, spec: Spec, start_s: float, end_s: float) -> None:
+        """Add the repetitions of an experiment; time 0 is midnight.
+
+        With ``Forbid``, a run that is due during the previous one begins when that has ended,
+        unless it is too late by then. Source: controllers/schedule/cron.
+        """
+        workflow = spec.get("workflow")
+        own = {name: value for name, value in spec.items() if name not in {*_EMBEDDED, "workflow"}}
+        self._record_ignored(*notes(CHAOS_MESH["Schedule"], own, "Schedule"))
+        policy = spec.get("concurrencyPolicy") or "Forbid"
+        if policy not in {"Forbid", "Allow"}:
+            raise InvalidManifest(f"concurrencyPolicy is {policy!r}: give Forbid or Allow")
+        late_s = float("inf")
+        if spec.get("startingDeadlineSeconds") is not None:
+            late_s = whole(spec["startingDeadlineSeconds"], "startingDeadlineSeconds", 1)
+        kind, inner = (
+            ("Workflow", workflow) if workflow else _embedded_experiment(spec, spec.get("type"))
+        )
+        free_s = start_s
+        due = [*_cron_times(str(spec.get("schedule")), start_s, end_s)]
+        if not due:
+            self._record_ignored(f"schedule {spec.get('schedule')!r}: not due before {end_s:g} s")
+        for number, due_s in enumerate(due):
+            begin_s = due_s
+            if policy == "Forbid" and due_s < free_s:
+                following = due[number + 1] if number + 1 < len(due) else end_s
+                if following <= free_s or free_s - due_s > late_s:
+                    continue  # the latest run that was missed counts, and only in time
+                begin_s = free_s
+            if begin_s < end_s:
+                free_s = (
+                    self._add_workflow(inner, begin_s, end_s)
+                    if kind == "Workflow"
+                    else self._add_experiment(kind, inner, begin_s, end_s)
+                )
+
+    def _add_workflow(self, spec: Spec, start_s: float, end_s: float) -> float:
+        """Add the experiments of a workflow; return its end time."""
+        self._record_ignored(*notes(CHAOS_MESH["Workflow"], spec, "Workflow"))
+        templates = {
+            str(template.get("name")): template for template in spec.get("templates") or ()
+        }
+        return self._add_template(templates, str(spec.get("entry")), start_s, end_s, ())
+
+    def _add_template(
+        self,
+        templates: Mapping[str, Spec],
+        name: str,
+        start_s: float,
+        end_s: float,
+        above: tuple[str, ...],
+    ) -> float:
+        """Add a template of a workflow; return its end time."""
+        template = templates.get(name)
+        if template is None:
+            raise InvalidManifest(f"there is no template {name!r}")
+        if name in above:
+            raise InvalidManifest(f"template {name!r} is among its own children")
+        own = {key: value for key, value in template.items() if key not in _EMBEDDED}
+        self._record_ignored(*notes(CHAOS_MESH["Template"], own, f"template {name}"))
+        kind = template.get("templateType")
+        if template.get("deadline"):
+            end_s = min(end_s, start_s + seconds(template["deadline"]))
+        elif kind == "Suspend":
+            raise InvalidManifest(f"template {name!r} of type Suspend needs a deadline")
+        children = [str(child) for child in template.get("children") or ()]
+        above = (*above, name)
+        match kind:
+            case "Serial":
+                for child in children:
+                    start_s = self._add_template(templates, child, start_s, end_s, above)
+                return start_s
+            case "Parallel":
+                ends = [
+                    self._add_template(templates, child, start_s, end_s, above)
+                    for child in children
+                ]
+                return max(ends, default=start_s)
+            case "Suspend":
+                return end_s
+            case "Schedule":
+                self._add_schedule(template.get("schedule") or {}, start_s, end_s)
+                return end_s
+            case "Task" | "StatusCheck":
+                self._record_ignored(f"template {name} of type {kind}: it takes no time")
+                return start_s
+        kind, spec = _embedded_experiment(template, kind)
+        if spec.get("duration"):
+            raise InvalidManifest(
+                f"template {name!r} gives a duration to its {kind}: give the template a deadline"
+            )
+        self._add_experiment(kind, spec, start_s, end_s)
+        return end_s
+
+    # -- Litmus --------------------------------------------------------------------------
+
+    def _add_engine(self, spec: Spec) -> None:
+        """Add the experiments of a Litmus engine in sequence."""
+        left_out = [*notes(LITMUS, spec, "ChaosEngine")]
+        if spec.get("engineState", "active") != "active":
+            self._record_ignored(f"engineState is {spec['engineState']}")
+            return
+        start_s = 0.0
+        for entry in spec.get("experiments") or ():
+            name, inner = str(entry.get("name")), entry.get("spec") or {}
+            if inner.get("probe"):
+                self._record_ignored(f"{name}: probe: goals of the scenario say what must hold")
+            values = self._defaults.get(name, {}) | self._variables(inner.get("components") or {})
+            known = {
+                variable: value
+                for variable, value in values.items()
+                if variable in LITMUS_VARIABLES
+            }
+            try:
+                parsed = experiment(spec, name, known, self._hosts, self._namespace)
+                begin_s = start_s + parsed.ramp_s
+                length_s = min(parsed.length_s, self._until_s - begin_s)
+                span = Span(round(begin_s, 6), round(length_s, 6))
+                results = [*parsed.faults(span)] if length_s > 0 else []
+            except NoCounterpart as missing:
+                self._record_ignored(str(missing))
+                continue
+            self._record_ignored(*left_out, *notes(LITMUS_VARIABLES, known, "an experiment"))
+            if others := [value for value in values if value not in LITMUS_VARIABLES]:
+                text = "the experiments that have a counterpart ignore it"
+                self._record_ignored(f"{', '.join(others)}: {text}")
+            self._record_ignored(*parsed.left_out)
+            self._add_results(results)
+            start_s = begin_s + parsed.length_s + parsed.ramp_s
+
+    def _variables(self, components: Spec) -> dict[str, str]:
+        """Return the environment variables that have a value."""
+        values: dict[str, str] = {}
+        for variable in components.get("env") or ():
+            name, value = str(variable.get("name")), variable.get("value")
+            if variable.get("valueFrom"):
+                self._record_ignored(f"{name}: no Secrets or ConfigMaps are read: give a value")
+            elif value not in (None, ""):
+                values[name] = str(value)
+        return values
+
+
+def _cron_times(schedule: str, start_s: float, end_s: float) -> Iterator[float]:
+    """Yield the times of a cron schedule, with a resolution of seconds if it has six fields."""
+    fields = schedule.split()
+    zone = ""
+    if fields and fields[0].startswith(("TZ=", "CRON_TZ=")):
+        zone = fields.pop(0).partition("=")[2]
+    offsets = [0]
+    if len(fields) == 6 and not fields[0].startswith("@"):
+        # The minutes of a schedule are written in the same way as its seconds.
+        offsets = sorted(parse_schedule(f"{fields.pop(0)} * * * *").minutes)
+    parsed = parse_schedule(" ".join(fields), zone)
+    begin_s = start_s - 60 if offsets != [0] else start_s
+    time_ns = round(begin_s * 1e9)
+    while (next_ns := parsed.next_after(time_ns)) is not None and next_ns < end_s * 1e9:
+        time_ns = next_ns
+        for offset in offsets:
+            due_s = round(next_ns / 1e9 + offset, 6)
+            if start_s < due_s < end_s:
+                yield due_s
+
+
+def _embedded_experiment(spec: Spec, wanted: Any) -> tuple[str, Spec]:
+    """Return the kind and spec of the experiment in a schedule or template."""
+    embedded = {kind: spec[name] or {} for name, kind in _EMBEDDED.items() if name in spec}
+    kind = str(wanted or next(iter(embedded), ""))
+    if kind not in embedded:
+        raise InvalidManifest(f"it has no experiment of type {kind or 'NetworkChaos'!r}")
+    return kind, embedded[kind]

@@ -1,0 +1,354 @@
+"""The combined results of many runs of any subject: failures by signature, faults, probes, sums."""
+
+import os
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
+from shlex import quote
+from time import perf_counter, process_time  # noqa: TID251 - how long a run takes, which it cannot see
+from typing import Any
+
+import attrs
+
+from kactors.checking.availability import Availability, merge
+from kactors.evidence.verdict import Coverage, Judgement, judge
+from kactors.faults.injector import Counts
+from kactors.runtime.probes import is_rare
+from kactors.search.cpu_limit import endless_loops_end
+from kactors.search.subject import Subject, plus
+
+
+@attrs.frozen(kw_only=True)
+class Run:
+    """The summary of a run that a campaign stores.
+
+    Attributes:
+        scenario: name of the scenario, or of what else was tested.
+        seed: random seed, or the number of the schedule in its series.
+        signature: the signature of the failure; empty if there is none.
+        text: the text of the first violation.
+        why: lines that explain the pods that the text names, from the fault to the pod.
+        replay: token of a scenario's run.
+        command: command that repeats the run; empty if ``kactors replay`` does.
+        source: the source of the replay file; empty without a failure.
+        virtual_s, wall_s: the virtual duration, and the real one.
+        faults, probes: the results of the faults, and the hits of probes, by name.
+        availability: the availability of Services and of the API.
+        sums: further numbers, by name, of which a campaign has the sum.
+        coverage: what the run has tested.
+        detail: the level of detail of a cluster, such as ``fast, lean``; empty for other subjects.
+        exact_because: why the run was exact although ``fast`` was asked for.
+        page: HTML page of a run that failed; empty if all held, or if it was not asked for.
+        outcome: the whole outcome, if the run failed, to be shrunk and explained.
+    """
+
+    scenario: str
+    seed: int
+    signature: str
+    text: str = ""
+    replay: str = ""
+    command: str = ""
+    source: str = ""
+    digest: str = ""
+    virtual_s: float = 0.0
+    wall_s: float = 0.0
+    faults: dict[str, Counts] = attrs.field(factory=dict)
+    probes: dict[str, int] = attrs.field(factory=dict)
+    availability: tuple[Availability, ...] = ()
+    sums: dict[str, float] = attrs.field(factory=dict)
+    why: str = ""
+    coverage: Coverage = attrs.field(factory=Coverage)
+    detail: str = ""
+    exact_because: str = ""
+    page: str = attrs.field(default="", eq=False, repr=False)
+    outcome: Any = attrs.field(default=None, eq=False, repr=False)
+
+
+def run_schedules(
+    make: Callable[..., Subject[Any, Any]],
+    arguments: tuple[Any, ...],
+    seed: int,
+    numbers: Iterable[int],
+) -> Iterator[Run]:
+    """Run schedules of a subject, in a worker.
+
+    Args:
+        make: creates the subject; must be importable by name.
+        seed: the seed of the series of schedules.
+
+    Raises:
+        EndlessLoop: a run takes more CPU time than the subject allows.
+    """
+    subject = make(*arguments)
+    for number in numbers:
+        began_s, cpu_s = perf_counter(), _cpu_s()
+        with endless_loops_end(subject.limit_s):
+            run = run_of(subject, number, subject.run(subject.draw(seed, number)))
+        sums = {**run.sums, "cpu_s": _cpu_s() - cpu_s}
+        yield attrs.evolve(run, wall_s=perf_counter() - began_s, sums=sums)
+
+
+def _cpu_s() -> float:
+    """Return the CPU time of this process, and of the programs that it has run and waited for."""
+    return process_time() + sum(os.times()[2:4])
+
+
+def run_of(subject: Subject[Any, Any], number: int, outcome: Any) -> Run:
+    """Return the summary of a schedule's run for a campaign."""
+    failed = outcome.violation is not None
+    faults: dict[str, Counts] = getattr(outcome, "faults", {})
+    coverage = Coverage(
+        faults_listed=sum(counts.armed for counts in faults.values()),
+        faults_started=sum(counts.fired for counts in faults.values()),
+        random_faults=True,
+        limits=tuple(getattr(outcome, "limits", ())),
+        ended_early=failed,
+    )
+    return Run(
+        scenario=subject.name,
+        seed=number,
+        signature=str(subject.signature(outcome)) if failed else "",
+        text=str(outcome.violation) if failed else "",
+        virtual_s=getattr(outcome, "virtual_s", 0.0),
+        faults=faults,
+        probes=getattr(outcome, "probes", {}),
+        coverage=getattr(outcome, "coverage", coverage),
+        sums={name: getattr(outcome, name) for name in subject.sums},
+        outcome=outcome if failed or subject.returns_outcomes else None,
+    )
+
+
+@attrs.frozen
+class Result:
+    """The short result of one run.
+
+    Attributes:
+        signature: the signature of the failure; empty if there is none.
+        virtual_s, wall_s: the virtual duration, and the real one.
+        text: the text of the first violation.
+        detail, exact_because: as in `Run`.
+    """
+
+    scenario: str
+    seed: int
+    signature: str
+    virtual_s: float
+    wall_s: float
+    text: str = ""
+    detail: str = ""
+    exact_because: str = ""
+
+
+@attrs.define
+class Failure:
+    """Runs that failed in the same way.
+
+    Attributes:
+        run: the first of them, in the order of the campaign.
+        count: the number of failures.
+        starts: numbers of the different starts of the cluster among them.
+        file: the replay file; None if it is not written.
+        shrunk_faults: the number of remaining faults, if the run was shrunk.
+    """
+
+    run: Run
+    count: int = 1
+    starts: set[int] = attrs.field(factory=set)
+    file: Path | None = None
+    shrunk_faults: int | None = None
+
+    @property
+    def again(self) -> str:
+        """The command that repeats the run."""
+        return self.run.command or f"kactors replay {quote(str(self.file or self.run.replay))}"
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the JSON object of one failure."""
+        return {
+            "scenario": self.run.scenario,
+            "seed": self.run.seed,
+            "signature": self.run.signature,
+            "text": self.run.text,
+            "why": self.run.why.splitlines(),
+            "runs": self.count,
+            "starts": len(self.starts),
+            "replay": self.run.replay,
+            "detail": self.run.detail or None,
+            "file": None if self.file is None else str(self.file),
+            "shrunk_faults": self.shrunk_faults,
+        }
+
+
+@attrs.define
+class Campaign:
+    """The results of a campaign so far; runs must be added in its order.
+
+    Attributes:
+        alike: the number of neighbouring seeds that share the start of their cluster.
+        unit: the meaning of the runs' numbers, if they are not seeds.
+        results: a line for each run.
+        failures: the failures by scenario and signature.
+        faults: the faults of all runs together, by kind.
+        probes, sums: the probes and sums of all runs together.
+        complete: whether it was not interrupted, and no run was lost.
+        availability: the availability over all runs, by scenario and service.
+        coverage: what all runs together have tested, by scenario.
+    """
+
+    alike: int = 1
+    unit: str = "seed"
+    results: list[Result] = attrs.field(factory=list)
+    failures: dict[tuple[str, str], Failure] = attrs.field(factory=dict)
+    faults: dict[str, Counts] = attrs.field(factory=dict)
+    probes: dict[str, int] = attrs.field(factory=dict)
+    sums: dict[str, float] = attrs.field(factory=dict)
+    complete: bool = True
+    availability: dict[tuple[str, str], Availability] = attrs.field(factory=dict)
+    coverage: dict[str, Coverage] = attrs.field(factory=dict)
+
+    def add(self, run: Run) -> Failure | None:
+        """Add a run; return its failure if the signature is new."""
+        line = Result(
+            run.scenario,
+            run.seed,
+            run.signature,
+            run.virtual_s,
+            run.wall_s,
+            run.text,
+            run.detail,
+            run.exact_because,
+        )
+        self.results.append(line)
+        self.faults = plus(self.faults, run.faults)
+        self.probes = plus(self.probes, run.probes)
+        self.sums = plus(self.sums, run.sums)
+        earlier = self.coverage.get(run.scenario)
+        self.coverage[run.scenario] = earlier.combined(run.coverage) if earlier else run.coverage
+        for row in run.availability:
+            seeded = attrs.evolve(row, gap_from=row.gap_from and f"{row.gap_from}, seed {run.seed}")
+            key = run.scenario, row.service
+            before_it = self.availability.get(key)
+            self.availability[key] = merge([before_it, seeded] if before_it else [seeded])
+        if not run.signature:
+            return None
+        start = run.seed // self.alike
+        known = self.failures.get((run.scenario, run.signature))
+        if known is not None:
+            known.count += 1
+            known.starts.add(start)
+            return None
+        failure = self.failures[run.scenario, run.signature] = Failure(run, starts={start})
+        return failure
+
+    @property
+    def judgement(self) -> Judgement:
+        """The verdict by the runs alone; a command also knows why runs are missing."""
+        return judge(self.coverage, violated=bool(self.failures), interrupted=not self.complete)
+
+    @property
+    def faults_without_effect(self) -> list[str]:
+        """The kinds of faults that were planned, and had no effect in any run."""
+        return [kind for kind, counts in self.faults.items() if counts.armed and not counts.felt]
+
+    @property
+    def runs(self) -> int:
+        """The number of runs."""
+        return len(self.results)
+
+    @property
+    def held(self) -> int:
+        """The number of runs that held."""
+        return sum(not result.signature for result in self.results)
+
+    @property
+    def starts(self) -> int:
+        """The number of different cluster starts."""
+        return len({self._shared_start_key(result) for result in self.results})
+
+    @property
+    def starts_held(self) -> int:
+        """The number of cluster starts without a failed run."""
+        return self.starts - len(
+            {self._shared_start_key(result) for result in self.results if result.signature}
+        )
+
+    def _shared_start_key(self, result: Result) -> tuple[str, int]:
+        return result.scenario, result.seed // self.alike
+
+    @property
+    def starts_text(self) -> str:
+        """The number of cluster starts without a violation, as a phrase."""
+        return (
+            f"{self.starts_held} of {self.starts} cluster starts led to no violation "
+            f"(up to {self.alike} neighbouring seeds share one)"
+        )
+
+    @property
+    def details(self) -> Counter[str]:
+        """The number of runs at each level of detail."""
+        return Counter(sorted(result.detail for result in self.results if result.detail))
+
+    @property
+    def exact_reasons(self) -> Counter[str]:
+        """The number of runs that were exact although ``fast`` was asked for, by the reason."""
+        return Counter(sorted(filter(None, (result.exact_because for result in self.results))))
+
+    def detail_lines(self) -> Iterator[str]:
+        """Yield the numbers of runs at each level of detail, and the reasons for exact ones."""
+        details = self.details
+        if details:
+            if all(name.startswith("fast") for name in details):
+                details["exact"] = 0
+            yield "runs by detail: " + "; ".join(f"{runs} {name}" for name, runs in details.items())
+        for reason, runs in self.exact_reasons.items():
+            yield f"{runs} exact because {reason}"
+
+    @property
+    def virtual_s(self) -> float:
+        """The virtual time of all runs together."""
+        return sum(result.virtual_s for result in self.results)
+
+    def by_scenario(self) -> dict[str, list[Result]]:
+        """Return the results of each scenario, sorted by its name."""
+        by_scenario: dict[str, list[Result]] = {}
+        for result in sorted(self.results, key=lambda result: (result.scenario, result.seed)):
+            by_scenario.setdefault(result.scenario, []).append(result)
+        return by_scenario
+
+    @property
+    def probes_never_hit(self) -> list[str]:
+        """The probes that no run has hit, sorted, without those declared as rare."""
+        return sorted(name for name, hits in self.probes.items() if not hits and not is_rare(name))
+
+    def as_json(self, wall_s: float) -> dict[str, Any]:
+        """Return the JSON object of ``kactors hunt --json``; see the manual."""
+        return {
+            "runs": self.runs,
+            "held": self.held,
+            "violated": self.runs - self.held,
+            "starts": self.starts,
+            "starts_held": self.starts_held,
+            "details": dict(self.details),
+            "exact_because": dict(self.exact_reasons),
+            "failures": [failure.as_json() for failure in self.failures.values()],
+            "scenarios": {
+                name: {
+                    "runs": len(results),
+                    "held": sum(not result.signature for result in results),
+                    "virtual_s": round(sum(result.virtual_s for result in results), 3),
+                    "wall_s": round(sum(result.wall_s for result in results), 3),
+                }
+                for name, results in self.by_scenario().items()
+            },
+            "availability": [
+                {"scenario": scenario, **row.as_json()}
+                for (scenario, _), row in sorted(self.availability.items())
+            ],
+            "virtual_s": round(self.virtual_s, 3),
+            "wall_s": round(wall_s, 3),
+            "ratio": round(self.virtual_s / wall_s, 1) if wall_s else 0.0,
+            "faults": {kind: attrs.asdict(self.faults[kind]) for kind in sorted(self.faults)},
+            "probes": {name: self.probes[name] for name in sorted(self.probes)},
+            "probes_never_hit": self.probes_never_hit,
+            "complete": self.complete,
+        }

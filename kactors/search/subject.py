@@ -1,0 +1,259 @@
+"""The interface of subjects, and what one process does with them: exploring and shrinking."""
+
+import sys
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Generic, Protocol, Self, TypeAlias, TypeVar
+
+import attrs
+
+from kactors.search.delta_debugging import Search
+
+ScheduleT = TypeVar("ScheduleT", bound=Hashable)
+
+
+class SubjectOutcome(Protocol):
+    """The outcome of a run.
+
+    Besides the numbers that a subject's sums name, it may have ``virtual_s``, the duration of the
+    run; ``faults``, a `kactors.faults.injector.Counts` for each kind of fault; and ``limits``,
+    sentences that become warnings, such as those of `Simulation.limits_met`. An outcome that knows
+    more about what it has tested gives a whole `kactors.evidence.verdict.Coverage` as ``coverage``.
+    Its ``probes`` count the states that it has reached, by name.
+    """
+
+    @property
+    def schedule(self) -> Any:
+        """The schedule that was run."""
+
+    @property
+    def violation(self) -> Any:
+        """The violated property with details; None if all held."""
+
+
+OutcomeT = TypeVar("OutcomeT", bound=SubjectOutcome)
+HuntT = TypeVar("HuntT", bound="Hunt[Any]")
+#: Returns a schedule's removable items, and a function that builds a schedule from a subset.
+Parts: TypeAlias = Callable[
+    [ScheduleT], tuple[Sequence[Any], Callable[[tuple[Any, ...]], ScheduleT]]
+]
+#: Returns simpler schedules, the simplest first.
+Simpler: TypeAlias = Callable[[ScheduleT], Iterable[ScheduleT]]
+
+
+class Subject(ABC, Generic[ScheduleT, OutcomeT]):
+    """A system under test.
+
+    Attributes:
+        name: the name in reports.
+        parts: returns the removable parts of a schedule, the most disruptive ones first.
+        simpler: functions that simplify a schedule once no more parts can be removed.
+        sums: names of an outcome's numbers that are added up over all runs.
+        together: the number of schedules that one process runs, to save the cost of its start.
+        returns_outcomes: campaigns see the outcomes of all runs, not only those of failures.
+        limit_s: CPU seconds after which a run is taken for an endless loop.
+        patience: shrinking ends after this many runs in a row without a smaller `size`; None to
+            try everything.
+    """
+
+    name: str = ""
+    parts: Sequence[Parts[ScheduleT]] = ()
+    simpler: Sequence[Simpler[ScheduleT]] = ()
+    sums: Sequence[str] = ()
+    together: int = 20
+    returns_outcomes: bool = False
+    limit_s: float = 600.0
+    patience: int | None = None
+
+    @abstractmethod
+    def draw(self, seed: int, number: int) -> ScheduleT:
+        """Return schedule ``number`` of the series ``seed``."""
+
+    @abstractmethod
+    def run(self, schedule: ScheduleT) -> OutcomeT:
+        """Run a schedule."""
+
+    def signature(self, outcome: OutcomeT) -> Hashable:
+        """Return the signature of a failure, which smaller schedules must keep; else None."""
+        return None if outcome.violation is None else str(outcome.violation)
+
+    def faults(self, schedule: ScheduleT) -> int:
+        """Return the number of faults in a schedule."""
+        return len(self.parts[0](schedule)[0]) if self.parts else 0
+
+    def size(self, schedule: ScheduleT) -> tuple[int, ...]:
+        """Return the measures by which a schedule is easier to read, the most important first."""
+        return (self.faults(schedule),)
+
+    def can_shrink(self, outcome: OutcomeT) -> bool:
+        """Return whether shrinking a schedule is worth the time."""
+        del outcome
+        return True
+
+    def quicker(self, outcome: OutcomeT) -> Callable[[ScheduleT], ScheduleT]:
+        """Return a function that shortens schedules, if the failure does not need the rest."""
+        del outcome
+        return lambda schedule: schedule
+
+
+def items_of(name: str) -> Parts[Any]:
+    """Return an entry for `Subject.parts` that removes the items of a field."""
+
+    def items_and_rebuilder(
+        schedule: Any,
+    ) -> tuple[Sequence[Any], Callable[[tuple[Any, ...]], Any]]:
+        items = getattr(schedule, name)
+        return tuple(items), lambda remaining: attrs.evolve(
+            schedule, **{name: type(items)(remaining)}
+        )
+
+    return items_and_rebuilder
+
+
+def plainer(name: str) -> Simpler[Any]:
+    """Return a function for `Subject.simpler` that resets a field's settings to defaults."""
+
+    def simpler_schedules(schedule: Any) -> Iterator[Any]:
+        settings = getattr(schedule, name)
+        plain = type(settings)()
+        for field in attrs.fields(type(settings)):
+            value = getattr(plain, field.name)
+            if getattr(settings, field.name) != value:
+                with suppress(ValueError):  # some settings go only together
+                    changed = attrs.evolve(settings, **{field.name: value})
+                    yield attrs.evolve(schedule, **{name: changed})
+
+    return simpler_schedules
+
+
+def milder(name: str) -> Simpler[Any]:
+    """Return a function for `Subject.simpler` that shortens the faults of a plan in a field."""
+    return lambda schedule: (
+        attrs.evolve(schedule, **{name: plan}) for plan in getattr(schedule, name).milder()
+    )
+
+
+@attrs.define
+class Hunt(Generic[OutcomeT]):
+    """The totals of a hunt. Subclasses have a field for each number in an outcome.
+
+    Attributes:
+        schedules: the number of schedules that were run.
+        found: the run that broke a promise, None if none did.
+    """
+
+    schedules: int = 0
+    found: OutcomeT | None = None
+
+    def add(self, outcome: OutcomeT) -> None:
+        """Count one run."""
+        self.schedules += 1
+        self._add_counters(outcome)
+        if outcome.violation is not None:
+            self.found = outcome
+
+    def merge(self, other: Self) -> None:
+        """Add the result of another part of the same hunt."""
+        self.schedules += other.schedules
+        self._add_counters(other)
+        self.found = self.found or other.found
+
+    def _add_counters(self, other: Any) -> None:
+        for field in attrs.fields(type(self))[2:]:
+            setattr(self, field.name, plus(getattr(self, field.name), getattr(other, field.name)))
+
+
+def plus(first: Any, other: Any) -> Any:
+    """Add two numbers, two attrs instances of numbers, or two mappings of these."""
+    if isinstance(first, Mapping):
+        return {
+            **first,
+            **other,
+            **{key: plus(first[key], other[key]) for key in first if key in other},
+        }
+    if attrs.has(type(first)):
+        pairs = ((field.name, field.alias) for field in attrs.fields(type(first)))
+        return type(first)(
+            **{alias: plus(getattr(first, name), getattr(other, name)) for name, alias in pairs}
+        )
+    return first + other
+
+
+def explore(
+    subject: Subject[ScheduleT, OutcomeT], seed: int, numbers: Iterable[int], result: HuntT
+) -> HuntT:
+    """Run schedules until one violates a property; return the totals of all runs.
+
+    Args:
+        subject: the system under test.
+        seed: the seed of the series of schedules.
+        numbers: the numbers of the schedules, for instance ``range(1000)``.
+        result: the object to which the totals are added.
+    """
+    for number in numbers:
+        result.add(subject.run(subject.draw(seed, number)))
+        if result.found is not None:
+            break
+    return result
+
+
+def shrink(
+    subject: Subject[ScheduleT, OutcomeT],
+    outcome: OutcomeT,
+    *,
+    runs: int | None = None,
+    progress: Callable[[ScheduleT], None] | None = None,
+    interrupted: Callable[[], None] | None = None,
+    is_late: Callable[[], bool] = lambda: False,
+) -> tuple[ScheduleT, OutcomeT]:
+    """Return the smallest schedule that fails in the same way, with its outcome.
+
+    Every part of the result is necessary, unless a limit was reached or `Subject.patience` ended.
+
+    Args:
+        subject: the system under test.
+        outcome: the outcome of the failing run.
+        runs: the maximum number of schedules to try; None for no limit.
+        progress: called after each try with the smallest schedule so far.
+        interrupted: called if Ctrl-C ends the search, which then returns the smallest so far.
+        is_late: asked after each try; the search ends if it returns True.
+    """
+    wanted = subject.signature(outcome)
+    assert wanted is not None, "a run that broke nothing cannot be made smaller"
+    tried: set[ScheduleT] = set()
+    size, fruitless = subject.size(outcome.schedule), 0
+    quicker: Callable[[ScheduleT], ScheduleT]
+
+    def try_schedule(schedule: ScheduleT) -> OutcomeT | None:
+        nonlocal size, fruitless
+        if schedule in tried:
+            return None
+        tried.add(schedule)
+        outcome = subject.run(quicker(schedule))
+        if progress is not None:
+            progress(search.best)
+        fails = subject.signature(outcome) == wanted
+        fruitless += 1
+        if fails and subject.size(schedule) < size:
+            size, fruitless = subject.size(schedule), 0
+        if is_late() or fruitless == subject.patience:
+            search.left = 0
+        return outcome if fails else None
+
+    best: ScheduleT = outcome.schedule
+    search = Search(best, outcome, try_schedule, sys.maxsize if runs is None else runs)
+    before = None
+    try:
+        quicker = subject.quicker(outcome)
+        while before is not search.best and search.left > 0:
+            before = search.best
+            for parts in subject.parts:
+                search.drop(*parts(search.best))
+            for simpler in subject.simpler:
+                search.descend(simpler)
+    except KeyboardInterrupt:
+        if interrupted is None:
+            raise
+        interrupted()
+    return search.best, search.failure

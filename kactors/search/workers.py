@@ -1,0 +1,166 @@
+"""Runs jobs in worker processes; a killed worker only affects its own jobs."""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import closing
+from functools import partial
+from multiprocessing.connection import Connection, wait
+from multiprocessing.process import BaseProcess
+from multiprocessing.util import register_after_fork
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+import attrs
+
+from kactors import platforms
+from kactors.search.dask_workers import DaskWorkers, Workers
+
+if TYPE_CHECKING:
+    from kactors.forks.forked_process import Death
+
+T = TypeVar("T")
+
+
+@attrs.frozen
+class JobResult(Generic[T]):
+    """The result of one job.
+
+    Attributes:
+        number: its place among all jobs.
+        result: the result; ``None`` if the process died.
+        death: why its process died, in words; empty if it did not.
+    """
+
+    number: int
+    result: T | None
+    death: str = ""
+
+
+@attrs.define(eq=False)
+class _Worker:
+    """A worker process, with the numbers of its unfinished jobs.
+
+    Its process ends at the latest when ``held`` is closed.
+    """
+
+    process: BaseProcess
+    held: Connection
+    numbers: range
+
+
+def run_series(
+    function: Callable[..., Iterable[T | Death]],
+    series: Iterable[tuple[tuple[Any, ...], int]],
+    processes: Workers,
+    preload: Sequence[str] = (),
+) -> Generator[JobResult[T], None, None]:
+    """Run series of jobs, each series in a process of its own; yield each result when it is known.
+
+    If a process dies, its remaining jobs fail as well. When the caller stops asking (closes the
+    iterator, or is interrupted), all that still run are ended; so they are when this process ends,
+    even by SIGKILL.
+
+    Args:
+        function: yields a result for each job of a series, in order.
+        series: the arguments and the number of jobs of each series.
+        processes: the maximum number of processes, or other workers to use.
+        preload: the modules to import in all workers; only the first call has an effect.
+
+    Raises:
+        Exception: the exception of ``function``, with a note of its traceback.
+    """
+    if isinstance(processes, DaskWorkers):
+        yield from _run_on_remote_workers(function, series, processes, preload)
+        return
+    context = multiprocessing.get_context("forkserver")
+    context.set_forkserver_preload(list(preload))
+    waiting = iter(series)
+    running: dict[Connection, _Worker] = {}
+    begun = 0
+    try:
+        while True:
+            while len(running) < processes and (following := next(waiting, None)) is not None:
+                arguments, size = following
+                parent_end, child_end = context.Pipe(duplex=False)
+                silent, held = context.Pipe(duplex=False)
+                process = context.Process(
+                    target=_work, args=(child_end, silent, function, arguments)
+                )
+                with child_end, silent:
+                    process.start()
+                running[parent_end] = _Worker(process, held, range(begun, begun + size))
+                begun += size
+            if not running:
+                return
+            for pipe in wait(list(running)):
+                assert isinstance(pipe, Connection), f"{pipe} is not ours"
+                worker = running[pipe]
+                yield from _collect_results(pipe, worker)
+                if not worker.numbers:
+                    del running[pipe]
+                    _kill_worker(pipe, worker)
+    finally:
+        for pipe, worker in running.items():
+            _kill_worker(pipe, worker)
+
+
+def _run_on_remote_workers(
+    function: Callable[..., Iterable[T | Death]],
+    series: Iterable[tuple[tuple[Any, ...], int]],
+    workers: DaskWorkers,
+    preload: Sequence[str],
+) -> Iterator[JobResult[T]]:
+    with closing(workers.run_series(function, series, preload)) as outcomes:
+        for first, size, batch in outcomes:
+            if isinstance(batch, str):
+                yield from (JobResult(number, None, batch) for number in range(first, first + size))
+            else:
+                yield from (attrs.evolve(done, number=first + done.number) for done in batch)
+
+
+def _work(
+    pipe: Connection, silent: Connection, function: Callable[..., Any], arguments: tuple[Any, ...]
+) -> None:
+    """Execute one series; runs in the worker."""
+    from kactors.forks.forked_process import end_with_parent, leave_signals_to_parent, send
+
+    os.setpgrp()  # with the copies that it makes of itself, so that they end with it
+    end_with_parent(silent.fileno(), group=True)
+    leave_signals_to_parent()
+    register_after_fork(pipe, Connection.close)  # or copies would hide this process's death
+    send(pipe, partial(function, *arguments))
+
+
+def _collect_results(pipe: Connection, worker: _Worker) -> Iterator[JobResult[Any]]:
+    """Yield one result; if the worker has died, yield a `Death` for each remaining job."""
+    from kactors.forks.forked_process import Death, death_of, receive
+
+    numbers = worker.numbers
+    try:
+        result = receive(pipe)
+    except EOFError:
+        worker.numbers = range(0)
+        worker.process.join()
+        why = death_of(worker.process.exitcode)
+        yield from (JobResult(number, None, why) for number in numbers)
+        return
+    worker.numbers = numbers[1:]
+    if isinstance(result, Death):
+        yield JobResult(numbers[0], None, result.why)
+    else:
+        yield JobResult(numbers[0], result)
+
+
+def _kill_worker(pipe: Connection, worker: _Worker) -> None:
+    """Kill a worker and its copies, if they are still running."""
+    process = worker.process
+    pipe.close()
+    if worker.numbers:
+        process.kill()
+    process.join()
+    worker.held.close()
+    if process.exitcode and process.pid is not None:
+        platforms.signal_group(process.pid, signal.SIGKILL)

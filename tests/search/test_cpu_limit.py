@@ -1,0 +1,44 @@
+"""A limit of CPU time."""
+
+import itertools
+
+import pytest
+
+from kactors.search.cpu_limit import TookTooLong, cpu_limit
+
+
+def spin() -> None:
+    for _ in itertools.count():
+        pass
+
+
+class Slow:
+    """An object whose end takes long: what is raised there is lost."""
+
+    def __del__(self) -> None:
+        spin()
+
+
+def spin_twice() -> None:
+    Slow()
+    spin()
+
+
+def limited(program, seconds: float) -> None:
+    with cpu_limit(seconds):
+        program()
+
+
+def test_code_that_never_ends_is_interrupted() -> None:
+    with pytest.raises(TookTooLong):
+        limited(spin, 0.05)
+
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+def test_an_interruption_that_was_lost_comes_again() -> None:
+    with pytest.raises(TookTooLong):
+        limited(spin_twice, 0.05)
+
+
+def test_code_that_ends_is_left_alone() -> None:
+    limited(lambda: None, 5)

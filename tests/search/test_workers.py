@@ -1,0 +1,202 @@
+"""Jobs in processes: results, exceptions, deaths, and the end."""
+
+import os
+import signal
+import subprocess
+import sys
+import time  # noqa: TID251 - looks whether real processes are gone
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+from typing import Any, TypeVar
+
+import pytest
+
+from kactors.forks.forked_process import Death, in_copy
+from kactors.search.dask_workers import Workers
+from kactors.search.workers import JobResult, run_series
+
+pytestmark = pytest.mark.live
+
+T = TypeVar("T")
+
+
+def run_jobs(
+    function: Callable[..., T], jobs: Sequence[tuple[Any, ...]], processes: Workers
+) -> Generator[JobResult[T], None, None]:
+    """Run each job in a process of its own."""
+    yield from run_series(_alone, [((function, job), 1) for job in jobs], processes)
+
+
+def _alone(function: Callable[..., T], arguments: tuple[Any, ...]) -> tuple[T]:
+    return (function(*arguments),)
+
+
+def double(number: int) -> int:
+    """Do what is asked."""
+    return 2 * number
+
+
+def fail(text: str) -> None:
+    """Raise what is asked."""
+    raise ValueError(text)
+
+
+def die(how: int) -> None:
+    """End this process: by a signal, or with a status if it is negative."""
+    if how < 0:
+        os._exit(-how)
+    os.kill(os.getpid(), how)
+
+
+def linger(directory: str) -> None:
+    """Leave the number of this process in a file, and stay."""
+    # The file appears with its content: this process is killed as soon as it exists.
+    Path(directory, "pid.new").write_text(str(os.getpid()))
+    Path(directory, "pid.new").rename(Path(directory, "pid"))
+    signal.pause()
+
+
+def linger_or_double(directory: str, number: int) -> int:
+    """Stay, or wait until another stays and do what is asked."""
+    if number < 0:
+        linger(directory)
+    while not Path(directory, "pid").exists():
+        time.sleep(0.01)
+    return 2 * number
+
+
+def test_every_job_is_done() -> None:
+    """More jobs than processes; each result says whose it is."""
+    outcomes = list(run_jobs(double, [(number,) for number in range(5)], 2))
+
+    assert sorted(outcomes, key=lambda done: done.number) == [
+        JobResult(number, 2 * number) for number in range(5)
+    ]
+
+
+def test_no_jobs_are_done_at_once() -> None:
+    assert list(run_jobs(double, [], 2)) == []
+
+
+def test_an_exception_comes_with_its_place() -> None:
+    """The caller gets what was raised, and reads where."""
+    with pytest.raises(ValueError, match="on purpose") as caught:
+        list(run_jobs(fail, [("on purpose",)], 1))
+
+    assert "in fail" in caught.value.__notes__[0]
+
+
+@pytest.mark.parametrize(
+    ("how", "death"),
+    [
+        (signal.SIGKILL, "was killed by SIGKILL"),
+        (signal.SIGRTMIN + 1, f"was killed by signal {signal.SIGRTMIN + 1}"),
+        (-3, "ended with status 3"),
+    ],
+)
+def test_a_death_concerns_one_job(how: int, death: str) -> None:
+    """The other workers go on after any death of one."""
+    dead, alive = run_jobs(die, [(int(how),), (0,)], 1)
+
+    assert dead == JobResult(0, None, death)
+    assert alive == JobResult(1, None)
+
+
+def test_who_stops_asking_leaves_nobody_behind(tmp_path: Path) -> None:
+    """Closing the iterator ends the workers that still run."""
+    jobs = [(str(tmp_path), -1), (str(tmp_path), 4)]
+    with closing(run_jobs(linger_or_double, jobs, 2)) as outcomes:
+        first = next(outcomes)
+
+    assert first == JobResult(1, 8)
+    with pytest.raises(ProcessLookupError):
+        os.kill(int((tmp_path / "pid").read_text()), 0)
+
+
+def several(*numbers: int) -> Iterator[int | Death]:
+    """Double each number; at 0 a copy of this process dies, and below 0 the process itself."""
+    for number in numbers:
+        if number < 0:
+            os.kill(os.getpid(), signal.SIGKILL)
+        yield 2 * number if number else in_copy(lambda: os._exit(3))
+
+
+def linger_in_a_copy(directory: str) -> Iterator[int | Death]:
+    """Do one job, and stay in a copy of this process."""
+    yield 1
+    yield in_copy(partial(linger_or_double, directory, -1))
+
+
+def test_a_series_has_one_process_and_an_answer_for_each_job() -> None:
+    outcomes = list(run_series(several, [((1, 0, 3), 3), ((4,), 1)], 2))
+
+    assert sorted(outcomes, key=lambda done: done.number) == [
+        JobResult(0, 2), JobResult(1, None, "ended with status 3"), JobResult(2, 6), JobResult(3, 8)
+    ]  # fmt: skip
+
+
+def test_the_death_of_a_series_concerns_what_is_left_of_it() -> None:
+    """Results that were already sent are kept."""
+    outcomes = list(run_series(several, [((1, -1, 3), 3), ((4,), 1)], 1))
+
+    why = "was killed by SIGKILL"
+    assert outcomes == [
+        JobResult(0, 2),
+        JobResult(1, None, why),
+        JobResult(2, None, why),
+        JobResult(3, 8),
+    ]
+
+
+def test_copies_end_with_who_made_them(tmp_path: Path) -> None:
+    """Closing the iterator ends a worker's copy, too."""
+    with closing(run_series(linger_in_a_copy, [((str(tmp_path),), 2)], 1)) as outcomes:
+        assert next(outcomes) == JobResult(0, 1)
+        while not (tmp_path / "pid").exists() or not (tmp_path / "pid").read_text():
+            time.sleep(0.01)
+
+    copy = Path("/proc", (tmp_path / "pid").read_text(), "stat")
+    while copy.exists() and ") Z " not in copy.read_text():  # until it is reaped, or its parent is
+        time.sleep(0.01)
+
+
+#: Leaves copies and workers behind unless they end with it; its argument says what it starts.
+PARENT = """
+import sys
+from pathlib import Path
+from tests.search.test_workers import linger, linger_in_a_copy
+from kactors.search.workers import run_series
+from kactors.forks.forked_process import in_copy
+if __name__ == "__main__":
+    folder = sys.argv[2]
+    match sys.argv[1]:
+        case "copy of a worker":
+            list(run_series(linger_in_a_copy, [((folder,), 2)], 1))
+        case "copy":
+            in_copy(lambda: linger(folder))
+        case "interpreter":
+            from kactors.scenario.campaigns.verify import RunConditions, fingerprints
+            file = Path(folder, "lingers.py")
+            here = "tests.search.test_workers"
+            file.write_text(f"from {here} import linger; linger({folder!r})")
+            fingerprints(file, 0, [RunConditions(hash_seed=1)])
+"""
+
+
+@pytest.mark.parametrize("what", ["copy of a worker", "copy", "interpreter"])
+def test_what_a_command_starts_ends_with_it(tmp_path: Path, what: str) -> None:
+    program = tmp_path / "parent.py"
+    program.write_text(PARENT)
+    root = Path(__file__).parents[2]
+    command = [sys.executable, str(program), what, str(tmp_path)]
+    with subprocess.Popen(command, env={**os.environ, "PYTHONPATH": str(root)}) as parent:
+        while not (tmp_path / "pid").exists() or not (tmp_path / "pid").read_text():
+            assert parent.poll() is None, "it has ended by itself"
+            time.sleep(0.01)
+        parent.kill()
+
+    left = Path("/proc", (tmp_path / "pid").read_text(), "stat")
+    while left.exists() and ") Z " not in left.read_text():
+        time.sleep(0.01)
