@@ -2,10 +2,6 @@
 
 import re
 
-from kactors.api import costs
-from kactors.scenario.chaos_manifests.fields import table
-from kactors.scenario.reference import as_markdown
-
 project = "kactors"
 author = "the kactors engineers"
 extensions = ["myst_parser"]
@@ -16,23 +12,20 @@ myst_heading_anchors = 3
 exclude_patterns = ["_build"]
 nitpicky = True
 
-
-def table_of_costs():
-    """Return the costs of a control plane's work, in Markdown."""
-    rows = [
-        f"| {cost.work} | {cost.amount:g} {cost.unit} | {cost.source} |" for cost in costs.TABLE
-    ]
-    return "\n".join(["| work | cost | source |", "|---|--:|---|", *rows])
+#: The pages whose lists of links are the table of contents.
+CONTENTS = ("index", "adr/README")
 
 
-GENERATED = {"reference": as_markdown, "chaos fields": table, "costs": table_of_costs}
-
-
-def insert_generated(_app, _page, source):
-    """Replace each ``<!-- generated: NAME -->`` with tables that come from the code."""
-    source[0] = re.sub(r"<!-- generated: (.+) -->", lambda mark: GENERATED[mark[1]](), source[0])
+def add_navigation(_app, page, source):
+    """Derive Sphinx's navigation from the lists of links, so that the pages stay plain Markdown."""
+    if page not in CONTENTS:
+        return
+    for section in re.split(r"^## ", source[0], flags=re.MULTILINE):
+        if names := re.findall(r"^- \[.+?\]\((\S+)\.md\)", section, re.MULTILINE):
+            caption = "" if section.startswith("#") else f":caption: {section.splitlines()[0]}"
+            source[0] += "\n".join(["\n```{toctree}", ":hidden:", caption, "", *names, "```\n"])
 
 
 def setup(app):
     """Register this file as an extension of Sphinx."""
-    app.connect("source-read", insert_generated)
+    app.connect("source-read", add_navigation)
