@@ -16,6 +16,8 @@ on any particular actor. In the order of reading:
 * `world`, `live_world`: hosts with actors, simulated and real.
 """
 
+from typing import TYPE_CHECKING
+
 from kactors.actors.actor import Actor as Actor
 from kactors.actors.errors import ActorError as ActorError
 from kactors.actors.errors import ActorFailedError as ActorFailedError
@@ -65,4 +67,14 @@ from kactors.actors.system_messages import Inspect as Inspect
 from kactors.actors.system_messages import SystemReport as SystemReport
 from kactors.actors.world import World as World
 from kactors.actors.world_host import WorldHost as WorldHost
+from kactors.exports import export_on_demand
 from kactors.transport.envelope import Address as Address
+
+if TYPE_CHECKING:
+    from kactors.actors.live_world import LiveWorld as LiveWorld
+    from kactors.wire import decode as decode
+    from kactors.wire import encode as encode
+    from kactors.wire import message as message
+    from kactors.wire import remote_error as remote_error
+else:
+    export_on_demand(__name__)

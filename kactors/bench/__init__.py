@@ -1,1 +1,17 @@
 """Benchmarks of the scheduler, compatible with upstream's scheduler_perf."""
+
+from typing import TYPE_CHECKING
+
+from kactors.exports import export_on_demand
+
+if TYPE_CHECKING:
+    from kactors.bench.cases import workload_of as workload_of
+    from kactors.bench.record import Record as Record
+    from kactors.bench.run import run_workload as run_workload
+    from kactors.bench.settings import Settings as Settings
+    from kactors.bench.traces.comparing import Comparison as Comparison
+    from kactors.bench.traces.events import make_node as make_node
+    from kactors.bench.traces.loading import load_trace as load_trace
+    from kactors.bench.traces.policies import Policy as Policy
+else:
+    export_on_demand(__name__)

@@ -9,8 +9,9 @@ its Services).
 Users can import all they need from this package, which loads modules on demand.
 """
 
-from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
+
+from kactors.exports import export_on_demand
 
 if TYPE_CHECKING:
     from kactors.cluster.custom_components import CustomPlugin as CustomPlugin
@@ -18,42 +19,28 @@ if TYPE_CHECKING:
     from kactors.cluster.errors import ClusterError as ClusterError
     from kactors.cluster.errors import InvalidTopology as InvalidTopology
     from kactors.cluster.errors import NotReady as NotReady
+    from kactors.cluster.knobs import KNOBS as KNOBS
+    from kactors.cluster.live.access import connect as connect
+    from kactors.cluster.live.data_directory import DataDirectory as DataDirectory
+    from kactors.cluster.live.kubectl.manifests import read_manifests as read_manifests
+    from kactors.cluster.simulated import ADMIN_HOST as ADMIN_HOST
     from kactors.cluster.simulated import SimulatedCluster as SimulatedCluster
     from kactors.cluster.topology import CloudOptions as CloudOptions
     from kactors.cluster.topology import Machine as Machine
     from kactors.cluster.topology import NodePool as NodePool
     from kactors.cluster.topology import Topology as Topology
+    from kactors.cluster.traffic import CallOutcome as CallOutcome
     from kactors.cluster.traffic import Target as Target
     from kactors.cluster.traffic import Traffic as Traffic
-
-#: The module of each name.
-_MODULES = {
-    "CloudOptions": "topology",
-    "ClusterError": "errors",
-    "CustomController": "custom_controllers",
-    "CustomPlugin": "custom_components",
-    "InvalidTopology": "errors",
-    "Machine": "topology",
-    "NodePool": "topology",
-    "NotReady": "errors",
-    "SimulatedCluster": "simulated",
-    "Target": "traffic",
-    "Topology": "topology",
-    "Traffic": "traffic",
-}
-
-__all__ = list(_MODULES)
-
-
-def __getattr__(name: str) -> Any:
-    """Import a public name on first use."""
-    module = _MODULES.get(name)
-    if module is None:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    value = globals()[name] = getattr(import_module(f"{__name__}.{module}"), name)
-    return value
-
-
-def __dir__() -> list[str]:
-    """Return the imported names, and those available."""
-    return sorted({*globals(), *_MODULES})
+    from kactors.etcd.client import EtcdClient as EtcdClient
+    from kactors.images import HttpCall as HttpCall
+    from kactors.images import Image as Image
+    from kactors.images import StandIn as StandIn
+    from kactors.images import write_archive as write_archive
+    from kactors.scheduler.framework.plugin import Code as Code
+    from kactors.scheduler.framework.plugin import FilterPlugin as FilterPlugin
+    from kactors.scheduler.framework.plugin import ScorePlugin as ScorePlugin
+    from kactors.scheduler.framework.plugin import Status as Status
+    from kactors.scheduler.vector.plugin import VectorScorePlugin as VectorScorePlugin
+else:
+    export_on_demand(__name__)

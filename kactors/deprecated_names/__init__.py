@@ -87,8 +87,7 @@ class _Aliasing(SourceFileLoader):
         """Execute the module's source, then add the aliases."""
         super().exec_module(module)
         name = module.__name__.removeprefix(_ROOT)
-        if "__getattr__" not in vars(module):
-            vars(module)["__getattr__"] = _alias_of(module, NAMES.get(name, {}))
+        vars(module)["__getattr__"] = _alias_of(module, NAMES.get(name, {}))
         for qualname, arguments in _of_module(name, ARGUMENTS):
             _accept(module, qualname, arguments)
         for class_name, attributes in _of_module(name, ATTRIBUTES):
@@ -107,7 +106,8 @@ def _of_module(
 
 
 def _alias_of(module: ModuleType, names: Mapping[str, str]) -> Callable[[str], Any]:
-    """Return a ``__getattr__`` for a module, which resolves deprecated names."""
+    """Return a ``__getattr__`` for a module, which resolves deprecated names before its own."""
+    own = vars(module).get("__getattr__")
 
     def find_alias(name: str) -> Any:
         if name in names:
@@ -116,6 +116,8 @@ def _alias_of(module: ModuleType, names: Mapping[str, str]) -> Callable[[str], A
         path = f"{module.__name__.removeprefix(_ROOT)}.{name}"
         if path in MODULES:
             return import_module(_ROOT + MODULES[path])
+        if own is not None:
+            return own(name)
         raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
 
     return find_alias

@@ -9,9 +9,18 @@ the cluster for tests whose steps a user writes with pytest.
 Source: Sieve (OSDI 2022), which tests controllers by perturbing their view of the cluster's state.
 """
 
-from kactors.operators.campaign import Workload, perturb
-from kactors.operators.component import UnknownComponent
-from kactors.operators.findings import Found, Perturbation
-from kactors.operators.plans import PATTERNS
+from typing import TYPE_CHECKING
 
-__all__ = ["PATTERNS", "Found", "Perturbation", "UnknownComponent", "Workload", "perturb"]
+from kactors.exports import export_on_demand
+from kactors.operators.campaign import Workload as Workload
+from kactors.operators.campaign import perturb as perturb
+from kactors.operators.component import UnknownComponent as UnknownComponent
+from kactors.operators.findings import Found as Found
+from kactors.operators.findings import Perturbation as Perturbation
+from kactors.operators.plans import PATTERNS as PATTERNS
+
+if TYPE_CHECKING:
+    from kactors.operators.services import S3 as S3
+    from kactors.operators.services import Redis as Redis
+else:
+    export_on_demand(__name__)

@@ -14,6 +14,9 @@ The remaining modules connect a Raft core to a disk and a network, for `Replica`
 * `membership` decides when a change of members is safe.
 """
 
+from typing import TYPE_CHECKING
+
+from kactors.exports import export_on_demand
 from kactors.replication.client import ReplicaClient as ReplicaClient
 from kactors.replication.config import ReplicaConfig as ReplicaConfig
 from kactors.replication.errors import ClusterUnavailable as ClusterUnavailable
@@ -26,3 +29,10 @@ from kactors.replication.messages import GroupMember as GroupMember
 from kactors.replication.replica import Replica as Replica
 from kactors.replication.snapshots import SnapshotPolicy as SnapshotPolicy
 from kactors.replication.state import StateMachine as StateMachine
+
+if TYPE_CHECKING:
+    from kactors.storage.live_disk import LiveDisk as LiveDisk
+    from kactors.storage.segment import Record as Record
+    from kactors.storage.wal import Wal as Wal
+else:
+    export_on_demand(__name__)

@@ -4,6 +4,9 @@ Components import only from this package. `kactors.runtime.sim` runs them in vir
 seed; `kactors.runtime.live` runs them on asyncio or trio.
 """
 
+from typing import TYPE_CHECKING
+
+from kactors.exports import export_on_demand
 from kactors.runtime.channel import ChannelStatistics as ChannelStatistics
 from kactors.runtime.channel import ReceiveChannel as ReceiveChannel
 from kactors.runtime.channel import SendChannel as SendChannel
@@ -47,3 +50,9 @@ from kactors.runtime.random import stream as stream
 from kactors.runtime.synchronization import Event as Event
 from kactors.runtime.synchronization import Lock as Lock
 from kactors.runtime.synchronization import Semaphore as Semaphore
+
+if TYPE_CHECKING:
+    from kactors.runtime.live import GuestRun as GuestRun
+    from kactors.runtime.live import start_guest_run as start_guest_run
+else:
+    export_on_demand(__name__)

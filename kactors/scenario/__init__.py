@@ -4,6 +4,8 @@ Everything that a printed scenario mentions can be imported from here, so
 ``eval(repr(scenario), vars(kactors.scenario)) == scenario``.
 """
 
+from typing import TYPE_CHECKING
+
 from kactors.cluster.custom_components import CustomPlugin as CustomPlugin
 from kactors.cluster.custom_components import CustomProgram as CustomProgram
 from kactors.cluster.custom_controllers import CustomController as CustomController
@@ -12,6 +14,7 @@ from kactors.cluster.topology import CloudOptions as CloudOptions
 from kactors.cluster.topology import Machine as Machine
 from kactors.cluster.topology import NodePool as NodePool
 from kactors.cluster.topology import Topology as Topology
+from kactors.exports import export_on_demand
 from kactors.faults import *  # noqa: F403 - every fault, trigger and time
 from kactors.scenario.application_clients import Clients as Clients
 from kactors.scenario.application_clients import History as History
@@ -83,3 +86,10 @@ from kactors.scenario.workload import job as job
 from kactors.scenario.workload import pod_template as pod_template
 from kactors.scenario.workload import service as service
 from kactors.scenario.workload import stateful_set as stateful_set
+
+if TYPE_CHECKING:
+    from kactors.scenario.chaos_manifests import read_chaos_manifests as read_chaos_manifests
+    from kactors.scenario.oracles import ORACLES as ORACLES
+    from kactors.scenario.yaml_format import scenarios_to_yaml as scenarios_to_yaml
+else:
+    export_on_demand(__name__)

@@ -2,3 +2,41 @@
 
 Each harness is a subject of `kactors.search`. None of them depends on Kubernetes.
 """
+
+from typing import TYPE_CHECKING
+
+from kactors.exports import export_on_demand
+
+if TYPE_CHECKING:
+    from kactors.checking import Cas as Cas
+    from kactors.checking import Delete as Delete
+    from kactors.checking import Get as Get
+    from kactors.checking import Put as Put
+    from kactors.checking import check as check
+    from kactors.checking import read_history as read_history
+    from kactors.checking import write_history as write_history
+    from kactors.checking.object_models import AppendStore as AppendStore
+    from kactors.checking.object_models import CounterModel as CounterModel
+    from kactors.checking.object_models import LeaseModel as LeaseModel
+    from kactors.checking.object_models import LockModel as LockModel
+    from kactors.checking.object_models import QueueModel as QueueModel
+    from kactors.checking.object_models import SetModel as SetModel
+    from kactors.search import Subject as Subject
+    from kactors.search import SubjectOutcome as SubjectOutcome
+    from kactors.search import explore as explore
+    from kactors.search import items_of as items_of
+    from kactors.search import milder as milder
+    from kactors.search import plainer as plainer
+    from kactors.search import shrink as shrink
+    from kactors.testing.stores import BrokenPromise as BrokenPromise
+    from kactors.testing.stores import Refused as Refused
+    from kactors.testing.stores import Store as Store
+    from kactors.testing.stores.ready_made import READY_MADE as READY_MADE
+    from kactors.testing.stores.ready_made import EtcdClient as EtcdClient
+    from kactors.testkit import TransportSuite as TransportSuite
+    from kactors.testkit import WorldMachine as WorldMachine
+    from kactors.testkit import fault_plans as fault_plans
+    from kactors.testkit import faults as faults
+    from kactors.testkit import seeds as seeds
+else:
+    export_on_demand(__name__)
