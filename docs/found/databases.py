@@ -1,6 +1,6 @@
 """Stand-ins for four databases, with the answers that their operators need to scale them."""
 
-from kactors.images import StandIn
+from kactors.cluster import StandIn
 from kactors.runtime import sleep
 
 

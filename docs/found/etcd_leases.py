@@ -5,8 +5,7 @@ import time
 import urllib.request
 from typing import Any
 
-from kactors.testing.stores import BrokenPromise, Store
-from kactors.testing.stores.ready_made import READY_MADE, EtcdClient
+from kactors.testing import READY_MADE, BrokenPromise, EtcdClient, Store
 
 TTL = 2
 

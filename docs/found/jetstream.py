@@ -7,7 +7,7 @@ from typing import Any
 import nats
 from nats.js.errors import KeyNotFoundError, NotFoundError
 
-from kactors.testing.stores import Store
+from kactors.testing import Store
 
 MEMBERS = ("m1", "m2", "m3")
 

@@ -12,7 +12,7 @@ from functools import cache
 
 import bson
 
-from kactors.images import StandIn
+from kactors.cluster import StandIn
 
 HEADER = struct.Struct("<iiii")  # length, number, number of the request, operation
 OP_REPLY, OP_QUERY = 1, 2004

@@ -12,12 +12,9 @@ from contextlib import asynccontextmanager, suppress
 
 import click
 
-from kactors.actors import Actor, Request, RequestError, System, handles, serves
-from kactors.actors.live_world import LiveWorld
-from kactors.runtime import sleep_forever
-from kactors.runtime.live import GuestRun, start_guest_run
-from kactors.transport.memory import MemoryHub
-from kactors.wire import message
+from kactors.actors import Actor, LiveWorld, Request, RequestError, System, handles, message, serves
+from kactors.runtime import GuestRun, sleep_forever, start_guest_run
+from kactors.transport import MemoryHub
 
 STOCK = {"apples": 60, "pears": 20}
 

@@ -7,10 +7,9 @@ import attrs
 from replicated_counter import REPLICAS, Report, simulate
 
 from kactors.cli.subjects import hunt_command
-from kactors.faults import At, Bounce, FaultPlan, For, Isolate, Loss
-from kactors.faults.fault import Fault
+from kactors.faults import At, Bounce, Fault, FaultPlan, For, Isolate, Loss
 from kactors.runtime import Random, stream
-from kactors.search import Subject, items_of, milder
+from kactors.testing import Subject, items_of, milder
 
 
 @attrs.frozen

@@ -7,8 +7,17 @@ show what an implementation needs before the harness can test it; see ``raft_tes
 from collections.abc import Callable
 from typing import Any
 
-from kactors.checking.raft_view import Ack, MemberView, Promise, Role, Vote
-from kactors.testing.raft import Adapter, Command, Output, Seat
+from kactors.testing.raft import (
+    Ack,
+    Adapter,
+    Command,
+    MemberView,
+    Output,
+    Promise,
+    Role,
+    Seat,
+    Vote,
+)
 
 #: One entry of the log: its term and its command.
 Entry = tuple[int, bytes]

@@ -20,14 +20,9 @@ from typing import Any, Self
 
 import trio
 
-from kactors.actors import RequestError, System
-from kactors.actors.live_world import LiveWorld
-from kactors.actors.system_messages import Inspect
-from kactors.storage.live_disk import LiveDisk
-from kactors.transport.ca import Authority
-from kactors.transport.envelope import Transport
-from kactors.transport.tcp import TcpTransport
-from kactors.transport.tls import load_tls
+from kactors.actors import Inspect, LiveWorld, RequestError, System
+from kactors.replication import LiveDisk
+from kactors.transport import Authority, TcpTransport, Transport, load_tls
 
 
 def transport_of(host: str, directory: Path) -> Callable[[int], Transport]:

@@ -4,9 +4,8 @@ from pathlib import Path
 
 import click
 
-from kactors.client.rest import Client
-from kactors.cluster.simulated import SimulatedCluster
-from kactors.cluster.topology import NodePool, Topology
+from kactors.client import Client
+from kactors.cluster import NodePool, SimulatedCluster, Topology
 
 OPERATOR = Path(__file__).with_name("site_operator.py")
 SITE = {

@@ -12,7 +12,19 @@ import attrs
 import click
 from processes import Processes
 
-from kactors.actors import Actor, Address, Request, RequestError, System, World, handles, serves
+from kactors.actors import (
+    Actor,
+    Address,
+    Request,
+    RequestError,
+    System,
+    World,
+    decode,
+    encode,
+    handles,
+    message,
+    serves,
+)
 from kactors.faults import (
     At,
     Bounce,
@@ -25,12 +37,8 @@ from kactors.faults import (
     Loss,
     When,
 )
-from kactors.faults.injector import Injector
-from kactors.faults.worlds import SimTarget
+from kactors.replication import Record, Wal
 from kactors.runtime import sleep
-from kactors.storage.segment import Record
-from kactors.storage.wal import Wal
-from kactors.wire import decode, encode, message
 
 REPLICAS = ("red", "green", "blue")
 
@@ -183,7 +191,7 @@ def build(seed: int) -> World:
 def simulate(seed: int, *, plan: FaultPlan = STORM, increments: int = 200) -> tuple[Report, str]:
     """Run the story under faults; return the report and the digest of the run."""
     with build(seed) as world:
-        Injector(SimTarget(world), plan).start()
+        world.inject(plan)
         report: Report = world.call("visitor", visitor, increments)
         return report, world.digest
 

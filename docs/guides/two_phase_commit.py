@@ -14,14 +14,21 @@ import attrs
 import click
 from processes import Processes
 
-from kactors.actors import Actor, Address, Request, RequestError, System, World, serves
+from kactors.actors import (
+    Actor,
+    Address,
+    Request,
+    RequestError,
+    System,
+    World,
+    decode,
+    encode,
+    message,
+    serves,
+)
 from kactors.faults import At, Bounce, Delivered, FaultPlan, For, Loss, When
-from kactors.faults.injector import Injector
-from kactors.faults.worlds import SimTarget
+from kactors.replication import Record, Wal
 from kactors.runtime import cancel_scope, open_nursery, sleep
-from kactors.storage.segment import Record
-from kactors.storage.wal import Wal
-from kactors.wire import decode, encode, message
 
 BANKS = ("east", "west")
 COORDINATOR = Address("coordinator", "coordinator")
@@ -335,8 +342,7 @@ def build(seed: int, **options: object) -> World:
 def simulate(seed: int, *, plan: FaultPlan = STORM, transfers: int = 50) -> tuple[Report, str]:
     """Run the story under faults; return the report and the digest of the run."""
     with build(seed) as world:
-        injector = Injector(SimTarget(world), plan)
-        injector.start()
+        world.inject(plan)
         report: Report = world.call("teller", teller, transfers)
         return report, world.digest
 

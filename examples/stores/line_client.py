@@ -7,7 +7,7 @@ value if there is one, ``refused`` if the request has certainly had no effect, o
 import socket
 from typing import Any
 
-from kactors.testing.stores import Refused, Store
+from kactors.testing import Refused, Store
 
 FIRST_MEMBERS = ("m1", "m2", "m3")
 SPARE = "m4"

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from kactors.cluster.errors import NotReady as NotReady
     from kactors.cluster.knobs import KNOBS as KNOBS
     from kactors.cluster.live.access import connect as connect
+    from kactors.cluster.live.cri.images import write_image as write_image
     from kactors.cluster.live.data_directory import DataDirectory as DataDirectory
     from kactors.cluster.live.kubectl.manifests import read_manifests as read_manifests
     from kactors.cluster.simulated import ADMIN_HOST as ADMIN_HOST

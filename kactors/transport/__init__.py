@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from kactors.transport.envelope import Envelope as Envelope
     from kactors.transport.envelope import Transport as Transport
     from kactors.transport.errors import TransportError as TransportError
+    from kactors.transport.framing import FrameDecoder as FrameDecoder
+    from kactors.transport.framing import FrameEncoder as FrameEncoder
     from kactors.transport.link import LinkRule as LinkRule
     from kactors.transport.memory import MemoryHub as MemoryHub
     from kactors.transport.streams import ByteStream as ByteStream

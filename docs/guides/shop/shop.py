@@ -3,8 +3,8 @@
 import time
 from http.client import HTTPConnection, HTTPException
 
-from kactors.checking import Get, Put
 from kactors.scenario import Clients, History, Scenario, Storm, Topology, manifests
+from kactors.testing import Get, Put
 
 
 def ask(method: str, order: str) -> int:

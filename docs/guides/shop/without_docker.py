@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from kactors.images import Image, write_archive
+from kactors.cluster import Image, write_archive
 
 HERE = Path(__file__).parent
 PACKAGES = {

@@ -3,7 +3,7 @@
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
-from kactors.testing.stores import Refused, Store
+from kactors.testing import Refused, Store
 
 
 class Client:

@@ -1,8 +1,6 @@
 """A controller with `kactors.client`: every ConfigMap with the label ``task`` gets one Job."""
 
-from kactors.api.meta import labels_of
-from kactors.api.objects import Object
-from kactors.client import Controller
+from kactors.client import Controller, Object, labels_of
 
 
 class TaskController(Controller):

@@ -2,9 +2,7 @@
 
 from contextlib import suppress
 
-from kactors.api.errors import AlreadyExists
-from kactors.api.meta import labels_of
-from kactors.client import Controller
+from kactors.client import AlreadyExists, Controller, labels_of
 
 
 class TaskController(Controller):
