@@ -28,6 +28,7 @@ from pathlib import Path
 from typing import Final
 
 from kactors.api import costs
+from kactors.scenario.reference_texts import WORDS
 
 DOCS: Final = Path(__file__).parents[1] / "docs"
 
@@ -36,6 +37,7 @@ GENERATORS: Final = {
     "reference": "kactors.scenario.reference:as_markdown",
     "chaos fields": "kactors.scenario.chaos_manifests.fields:table",
     "costs": "tools.refresh_docs:table_of_costs",
+    "glossary": "tools.refresh_docs:glossary",
 }
 
 _COPY: Final = re.compile(
@@ -54,6 +56,12 @@ def table_of_costs() -> str:
         f"| {cost.work} | {cost.amount:g} {cost.unit} | {cost.source} |" for cost in costs.TABLE
     ]
     return "\n".join(["| work | cost | source |", "|---|--:|---|", *rows])
+
+
+def glossary() -> str:
+    """Return the definitions of ``kactors list words``, in Markdown."""
+    rows = [f"| {word} | {definition} |" for word, definition in WORDS.items()]
+    return "\n".join(["| term | meaning |", "|---|---|", *rows])
 
 
 def _lines_of_object(lines: list[str], name: str) -> list[str]:

@@ -5,27 +5,65 @@ from typing import Any, Final
 
 #: Words of this project that other tools do not have, or use for something else.
 WORDS: Final[Mapping[str, str]] = {
-    "cluster start": "What happens before scenario time 0, until the workload is settled. Ten "
-    "neighbouring seeds share one: 0 to 9, 10 to 19, and so on.",
-    "felt": "A fault is felt if something met it, such as a lost message. One that is planned and "
-    "never felt has tested nothing.",
-    "goal": "A predicate with the time at which it must hold: `Always` or `Eventually`.",
-    "knob": "A setting of a component that storms turn to its extremes.",
-    "oracle": "A check that every run makes without being asked, such as that no node is "
+    "actor": "An object that runs on a host and communicates with other actors only by messages. "
+    "Every component of a kactors cluster is an actor.",
+    "behaviour": "A setting of a simulated container, such as how long it takes to become ready. "
+    "In a manifest it is an annotation that begins with `behaviour.kactors.dev/`.",
+    "bounce": "A power loss after which the host boots again by itself. After a crash, the host "
+    "stays down until it is restarted. In both cases, writes that were not synced can be lost.",
+    "cluster start": "The boot of a simulated cluster, until its workload is ready. To save time, "
+    "each block of ten seeds (0 to 9, 10 to 19, and so on) reuses one booted cluster.",
+    "digest": "A hash of all messages in a run. Two runs with the same digest did the same.",
+    "felt": "The number of faults that had an effect, such as dropping a message. In results, "
+    "`armed` is the number of planned faults, and `fired` the number that started.",
+    "goal": "An assertion of a scenario: a condition that must be true `Always` or `Eventually` "
+    "during a period of time.",
+    "held": "The verdict of a test that passed: something was tested, and no check failed.",
+    "hunt": "A search for failures that runs a test many times, each time with another seed.",
+    "inconclusive": "The verdict of a test in which nothing failed but nothing was tested, for "
+    "example because no fault started. The exit status is 3.",
+    "knob": "A tunable setting of a component, such as a timeout. You can set it in a topology, "
+    "and runs with random faults also try extreme values for it.",
+    "live": "Running in real time, with real processes, sockets and files, instead of in a "
+    "simulation.",
+    "master": "A control plane node. It runs etcd, an API server, a scheduler and a controller "
+    "manager.",
+    "oracle": "A built-in invariant that is checked in every run, such as that no node is "
     "over-committed.",
-    "predicate": "A condition on the state of the cluster that says what is missing.",
-    "probe": "A rare branch in the code of a component. Hunts count which ones were reached.",
-    "replay file": "The scenario of a failed run with its faults and its seed: Python that anybody "
-    "can run, read and change.",
-    "scenario time": "Seconds since the cluster with its workload was settled. Faults, steps and "
-    "goals are given in it.",
-    "signature": "The name of a failure without its details. Runs with equal signatures failed in "
-    "the same way.",
-    "storm": "Random faults and knobs, drawn from the seed of the run.",
-    "token": "A line that repeats a run on the same version: scenario, seed, and a digest of its "
-    "faults.",
-    "virtual time": "The time of a simulated cluster. Waiting costs nothing in it, and a seed "
-    "decides everything that happens.",
+    "predicate": "The condition in a goal, such as `Ready('web')`. If it is false, it gives the "
+    "reason.",
+    "probe": "In coverage reports, a coverage point: a rarely taken branch in a component, for "
+    "which kactors counts the runs that reach it. It is unrelated to the probes of containers.",
+    "replay file": "A file that reproduces a failed run. It contains the test, its faults and its "
+    "seed, and you can read and edit it.",
+    "scenario": "A chaos test in Python or YAML: a cluster, a workload, faults, actions of an "
+    "administrator, and assertions.",
+    "scenario time": "Virtual seconds since the cluster and its workload became ready. All times "
+    "of faults, steps and goals are counted from that moment.",
+    "schedule": "In tests of Raft and of replicated stores, the sequence of faults and operations "
+    "for one run.",
+    "seed": "The number from which all random decisions of a run are derived. The same test with "
+    "the same seed gives the same run.",
+    "shrink": "To simplify a failing run by removing faults and other parts, as long as the same "
+    "check still fails.",
+    "signature": "The name of a failure without details such as times. Failures with the same "
+    "signature are reported once.",
+    "stand-in": "A stub: a simple replacement for a program or container, such as a Python "
+    "function that answers in place of a database.",
+    "step": "An action of an administrator in a scenario, such as scaling a Deployment or draining "
+    "a node.",
+    "storm": "A random schedule of faults, with random settings of components, that is derived "
+    "from the seed of the run.",
+    "token": "A string that identifies a run by its scenario, its seed and a hash of its faults. "
+    "`kactors replay` accepts it on the same version of kactors.",
+    "topology": "The description of a cluster: its control plane nodes, worker nodes, zones and "
+    "settings.",
+    "violated": "The verdict of a test that failed: an assertion or a built-in invariant was "
+    "false. The exit status is 1.",
+    "virtual time": "The time in a simulation. It jumps ahead whenever all components are waiting, "
+    "so waiting takes no real time.",
+    "world": "The environment in which actors run: `World` is a simulation, and `LiveWorld` runs "
+    "in real time.",
 }
 
 #: Parameters that mean the same wherever they are.
