@@ -63,6 +63,7 @@ MODULES: Final[Mapping[str, str]] = {
 #: Classes, functions and constants, by their module; ``module:name`` is one of another module.
 NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "actors": {"Asker": "PendingReply", "Inbox": "StreamReader", "Outbox": "StreamWriter"},
+    "cli.perturb": {"as_json": "operators.report:as_json"},
     "cluster.live.network.kubelet_server": {"attributes_of": "cluster.kubelet_front:attributes_of"},
     "cluster.traffic": {"Outcome": "CallOutcome"},
     "client": {"SystemAsker": "HostRequester"},

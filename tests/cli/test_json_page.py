@@ -14,7 +14,6 @@ from kactors.cli.check import outcome_json
 from kactors.cli.corpus import as_json as corpus_json
 from kactors.cli.hunting import Hunting
 from kactors.cli.mutants import as_json as mutants_json
-from kactors.cli.perturb import as_json as perturb_json
 from kactors.cli.raft import as_json as raft_json
 from kactors.cli.raft import states_json
 from kactors.cli.shrinking import Smaller
@@ -22,6 +21,7 @@ from kactors.cli.store import as_json as store_json
 from kactors.cli.up_display import EVENT_NAMES
 from kactors.evidence.verdict import Judgement
 from kactors.operators import Perturbation
+from kactors.operators.report import as_json as perturb_json
 from kactors.resilience.check import Check
 from kactors.scenario.runner.run import run
 from kactors.search.campaign import Campaign

@@ -1,21 +1,19 @@
 """The report of ``kactors perturb``, as text, JSON, HTML and JUnit XML."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from html import escape
 from pathlib import Path
 from shlex import quote
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+from xml.etree import ElementTree as ET
 
-from kactors.cli.output import echo
-
-if TYPE_CHECKING:
-    from kactors.evidence.verdict import Judgement
-    from kactors.operators import Found, Perturbation
-    from kactors.operators.findings import Tried
-    from kactors.operators.logs import Line
+from kactors.evidence.verdict import Judgement
+from kactors.operators.findings import Found, Perturbation, Tried
+from kactors.operators.logs import Line
+from kactors.scenario.report.markup import heading, tag, verdict_header
+from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
+from kactors.search.junit import add_untested, xml_text
 
 _LINE_MAX: Final = 200
 #: The findings are the page's content here, and not a short list above charts.
@@ -107,30 +105,26 @@ def _headline(result: Perturbation) -> str:
     return f"{result.component}: {runs} runs with {sorts}{scope} ({counts})"
 
 
-def show(
+def as_text(
     result: Perturbation,
     files: Sequence[Path | None],
     judgement: Judgement,
     stand_ins: Path | None = None,
-) -> None:
-    """Print the report; ``stand_ins`` is the file with the stand-ins to fill in."""
-    echo(_headline(result))
-    is_held = judgement.verdict == "held"
-    echo(
-        f"  {judgement.headline}"
-        + ": all ended in the same state as the run without faults" * is_held
-    )
-    for line in judgement.warning_lines():
-        echo(line)
+) -> Iterator[str]:
+    """Yield the lines of the report; ``stand_ins`` is the file with the stand-ins to fill in."""
+    yield _headline(result)
+    same_end = ": all ended in the same state as the run without faults"
+    yield f"  {judgement.headline}{same_end if judgement.verdict == 'held' else ''}"
+    yield from judgement.warning_lines()
     for finding, file in zip(result.found, files, strict=True):
-        echo(f"\n  {_title(finding)}")
+        yield f"\n  {_title(finding)}"
         for line in (finding.outcome.violations[0].text, *_details(finding, file)):
-            echo(f"    {line}")
+            yield f"    {line}"
     if result.stand_ins:
         copy = f"a copy of {stand_ins}" if stand_ins else "this file"
-        echo(f"\n  To answer its calls, fill in {copy}, and give it to --images:\n")
+        yield f"\n  To answer its calls, fill in {copy}, and give it to --images:\n"
         for line in result.stand_ins.splitlines()[2:]:
-            echo(f"    {line}".rstrip())
+            yield f"    {line}".rstrip()
 
 
 def _title(finding: Found) -> str:
@@ -160,9 +154,9 @@ def _details(finding: Found, file: Path | None) -> Iterator[str]:
     yield repr(outcome.scenario.plan) if file is None else _replay_command(file)
 
 
-def _section(heading: str, lines: Sequence[Line]) -> Iterator[str]:
+def _section(title: str, lines: Sequence[Line]) -> Iterator[str]:
     if lines:
-        yield f"{heading}:"
+        yield f"{title}:"
     for at_s, text in lines:
         line = text[:_LINE_MAX].replace("\n", " ")
         yield f"{at_s:9.3f} s  {line}{'...' * (len(text) > _LINE_MAX)}"
@@ -170,8 +164,6 @@ def _section(heading: str, lines: Sequence[Line]) -> Iterator[str]:
 
 def as_html(result: Perturbation, files: Sequence[Path | None], judgement: Judgement) -> str:
     """Return a self-contained page with the findings and the plans of each workload."""
-    from kactors.scenario.report.markup import heading, tag, verdict_header
-    from kactors.scenario.report.style import CAMPAIGN_PAGE, STYLE
 
     def folded(summary: str, lines: Sequence[str]) -> str:
         return tag(
@@ -226,10 +218,6 @@ def as_junit(result: Perturbation, files: Sequence[Path | None], judgement: Judg
 
     Plans that show a finding are left out of their suites, so that one bug is one failure.
     """
-    from xml.etree import ElementTree as ET
-
-    from kactors.search.junit import add_untested, xml_text
-
     root = ET.Element("testsuites", name="kactors perturb")
     count = str(len(result.found))
     suite = ET.SubElement(root, "testsuite", name="findings", tests=count, failures=count)

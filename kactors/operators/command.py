@@ -1,0 +1,273 @@
+"""What ``kactors perturb`` does around a campaign: it loads the subject, and saves the findings."""
+
+import os
+import shlex
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
+from hashlib import sha256
+from math import inf
+from pathlib import Path
+from time import monotonic  # noqa: TID251 - how long the command takes, which no run sees
+from typing import Any, Final, Protocol
+
+import attrs
+
+from kactors.cluster.topology import FAST
+from kactors.forks.forked_process import Death
+from kactors.operators.campaign import perturb
+from kactors.operators.findings import Found, Perturbation, Tried
+from kactors.operators.ledger import Checkpoint
+from kactors.operators.plans import Perturbed
+from kactors.operators.samples import Samples
+from kactors.operators.workloads import Workload
+from kactors.scenario.build import build_id
+from kactors.scenario.campaigns.seed_runs import of_file
+from kactors.scenario.detail import with_detail
+from kactors.scenario.errors import ScenarioError
+from kactors.scenario.loader import LoadedScenario, load, located
+from kactors.scenario.replay import replay_source
+from kactors.scenario.report import draw
+from kactors.scenario.runner.outcome import Outcome
+from kactors.scenario.scenario import Scenario
+
+_STAND_INS: Final = "stand_ins_template.py"
+_NAMED_MAX: Final = 30
+
+
+class UnknownWorkload(ScenarioError):
+    """No workload has one of the names that were asked for."""
+
+
+class ReplayFolder(Protocol):
+    """The folder for the files of findings; its methods return None if it cannot be written to."""
+
+    def write_source(
+        self, scenario: str, seed: int, signature: str, source: str, page: str = ""
+    ) -> Path | None:
+        """Write a replay file and its report; return the replay file."""
+        ...
+
+    def write_text(self, name: str, text: str) -> Path | None:
+        """Write any other file, and return its path."""
+        ...
+
+
+@attrs.frozen(kw_only=True)
+class Target:
+    """What a campaign tests. The attributes are the command's options of the same names."""
+
+    scenario: Path | None = None
+    controller: str | None = None
+    program: str | None = None
+    samples: tuple[str, ...] = ()
+    deployment: str | None = None
+    values: tuple[str, ...] = ()
+    cert_manager: bool = False
+    upgrade_from: str | None = None
+    workload: tuple[str, ...] = ()
+    kubernetes: str | None = None
+    images: tuple[str, ...] = ()
+    detail: str | None = None
+
+
+@attrs.frozen
+class SavedCampaign:
+    """The result of a campaign, with its files.
+
+    Attributes:
+        scenario: the name of the first workload.
+        files: the replay file of each finding.
+        stand_ins: the file with the stand-ins to fill in, if there are any.
+        left_out: sentences about input that the campaign did not use.
+    """
+
+    result: Perturbation
+    scenario: str
+    files: tuple[Path | None, ...]
+    stand_ins: Path | None
+    left_out: Sequence[str]
+
+
+def run_campaign(
+    target: Target,
+    folder: ReplayFolder,
+    say: Callable[[str], None],
+    *,
+    seed: int = 0,
+    budget_s: float = inf,
+    resume: Path | None = None,
+    **options: Any,
+) -> SavedCampaign:
+    """Run a campaign, and save each finding as soon as it is made.
+
+    Args:
+        say: called with each line of progress.
+        resume: the file in which finished runs are recorded.
+        options: further arguments of `perturb`.
+
+    Raises:
+        UnknownWorkload: ``target.workload`` matches nothing.
+        ScenarioError: the target cannot be tested; see `perturb`.
+    """
+    deadline = monotonic() + budget_s
+    samples = _samples_of(target) if target.samples else None
+    tested: Scenario | Sequence[Workload]
+    if samples is not None:
+        tested, files = samples.workloads(), samples.loaded
+        name = samples.installation.program().name
+        for note in samples.installation.notes:
+            say(f"note: {note}")
+    else:
+        tested, name, files = _scenario_of(target)
+    first = next(iter(files.values()))
+    saver, progress = _Saver(files, folder, say), _Progress(first.scenario.name, deadline, say)
+    with nullcontext() if samples else located(first.path, first.source):
+        result = perturb(
+            tested,
+            name,
+            seed=seed,
+            progress=progress.after_plan,
+            budget_s=deadline - monotonic(),
+            on_found=saver.save_at_once,
+            on_note=say,
+            on_tried=progress.after_change,
+            on_total=progress.set_total,
+            checkpoint=_checkpoint(resume, first, target, seed) if resume else None,
+            **options,
+        )
+    names = samples.names if samples else []
+    if target.workload and not any(text in name for text in target.workload for name in names):
+        more = ", ..." * (len(names) > _NAMED_MAX)
+        raise UnknownWorkload(f"--workload matches none of {', '.join(names[:_NAMED_MAX])}{more}")
+    return SavedCampaign(
+        result,
+        next(iter(files)),
+        tuple(map(saver.save, result.found)),
+        folder.write_text(_STAND_INS, result.stand_ins) if result.stand_ins else None,
+        samples.installation.left_out if samples else (),
+    )
+
+
+def _samples_of(target: Target) -> Samples:
+    return Samples(
+        target.program or "",
+        target.samples,
+        target.deployment or "",
+        target.cert_manager,
+        target.upgrade_from or "",
+        target.kubernetes,
+        target.workload,
+        target.images,
+        target.values,
+        target.detail or FAST,
+    )
+
+
+def _scenario_of(target: Target) -> tuple[Scenario, str, dict[str, LoadedScenario]]:
+    """Return a file's scenario as the options change it, the component's name, and the file."""
+    assert target.scenario is not None, "a target without samples has a scenario"
+    loaded = load(target.scenario, target.images)
+    tested, name = loaded.scenario, target.controller or ""
+    if target.program is not None:
+        tested = attrs.evolve(tested, programs=(*tested.programs, target.program))
+        name = tested.programs[-1].name
+    if target.kubernetes:
+        topology = attrs.evolve(tested.topology, kubernetes=target.kubernetes)
+        tested = attrs.evolve(tested, topology=topology)
+    if target.detail:
+        tested = with_detail(tested, target.detail)
+    return tested, name, {tested.name: loaded}
+
+
+def _checkpoint(file: Path, first: LoadedScenario, target: Target, seed: int) -> Checkpoint:
+    """Open the file of ``--resume``, which is only valid for the same manifests and programs."""
+    commands = [program.program for program in first.scenario.programs]
+    words = [word for line in commands if isinstance(line, str) for word in shlex.split(line)]
+    paths = [*words, *target.images, *target.samples]
+    # Files and their times, because hashing an executable or an image would take seconds.
+    times = [(path, os.stat(path).st_mtime_ns) for path in paths if os.path.isfile(path)]  # noqa: PTH113, PTH116 - any word may come
+    options = attrs.evolve(target, workload=())
+    identity = repr((build_id(), seed, first.source, first.scenario.workload, times, options))
+    return Checkpoint(file, sha256(identity.encode()).hexdigest())
+
+
+@attrs.define
+class _Progress:
+    """Says how far a campaign is.
+
+    Attributes:
+        first: the name of the first workload, which the lines leave out.
+        total: the number of plans; 0 until all workloads have run without faults. An estimate
+            would jump around, because one workload may have fifty times the plans of another.
+    """
+
+    first: str
+    deadline: float
+    say: Callable[[str], None]
+    began: float = attrs.Factory(monotonic)
+    total: int = 0
+
+    def set_total(self, total: int) -> None:
+        """Note the number of plans."""
+        self.total = total
+
+    def _position(self, done: int) -> str:
+        """Return the number of a plan, the total, and the time left, as far as they are known."""
+        now = monotonic()
+        left_s = self.deadline - now
+        if done <= self.total:
+            left_s = min((now - self.began) / done * (self.total - done), left_s)
+        left = f"{left_s:.0f} s" if left_s < 120 else f"{left_s / 60:.0f} min"
+        count = f"{done} of {self.total}" if done <= self.total else str(done)
+        return f"{count} ({left} left)" if 0 < left_s < inf else count
+
+    def after_change(self, number: int, tried: Tried) -> None:
+        """Announce a change of a spec."""
+        self.say(f"{self._position(number)}: {tried.workload}: {tried.text}")
+
+    def after_plan(
+        self, number: int, _known: int, perturbed: Perturbed, result: Outcome | Death
+    ) -> None:
+        """Announce a run with faults."""
+        if isinstance(result, Death):
+            workload, verdict = "", result.why
+        else:
+            name, verdict = result.scenario.name, result.signature or "held"
+            if not (result.signature or result.coverage.faults_started):
+                verdict = "its fault never started"
+            workload = "" if name == self.first else f"{name}: "
+        self.say(f"{self._position(number)}: {workload}{perturbed.text}: {verdict}")
+
+
+@attrs.define
+class _Saver:
+    """Writes the replay files and reports of findings.
+
+    Attributes:
+        files: the scenario files by the names of their scenarios.
+        names: for each kind of finding, the words in the names of its files.
+    """
+
+    files: Mapping[str, LoadedScenario]
+    folder: ReplayFolder
+    say: Callable[[str], None]
+    names: dict[tuple[str, ...], str] = attrs.Factory(dict)
+
+    def save_at_once(self, finding: Found) -> None:
+        """Save a new finding, and announce it."""
+        file = self.save(finding)
+        self.say(f"  found: {finding.outcome.violations[0].text}")
+        if file is not None:
+            self.say(f"  saved: {file}")
+
+    def save(self, finding: Found) -> Path | None:
+        """Write the files of a finding, replacing those of its kind; return the replay file."""
+        outcome, (scenario, signature, subject) = finding.outcome, finding.kind
+        taken = any(kind[:2] == (scenario, signature) for kind in self.names)
+        name = self.names.setdefault(finding.kind, f"{signature} {subject}" if taken else signature)
+        loaded = self.files[scenario]
+        why = f"{finding.perturbed.text}\n{outcome.violations[0].text}"
+        has_reference = finding.perturbed.pattern != "spec"
+        source = replay_source(loaded, outcome.scenario, outcome.seed, why, reference=has_reference)
+        page = draw(of_file(outcome, loaded))
+        return self.folder.write_source(scenario, outcome.seed, name, source, page)
