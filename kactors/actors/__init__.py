@@ -3,8 +3,8 @@
 This package holds the runtime of all actors, and the two worlds to run them in. It does not depend
 on any particular actor. In the order of reading:
 
-* `actor`, `handlers`, `request`, `reply_types`: the classes and decorators to write a component
-  with;
+* `actor`, `handlers`, `request`, `reply_types`, `reference`: the classes and decorators to write a
+  component with;
 * `system`, `outgoing`, `sender`, `receiver`, `peers`: the actors of one life of a host, and how
   their messages are sent and received;
 * `cell`, `supervision`, `life`, `mailbox`, `dispatch`, `pending_reply`: the supervised actor, and
@@ -52,6 +52,7 @@ from kactors.actors.life import Timer as Timer
 from kactors.actors.mailbox import MailboxPolicy as MailboxPolicy
 from kactors.actors.mailbox import WhenFull as WhenFull
 from kactors.actors.pending_reply import PendingReply as PendingReply
+from kactors.actors.reference import Ref as Ref
 from kactors.actors.request import Request as Request
 from kactors.actors.request import StreamRequest as StreamRequest
 from kactors.actors.stream_reader import StreamReader as StreamReader
@@ -59,7 +60,6 @@ from kactors.actors.stream_writer import StreamTiming as StreamTiming
 from kactors.actors.stream_writer import StreamWriter as StreamWriter
 from kactors.actors.supervision import Restart as Restart
 from kactors.actors.supervision import RestartPolicy as RestartPolicy
-from kactors.actors.system import Ref as Ref
 from kactors.actors.system import System as System
 from kactors.actors.system_messages import ActorReport as ActorReport
 from kactors.actors.system_messages import DeadLetter as DeadLetter

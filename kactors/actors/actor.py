@@ -7,6 +7,7 @@ from collections.abc import Callable, Coroutine
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
 
+from kactors.actors.asyncio_use import AsyncioUser
 from kactors.actors.handlers import check_reply_types
 from kactors.actors.logs import ActorLogger
 from kactors.actors.mailbox import MailboxPolicy
@@ -16,16 +17,16 @@ from kactors.transport.envelope import Address
 
 if TYPE_CHECKING:
     from kactors.actors.life import Life, Timer
+    from kactors.actors.reference import Ref
     from kactors.actors.request import Request, StreamRequest
     from kactors.actors.stream_reader import StreamReader
-    from kactors.actors.system import Ref
     from kactors.runtime.interface import AsyncFunction
 
 AnswerT = TypeVar("AnswerT")
 EventT = TypeVar("EventT")
 
 
-class Actor:
+class Actor(AsyncioUser):
     """A named object on a host that communicates with others by messages only.
 
     Subclasses mark their handlers with `handles`, `serves` and `streams`. An instance is one
@@ -39,7 +40,6 @@ class Actor:
     """
 
     mailbox: ClassVar[MailboxPolicy] = MailboxPolicy()
-    uses_asyncio: ClassVar[bool | None] = None
 
     #: Set before `on_start`; the life that this instance is.
     life: Life

@@ -18,10 +18,9 @@ from importlib.util import find_spec, resolve_name
 from itertools import islice
 from pathlib import Path
 from types import CodeType, FunctionType, MemberDescriptorType, MethodType, ModuleType
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 from weakref import WeakKeyDictionary
 
-from kactors.actors.actor import Actor
 from kactors.runtime import Host
 from kactors.runtime.interface import AsyncFunction
 from kactors.runtime.sim import SimHost
@@ -40,6 +39,12 @@ _NEUTRAL: Final = frozenset(
 _ASYNCIO_WORDS: Final = frozenset({b"import asyncio", b"from asyncio", b"anyio"})
 _PLAIN: Final = frozenset({str, bytes, int, float, bool, type(None), set, frozenset})
 _IMPORT_NAME: Final = dis.opmap["IMPORT_NAME"]
+
+
+class AsyncioUser:
+    """The base of `Actor`, with the attribute by which a class overrides what is found here."""
+
+    uses_asyncio: ClassVar[bool | None] = None
 
 
 class Use(Flag):
@@ -123,7 +128,7 @@ def _references(thing: Any) -> Iterable[object]:
 
 
 def _of_class(cls: type) -> Iterator[object]:
-    is_actor = Actor in cls.__mro__
+    is_actor = AsyncioUser in cls.__mro__
     declared = cls.uses_asyncio if is_actor else None  # type: ignore[attr-defined]  # it is an Actor
     if declared is not None:
         yield Use.ASYNCIO | Use.DECLARED if declared else Use.NOTHING
@@ -139,7 +144,7 @@ def _of_class(cls: type) -> Iterator[object]:
 
 def _of_instance(instance: Any, kind: type) -> Iterator[object]:
     yield kind
-    if Actor in kind.__mro__ and kind.uses_asyncio is not None:  # type: ignore[attr-defined]  # it is an Actor
+    if AsyncioUser in kind.__mro__ and kind.uses_asyncio is not None:  # type: ignore[attr-defined]  # it is an Actor
         return
     attributes: dict[str, object] = {}
     with suppress(AttributeError):

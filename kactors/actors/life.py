@@ -53,8 +53,9 @@ class Life:
     def __init__(self, cell: Cell, actor: Actor, number: int) -> None:
         self.cell = cell
         self.system = cell.system
+        self.sender = cell.system.sender
         self.address = cell.address
-        self.actor = actor
+        self.actor: Actor = actor
         self.number = number
         self.mailbox: Mailbox[tuple[Message, object, Address]] = Mailbox(actor.mailbox)
         self.bound: dict[type, BoundHandler] = bind(self, handlers_of(type(actor)))
@@ -194,7 +195,7 @@ class Life:
         error = self.overloaded()
         if error is not None:
             self.system.dead_letters.add_envelope("overloaded", envelope)
-            self.system.sender.fail(envelope, encode(error))
+            self.sender.fail(envelope, encode(error))
             return False
         self.serving += 1
         return True

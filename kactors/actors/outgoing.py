@@ -14,7 +14,7 @@ from kactors.actors.errors import (
     UnreadableAnswerError,
 )
 from kactors.actors.large_messages import LARGE_LIMITS, FetchAnswer, LargeAnswer
-from kactors.actors.pending_reply import DirectReply
+from kactors.actors.pending_reply import DirectReply, ServingLife
 from kactors.actors.system_messages import SYSTEM
 from kactors.errors import KactorsError
 from kactors.runtime.clock import NANOSECONDS
@@ -31,7 +31,6 @@ from kactors.wire import (
 from kactors.wire.sharing import decode_shared
 
 if TYPE_CHECKING:
-    from kactors.actors.dispatch import LaterRequests
     from kactors.actors.request import Request, StreamRequest
     from kactors.actors.sender import Sender
     from kactors.actors.stream_reader import StreamReader
@@ -58,6 +57,17 @@ Pending = tuple[_Waiting, Address]
 """The waiter for an answer, and the address that owes it."""
 
 
+class LocalServer(Protocol):
+    """A handler on this host that takes requests without their being encoded."""
+
+    @property
+    def life(self) -> ServingLife:
+        """The life of the handler's actor."""
+
+    def take_directly(self, message: object, reply: DirectReply) -> None:
+        """Serve a request."""
+
+
 class Outgoing:
     """The three kinds of communication: one-way messages, requests, streams.
 
@@ -80,7 +90,7 @@ class Outgoing:
         streams: StreamTable,
         now: Callable[[], float],
         start_soon: Callable[..., None],
-        find_server: Callable[[Address, type], LaterRequests | None],
+        find_server: Callable[[Address, type], LocalServer | None],
     ) -> None:
         self.pending: dict[int, Pending] = {}
         self.sent: defaultdict[type, int] = defaultdict(int)

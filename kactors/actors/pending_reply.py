@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, MutableMapping
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from kactors.actors.errors import (
     ActorFailedError,
@@ -16,9 +16,21 @@ from kactors.transport.envelope import Address, Envelope
 from kactors.wire import WireError, decode, encode
 
 if TYPE_CHECKING:
-    from kactors.actors.life import Life
+    from kactors.actors.sender import Sender
 
 AnswerT = TypeVar("AnswerT")
+
+
+class ServingLife(Protocol):
+    """What a reply needs of the life that owes it; see `kactors.actors.life.Life`."""
+
+    address: Address
+    sender: Sender
+    serving: int
+    owed: dict[PendingReply[Any], None]
+
+    def fail(self, error: Exception) -> None:
+        """Make the actor fail."""
 
 
 class PendingReply(Generic[AnswerT]):
@@ -31,7 +43,7 @@ class PendingReply(Generic[AnswerT]):
 
     __slots__ = ("_life", "_request")
 
-    def __init__(self, life: Life, request: Envelope) -> None:
+    def __init__(self, life: ServingLife, request: Envelope) -> None:
         self._life = life
         self._request = request
         life.owed[self] = None
@@ -63,7 +75,7 @@ class PendingReply(Generic[AnswerT]):
 
     def _send_answer(self, answer: AnswerT) -> None:
         """Send the answer to a request that is still pending; raises as `Sender.reply`."""
-        sender = self._life.system.sender
+        sender = self._life.sender
         payload = sender.encode_answer(self._request, answer)
         self._mark_answered()
         sender.reply_encoded(self._request, payload)
@@ -83,7 +95,7 @@ class PendingReply(Generic[AnswerT]):
 
     def _send_failure(self, payload: bytes) -> None:
         self._mark_answered()
-        self._life.system.sender.fail(self._request, payload)
+        self._life.sender.fail(self._request, payload)
 
     def _mark_answered(self) -> None:
         del self._life.owed[self]
@@ -106,7 +118,7 @@ class DirectReply(PendingReply[Any]):
 
     def __init__(
         self,
-        life: Life,
+        life: ServingLife,
         source: Address,
         pending: MutableMapping[int, Any],
         number: int,

@@ -3,26 +3,20 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Coroutine, Set
-from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
-
-import attrs
+from collections.abc import Callable, Set
+from typing import TYPE_CHECKING, Any, Final
 
 from kactors.actors.actor import Actor
 from kactors.actors.asyncio_use import with_loop_if_needed
 from kactors.actors.cell import Cell, CellState
 from kactors.actors.dispatch import LaterRequests
-from kactors.actors.errors import AddressError, NameTakenError, NotAliveError
+from kactors.actors.errors import NameTakenError, NotAliveError
 from kactors.actors.handlers import serves, streams
 from kactors.actors.large_messages import AnswerPart, FetchAnswer, LargeAnswers, parts_of
 from kactors.actors.outgoing import Outgoing
 from kactors.actors.receiver import Receiver
-from kactors.actors.request import Request, StreamRequest
+from kactors.actors.reference import Ref, parse_address
 from kactors.actors.sender import DeadLetters, Sender
-from kactors.actors.shortcuts.requests import ShortOutgoing
-from kactors.actors.shortcuts.streams import ShortStreamTable
-from kactors.actors.shortcuts.ways import Shortcuts
 from kactors.actors.stream_table import StreamTable
 from kactors.actors.stream_writer import StreamTiming, StreamWriter
 from kactors.actors.supervision import RestartPolicy
@@ -43,11 +37,7 @@ from kactors.wire.sharing import encode_shared
 
 if TYPE_CHECKING:
     from kactors.actors.life import Life
-    from kactors.actors.stream_reader import StreamReader
     from kactors.runtime.interface import AsyncFunction
-
-AnswerT = TypeVar("AnswerT")
-EventT = TypeVar("EventT")
 
 DRAIN_SECONDS: Final = 1.0
 """Seconds for sending queued messages when a system stops."""
@@ -64,7 +54,6 @@ class System:
         on_life: called with ``start``, ``fail`` or ``stop``, and the actor's address; not when the
             host crashes.
         expect_crashes: log the crashes of kactors' own actors as information, not as errors.
-        shortcuts: those of the simulated world, if it has any.
 
     Attributes:
         cells: the actors, by name.
@@ -84,7 +73,6 @@ class System:
         recorder: Recorder | None = None,
         on_life: Callable[[str, Address], None] | None = None,
         expect_crashes: bool = False,
-        shortcuts: Shortcuts | None = None,
     ) -> None:
         self.host = host
         self.expect_crashes = expect_crashes
@@ -99,12 +87,10 @@ class System:
         self.sender = Sender(
             host, transport, self.dead_letters, self.large_answers.encode, codec, loopback=loopback
         )
-        table = StreamTable if shortcuts is None else partial(ShortStreamTable, shortcuts, self)
-        outgoing = Outgoing if shortcuts is None else partial(ShortOutgoing, shortcuts, self)
-        self.streams: StreamTable = table(
+        self.streams = self._new_stream_table(
             self.sender.emit, self.now, timing or StreamTiming(), codec
         )
-        self.outgoing: Outgoing = outgoing(
+        self.outgoing = self._new_outgoing(
             self.sender, self.streams, self.now, self._start_soon, self._find_server
         )
         self.receiver = Receiver(self)
@@ -114,6 +100,10 @@ class System:
         self._received: Counter[str] = Counter()  # by lives that have ended
         self._lives: dict[str, int] = {}  # of actors that have ended
         self._nursery: Nursery | None = None
+
+    # `kactors.actors.shortcuts.system` replaces these two parts.
+    _new_stream_table: Callable[..., StreamTable] = StreamTable
+    _new_outgoing: Callable[..., Outgoing] = Outgoing
 
     def __repr__(self) -> str:
         return f"<system of {self.host.name}, incarnation {self.incarnation}>"
@@ -381,38 +371,3 @@ def _report_actor(cell: Cell) -> ActorReport:
         last_failure=cell.last_failure,
         waiting_at=() if life is None else life.waiting_at(),
     )
-
-
-def parse_address(text: str) -> Address:
-    """Read ``host/name``; the name may contain further slashes.
-
-    Raises:
-        AddressError: a part is missing.
-    """
-    host, slash, name = text.partition("/")
-    if not (host and slash and name):
-        raise AddressError(f"{text!r} is not an address: write it as host/name")
-    return Address(host, name)
-
-
-@attrs.frozen
-class Ref:
-    """A reference to an actor, with the sender's address for messages and requests."""
-
-    system: System = attrs.field(repr=False)
-    source: Address
-    target: Address
-
-    def send(self, message: object) -> None:
-        """Send a one-way message, which is delivered at most once."""
-        self.system.outgoing.send(self.source, self.target, message)
-
-    def request(
-        self, message: Request[AnswerT], *, timeout: float | None = None
-    ) -> Coroutine[Any, Any, AnswerT]:
-        """Send a request and wait for the response; see `Outgoing.request`."""
-        return self.system.outgoing.request(self.source, self.target, message, timeout=timeout)
-
-    def open_stream(self, message: StreamRequest[EventT]) -> StreamReader[EventT]:
-        """Open a stream; use the result with ``async with`` and ``async for``."""
-        return self.system.outgoing.open_stream(self.source, self.target, message)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, TypeVarTuple
 
 from kactors.actors.cell import LifecycleListeners
+from kactors.actors.shortcuts.system import ShortSystem
 from kactors.actors.shortcuts.ways import Shortcuts
 from kactors.actors.stream_writer import StreamTiming
 from kactors.actors.system import System
@@ -121,8 +123,10 @@ class World:
         streams = machine.network = self.network.streams(machine)
         machine.on_crash.append(lambda: streams.stack.crash(power=self._power))
 
+        system_class = System if self._shortcuts is None else partial(ShortSystem, self._shortcuts)
+
         def new_system() -> System:
-            return System(
+            return system_class(
                 machine,
                 self.network.transport(machine),
                 loopback=True,
@@ -130,7 +134,6 @@ class World:
                 recorder=self.recorder,
                 on_life=self.lives.tell,
                 expect_crashes=self._expect_crashes,
-                shortcuts=self._shortcuts,
             )
 
         host = self.hosts[name] = WorldHost(machine, new_system, self._gave_up, self.recorder)

@@ -19,6 +19,7 @@ from kactors.actors.requester import Requester
 from kactors.api.codec import encode
 from kactors.api.errors import NotFound
 from kactors.api.kinds.metrics import GROUP
+from kactors.api.kubelet_requests import ContainerUsage, GetUsage
 from kactors.api.meta import annotations_of, labels_of, name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
@@ -28,7 +29,6 @@ from kactors.apiserver.backend import Backend
 from kactors.apiserver.cache.watch_cache import select
 from kactors.apiserver.errors import UnknownMethod
 from kactors.apiserver.options import ListOptions
-from kactors.node.messages import ContainerUsage, GetUsage
 from kactors.runtime import open_nursery
 from kactors.transport.envelope import Address
 

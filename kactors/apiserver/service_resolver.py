@@ -17,6 +17,7 @@ import attrs
 from kactors.actors.actor import Actor
 from kactors.actors.stream_reader import StreamReader
 from kactors.api.errors import AlreadyExists, ApiError, NotFound, ServiceUnavailable
+from kactors.api.kubelet_requests import Input, Output, PortForward
 from kactors.api.meta import is_being_deleted, key_of, name_of
 from kactors.api.objects import Object, field
 from kactors.api.service_addresses import AddressRange, addresses_of
@@ -28,7 +29,6 @@ from kactors.apiserver.registry.object_store import ObjectStore
 from kactors.apiserver.registry.service_ranges import address_object
 from kactors.apiserver.registry.write import Write
 from kactors.apiserver.subresources.proxy import behind_service
-from kactors.node.messages import Input, Output, PortForward
 from kactors.runtime import EndOfChannel, checkpoint
 from kactors.transport.envelope import Address
 from kactors.transport.streams import (

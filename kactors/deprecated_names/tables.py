@@ -27,6 +27,7 @@ MODULES: Final[Mapping[str, str]] = {
     "evidence.output_file": "safe_output",
     "evidence.planting_modules": "search.planting_modules",
     "evidence.waiting_copy": "forks.waiting_copy",
+    "node.messages": "api.kubelet_requests",
     "node.proxy.affinity": "node.proxy.routing",
     "node.proxy.tracker": "node.kube_proxy",
     "pytest_plugin.cluster": "operators.scripted.cluster",

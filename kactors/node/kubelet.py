@@ -12,19 +12,7 @@ from kactors.actors import Actor
 from kactors.actors.handlers import serves, streams
 from kactors.actors.stream_writer import StreamWriter
 from kactors.api.errors import ApiError
-from kactors.api.meta import annotations_of, creation_time_of, key_of, uid_of
-from kactors.api.objects import Object, field
-from kactors.api.service_addresses import pod_cidrs_of
-from kactors.client.errors import ClientError
-from kactors.client.events import WARNING, EventRecorder
-from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer, SharedInformerFactory
-from kactors.client.rest import Client
-from kactors.node.claimed_volumes import ClaimedVolumes
-from kactors.node.config import KubeletConfig
-from kactors.node.eviction import EvictionManager
-from kactors.node.image_gc import PERIOD_SECONDS
-from kactors.node.machine import Life, NodeMachine
-from kactors.node.messages import (
+from kactors.api.kubelet_requests import (
     Answer,
     Attach,
     ContainerLogs,
@@ -42,6 +30,18 @@ from kactors.node.messages import (
     Taken,
     Usage,
 )
+from kactors.api.meta import annotations_of, creation_time_of, key_of, uid_of
+from kactors.api.objects import Object, field
+from kactors.api.service_addresses import pod_cidrs_of
+from kactors.client.errors import ClientError
+from kactors.client.events import WARNING, EventRecorder
+from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformer, SharedInformerFactory
+from kactors.client.rest import Client
+from kactors.node.claimed_volumes import ClaimedVolumes
+from kactors.node.config import KubeletConfig
+from kactors.node.eviction import EvictionManager
+from kactors.node.image_gc import PERIOD_SECONDS
+from kactors.node.machine import Life, NodeMachine
 from kactors.node.node_agent import NodeAgent
 from kactors.node.node_status import allocatable_of
 from kactors.node.pod_context import PodContext

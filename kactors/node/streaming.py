@@ -12,10 +12,18 @@ from typing import Final
 import attrs
 
 from kactors.actors.stream_writer import StreamWriter
+from kactors.api.kubelet_requests import (
+    Attach,
+    ContainerLogs,
+    Execute,
+    Input,
+    Output,
+    PortForward,
+    Taken,
+)
 from kactors.api.meta import uid_of
 from kactors.api.objects import Object
 from kactors.node.errors import ConnectionRefused
-from kactors.node.messages import Attach, ContainerLogs, Execute, Input, Output, PortForward, Taken
 from kactors.node.pods.containers import why_no_log
 from kactors.node.runtime.access import takes_input
 from kactors.node.runtime.cri import ContainerStatus

@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kactors.cluster import NodePool, SimulatedCluster
 from kactors.cluster.addresses import (
     DNS_IP,
     dns_ip,
@@ -71,3 +72,10 @@ def test_dns_has_the_tenth_address_of_services() -> None:
     assert dns_ip(Topology(knobs={"apiserver.service_cidr": "10.50.0.0/24"})) == "10.50.0.10"
     with pytest.raises(InvalidTopology, match="has no tenth address for DNS"):
         dns_ip(Topology(knobs={"apiserver.service_cidr": "10.50.0.0/29"}))
+
+
+def test_nodes_and_masters_of_a_cluster_go_by_their_addresses() -> None:
+    with SimulatedCluster(Topology(masters=1, pools=(NodePool(count=2),))) as cluster:
+        names = cluster.world.network.tcp.names
+        assert [names.host(address) for address in ("172.31.0.1", "172.16.0.2")] == ["m1", "n2"]
+        assert names.address("n1") == "172.16.0.1"

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 import pytest
 
 import kactors.faults
-import kactors.scenario
 from kactors.faults import (
     FAULTS,
     At,
@@ -152,11 +151,10 @@ def _concrete(kind: type[Fault]) -> Iterator[type[Fault]]:
 
 
 def test_every_kind_of_fault_has_its_entries() -> None:
-    """A new class is in the schema of plans and can be imported where scenarios import from."""
+    """A new class is in the schema of plans and can be imported from the package."""
     assert set(_concrete(Fault)) == set(FAULTS)
     for kind in FAULTS:
         assert getattr(kactors.faults, kind.__name__) is kind
-        assert getattr(kactors.scenario, kind.__name__) is kind
 
 
 def test_a_fault_without_an_effect_is_refused(new_world: NewWorld) -> None:

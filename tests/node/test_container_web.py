@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
+from kactors.api.kubelet_requests import Execute
 from kactors.cluster import SimulatedCluster, Topology
 from kactors.controllers.endpoints import EndpointsController
 from kactors.node.kubelet import Kubelet
-from kactors.node.messages import Execute
 from kactors.scenario import deployment, service
 from tests.node.test_logs import Terminal
 

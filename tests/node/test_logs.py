@@ -1,6 +1,6 @@
 """The logs of pods that have ended, or have not begun."""
 
-from kactors.node.messages import ContainerLogs, Execute, Output
+from kactors.api.kubelet_requests import ContainerLogs, Execute, Output
 from tests.node.cluster import NodeCluster
 
 QUICK = {"pull-seconds": "1", "up-seconds": "0.1", "run-seconds": "2", "log": "done"}

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from kactors.actors.requester import HostRequester
+from kactors.api.kubelet_requests import ShutDown, ShutDownDone
 from kactors.api.meta import get_condition
 from kactors.api.objects import Object
-from kactors.node.messages import ShutDown, ShutDownDone
 from kactors.node.pods.pressure import (
     DISK,
     MEMORY,

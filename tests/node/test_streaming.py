@@ -3,7 +3,7 @@
 from typing import Any
 
 from kactors.actors import System, World
-from kactors.node.messages import Input, Taken
+from kactors.api.kubelet_requests import Input, Taken
 from kactors.node.streaming import ContainerStreams
 from kactors.runtime import current_time, move_on_after, open_nursery, sleep
 

@@ -150,6 +150,7 @@ def workload_and_place(path):
     return load(Path(path)).scenario.workload[0]["metadata"]["name"], folder.is_symlink()
 
 
+@pytest.mark.kubernetes
 def test_a_scenario_in_yaml_travels_with_its_manifests(workers, tmp_path):
     (tmp_path / "app").mkdir()
     (tmp_path / "app/a.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}")

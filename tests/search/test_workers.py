@@ -185,7 +185,9 @@ if __name__ == "__main__":
 """
 
 
-@pytest.mark.parametrize("what", ["copy of a worker", "copy", "interpreter"])
+@pytest.mark.parametrize(
+    "what", ["copy of a worker", "copy", pytest.param("interpreter", marks=pytest.mark.kubernetes)]
+)
 def test_what_a_command_starts_ends_with_it(tmp_path: Path, what: str) -> None:
     program = tmp_path / "parent.py"
     program.write_text(PARENT)

@@ -1,24 +1,12 @@
 """Equal values are kept once."""
 
-import importlib
 from typing import NamedTuple
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kactors.api.requests import ApiRequest, WatchBatch, WatchEvent
-from kactors.wire import REGISTRY, encode
-from kactors.wire.shapes import (
-    FixedTuple,
-    Mapping,
-    Message,
-    Plain,
-    RecordShape,
-    Sequence,
-    Shape,
-    Union,
-)
+from kactors.wire import encode, message
 from kactors.wire.sharing import (
     _Messages,
     decode_shared,
@@ -36,7 +24,21 @@ class Pair(NamedTuple):
     number: int
 
 
-BATCH = WatchBatch((WatchEvent("ADDED", b"body", 7),))
+@message("test.sharing.batch", shared=True)
+class Batch:
+    """A message that cannot change."""
+
+    pairs: tuple[Pair, ...]
+
+
+@message("test.sharing.query")
+class Query:
+    """A message with a dict."""
+
+    options: dict[str, str]
+
+
+BATCH = Batch((Pair(b"body", 7),))
 
 
 @pytest.fixture(autouse=True)
@@ -95,7 +97,7 @@ def test_apart_each_receiver_gets_a_message_of_its_own() -> None:
 
 def test_a_message_that_can_change_is_not_shared() -> None:
     """A request has a dict."""
-    request = ApiRequest("get", "", "v1", "pods", query={"limit": "1"})
+    request = Query({"limit": "1"})
     received = decode_shared(encode_shared(request))
     assert received == request
     assert received is not request
@@ -105,42 +107,8 @@ def test_what_is_remembered_is_bounded() -> None:
     """The oldest messages are forgotten, and decoded then."""
     first = encode_shared(BATCH)
     for revision in range(3000):
-        encode_shared(WatchBatch((WatchEvent("ADDED", b"", revision),)))
+        encode_shared(Batch((Pair(b"", revision),)))
 
     assert len(_Messages.young) + len(_Messages.old) <= 2048
     assert decode_shared(first) == BATCH
     assert decode_shared(first) is not BATCH
-
-
-def changeable(shape: Shape, seen: set[type]) -> bool:
-    """Whether something of this shape can change once it was made."""
-    match shape:
-        case Plain() | Mapping():
-            return True
-        case Sequence(container, element):
-            return container is list or changeable(element, seen)
-        case FixedTuple(parts) | Union(parts):
-            return any(changeable(part, seen) for part in parts)
-        case Message(bases):
-            below = [cls for cls in REGISTRY.registered().values() if issubclass(cls, bases)]
-            return any(has_changeable_field(cls, seen) for cls in below)
-        case RecordShape(cls):
-            return "list" in str(cls.__annotations__) or "dict" in str(cls.__annotations__)
-        case _:
-            return False
-
-
-def has_changeable_field(cls: type, seen: set[type]) -> bool:
-    """Whether a field of a message can change."""
-    if cls in seen:
-        return False
-    seen.add(cls)
-    return any(changeable(field.shape, seen) for field in REGISTRY.layout(cls).fields)
-
-
-def test_nothing_in_a_shared_message_can_change() -> None:
-    """Through all that may stand in it; a request with its dict is an example of the others."""
-    importlib.import_module("kactors.cluster.simulated")  # declares the messages of all components
-    assert has_changeable_field(ApiRequest, set())
-    assert len(_Messages.classes) >= 10
-    assert [cls for cls in _Messages.classes if has_changeable_field(cls, set())] == []

@@ -130,7 +130,7 @@ class _Reply(PendingReply[Any]):
     __slots__ = ("_call",)
 
     def __init__(self, life: Life, call: Call) -> None:
-        self._life = life
+        self._life: Life = life
         self._request = call.header
         self._call = call
         life.owed[self] = None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kactors.actors.large_messages import LARGE_LIMITS
 from kactors.transport.envelope import Envelope
@@ -12,11 +12,27 @@ from kactors.wire import decode, encode
 from kactors.wire.sharing import is_separate
 
 if TYPE_CHECKING:
-    from kactors.actors.shortcuts.requests import Call
-    from kactors.actors.world import World
+    from kactors.actors.world_host import WorldHost
+    from kactors.runtime.sim import Simulation
+    from kactors.transport.sim import SimNetwork
 
 #: A request gets its timers only if it is still unanswered at the end of such an interval.
 SWEEP_NS: Final = 200_000_000
+
+
+class World(Protocol):
+    """What shortcuts need of a `kactors.actors.world.World`."""
+
+    simulation: Simulation
+    network: SimNetwork
+    hosts: dict[str, WorldHost]
+
+
+class UntimedRequest(Protocol):
+    """A request that has no timers yet."""
+
+    def set_timers(self) -> None:
+        """Give it its timers, unless it has been answered."""
 
 
 class Way:
@@ -103,7 +119,7 @@ class Shortcuts:
     def __init__(self, world: World, messages: Collection[type]) -> None:
         self.messages = frozenset(messages)
         self.kernel = world.simulation.kernel
-        self.recent: list[Call] = []
+        self.recent: list[UntimedRequest] = []
         self._world = world
         self._ways: dict[str, dict[str, Way]] = {}
 

@@ -16,6 +16,7 @@ from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError
 from kactors.actors.stream_reader import StreamReader
 from kactors.api.errors import BadRequest, InternalError
+from kactors.api.kubelet_requests import Attach, ContainerLogs, Execute, Input, Output
 from kactors.api.objects import Object
 from kactors.api.times import parse_time
 from kactors.apiserver.http.channels import (
@@ -32,7 +33,6 @@ from kactors.apiserver.http.proxying import proxied
 from kactors.apiserver.http.requests import ResourcePath
 from kactors.apiserver.http.watch import send_stream
 from kactors.apiserver.options import is_true
-from kactors.node.messages import Attach, ContainerLogs, Execute, Input, Output
 from kactors.runtime import EndOfChannel, open_nursery
 from kactors.transport.envelope import Address
 from kactors.transport.http.messages import Request, Response

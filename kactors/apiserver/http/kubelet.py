@@ -15,12 +15,12 @@ import orjson
 
 from kactors.actors.errors import DeadlineExceededError
 from kactors.api.errors import ApiError, Invalid
+from kactors.api.kubelet_requests import Execute, GetPage, PagePart
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.apiserver.http.containers import KUBELET, Containers
 from kactors.apiserver.http.requests import segments_of
 from kactors.apiserver.subresources.container_streams import check_log_options
-from kactors.node.messages import Execute, GetPage, PagePart
 from kactors.runtime import move_on_after
 from kactors.transport.envelope import Address
 from kactors.transport.http.messages import Response

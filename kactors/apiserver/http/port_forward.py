@@ -15,7 +15,7 @@ import attrs
 from kactors.actors.actor import Actor
 from kactors.actors.errors import RequestError
 from kactors.api.errors import BadRequest
-from kactors.node.messages import Input, PortForward
+from kactors.api.kubelet_requests import Input, PortForward
 from kactors.runtime import open_channel, open_nursery
 from kactors.transport.envelope import Address
 from kactors.transport.http.messages import Response

@@ -12,6 +12,7 @@ import attrs
 
 from kactors.actors.errors import RequestError
 from kactors.actors.requester import HostRequester
+from kactors.api.kubelet_requests import GetUsage
 from kactors.api.meta import name_of, namespace_of, uid_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
@@ -19,7 +20,6 @@ from kactors.api.resource import Resource
 from kactors.client.informer import ResourceEventHandlerFuncs, SharedInformerFactory
 from kactors.cluster.live.events import Seen
 from kactors.cluster.observer import RunningContainer
-from kactors.node.messages import GetUsage
 from kactors.runtime import open_nursery
 from kactors.scenario.runner.ground_truth import SIGNS_OF_LIFE, Change, Contradiction, Name
 from kactors.transport.envelope import Address

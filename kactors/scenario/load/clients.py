@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 import attrs
 
 from kactors.actors import RequestError
-from kactors.actors.system import Ref
+from kactors.actors.reference import Ref
 from kactors.api.codec import decode, encode_value
 from kactors.api.errors import (
     ApiError,

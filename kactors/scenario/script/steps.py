@@ -13,6 +13,7 @@ import attrs
 
 from kactors.actors.errors import RequestError
 from kactors.api.errors import Conflict, NotFound, TooManyRequests, UnknownKind
+from kactors.api.kubelet_requests import Execute
 from kactors.api.meta import (
     annotations_of,
     is_being_deleted,
@@ -31,7 +32,6 @@ from kactors.client.rest import Client
 from kactors.cluster.components import KUBELET
 from kactors.cluster.manifests import custom_resource, kubectl_apply
 from kactors.faults.checks import as_call
-from kactors.node.messages import Execute
 from kactors.runtime import current_time_ns, sleep
 from kactors.scenario.errors import InvalidScenario, StepFailed
 from kactors.scenario.runner.view import View

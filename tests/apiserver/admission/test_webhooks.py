@@ -16,11 +16,11 @@ from kactors.actors.requester import HostRequester
 from kactors.actors.stream_writer import StreamWriter
 from kactors.api.codec import encode
 from kactors.api.errors import ApiError, BadRequest, InternalError
+from kactors.api.kubelet_requests import Input, Output, PortForward, Taken
 from kactors.api.objects import Object
 from kactors.api.registry import REGISTRY
 from kactors.apiserver.storage import key_of, prefix_of
 from kactors.etcd.client import EtcdClient
-from kactors.node.messages import Input, Output, PortForward, Taken
 from kactors.runtime import current_time, open_nursery, sleep
 from kactors.transport.http.messages import Response
 from kactors.transport.http.server import Exchange, HttpConnection, HttpLimits

@@ -13,10 +13,10 @@ from wsproto.events import AcceptConnection, BytesMessage, CloseConnection, Requ
 from kactors.actors import Actor, Address
 from kactors.actors.handlers import serves, streams
 from kactors.actors.stream_writer import StreamWriter
+from kactors.api.kubelet_requests import ContainerLogs, Execute, Input, Output, PortForward, Taken
 from kactors.api.objects import Object
 from kactors.apiserver.http.config import HttpFrontConfig
 from kactors.apiserver.http.front import HttpFront
-from kactors.node.messages import ContainerLogs, Execute, Input, Output, PortForward, Taken
 from kactors.runtime import current_host, sleep
 from kactors.transport.http.client import HttpClient
 from kactors.transport.streams import connect, network_of

@@ -12,9 +12,7 @@ import pytest
 from kactors.actors import Actor, Address
 from kactors.actors.handlers import serves, streams
 from kactors.actors.stream_writer import StreamWriter
-from kactors.apiserver.http.config import HttpFrontConfig
-from kactors.apiserver.http.front import HttpFront
-from kactors.node.messages import (
+from kactors.api.kubelet_requests import (
     Attach,
     ContainerLogs,
     Execute,
@@ -25,6 +23,8 @@ from kactors.node.messages import (
     PortForward,
     Taken,
 )  # fmt: skip
+from kactors.apiserver.http.config import HttpFrontConfig
+from kactors.apiserver.http.front import HttpFront
 from kactors.runtime import current_host
 from kactors.transport.http.client import HttpClient
 from kactors.transport.streams import network_of

@@ -11,6 +11,7 @@ from kactors.actors.errors import RequestError
 from kactors.actors.handlers import serves
 from kactors.actors.live_world import LiveWorld
 from kactors.actors.requester import HostRequester
+from kactors.api.kubelet_requests import GetUsage, Usage
 from kactors.cluster.live.child import Child
 from kactors.cluster.live.control import HostControl
 from kactors.cluster.live.data_directory import DataDirectory
@@ -24,7 +25,6 @@ from kactors.cluster.live.desired_faults import (
 )
 from kactors.cluster.live.settings import NODES_PROCESS
 from kactors.faults.worlds import LiveTarget
-from kactors.node.messages import GetUsage, Usage
 from kactors.storage.disk_faults import DiskFaults
 from kactors.transport.latency import Constant, Exponential
 from kactors.transport.link import LinkRule

@@ -8,10 +8,10 @@ from tempfile import TemporaryDirectory
 import attrs
 
 from kactors.api.errors import ApiError
+from kactors.api.kubelet_requests import Attach, ContainerLogs, Execute, Input
 from kactors.api.objects import field
 from kactors.client.errors import ClientError
 from kactors.images import Image, write_archive
-from kactors.node.messages import Attach, ContainerLogs, Execute, Input
 from kactors.runtime import current_time, open_nursery, sleep
 from kactors.transport.envelope import Address
 from tests.node.busybox import busybox_root

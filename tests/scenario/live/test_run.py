@@ -14,6 +14,7 @@ from kactors.actors import Actor, Address
 from kactors.actors.handlers import serves
 from kactors.actors.live_world import LiveWorld
 from kactors.actors.requester import HostRequester
+from kactors.api.kubelet_requests import GetUsage, Usage
 from kactors.apiserver.authentication.user import admin_user
 from kactors.cli.scenarios import show
 from kactors.cluster.live import identities
@@ -25,7 +26,6 @@ from kactors.cluster.live.process import Hosts, plans_of
 from kactors.cluster.live.transports import transport_of
 from kactors.cluster.plan import Blueprint
 from kactors.faults import At, Bounce, Cut, Delay, DiskFull, Exponential, FaultPlan, For, TornWrite
-from kactors.node.messages import GetUsage, Usage
 from kactors.scenario import (
     Always,
     ApiAnswers,

@@ -5,12 +5,10 @@ Each schedule holds today, and breaks the same property when the bug is planted 
 
 import pytest
 
-from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, run
 from kactors.testing.raft.recovery_phase import Goal
 from kactors.testing.raft.rules import Rule
-
-CORPUS = load_corpus("tests.mutants")
+from tests.mutants.planted import raft_mutant
 
 #: A heartbeat of a leader's former term comes late; its refusal confirms a round of the new term.
 LATE_HEARTBEAT = Schedule(
@@ -128,7 +126,7 @@ def test_what_was_found_stays_fixed(schedule: Schedule, mutant: str, invariant: 
     """The schedule holds; with the bug planted again it does not."""
     assert run(schedule).violation is None
 
-    with CORPUS.named(mutant).apply():
+    with raft_mutant(mutant).apply():
         violation = run(schedule).violation
 
     assert violation is not None

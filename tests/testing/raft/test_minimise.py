@@ -2,10 +2,8 @@
 
 import attrs
 
-from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, hunt, minimise, run
-
-CORPUS = load_corpus("tests.mutants")
+from tests.mutants.planted import raft_mutant
 
 
 def test_a_schedule_that_holds_stays() -> None:
@@ -16,7 +14,7 @@ def test_a_schedule_that_holds_stays() -> None:
 
 def test_what_is_found_is_made_small() -> None:
     """A storm in a large cluster becomes a fault or two in a small one."""
-    with CORPUS.named("vote-forgotten-at-restart").apply():
+    with raft_mutant("vote-forgotten-at-restart").apply():
         found = hunt(3, range(60)).found
         assert found is not None
         assert found.violation is not None
@@ -39,7 +37,7 @@ def test_what_does_not_matter_goes() -> None:
             Fault(Kind.BOUNCE, Target.LEADER, after_ms=100, pick=7),
         ),
     )
-    with CORPUS.named("vote-forgotten-at-restart").apply():
+    with raft_mutant("vote-forgotten-at-restart").apply():
         smallest = minimise(schedule)
 
     assert attrs.evolve(smallest.knobs, members=3) == Knobs()
@@ -48,7 +46,7 @@ def test_what_does_not_matter_goes() -> None:
 
 def test_the_budget_is_kept() -> None:
     """With one run to spend almost nothing is dropped, and the result still fails."""
-    with CORPUS.named("half-is-a-majority").apply():
+    with raft_mutant("half-is-a-majority").apply():
         found = hunt(1, range(20)).found
         assert found is not None
 

@@ -2,12 +2,12 @@
 
 import pytest
 
-from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import Kind, Target
 from kactors.testing.raft.stateful import RaftMachine
 from kactors.testing.raft.world import Broken
+from tests.mutants.planted import raft_mutant
 
-MUTANT = load_corpus("tests.mutants").named("vote-forgotten-at-restart")
+MUTANT = raft_mutant("vote-forgotten-at-restart")
 
 
 def begun() -> RaftMachine:

@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 
 import kactors.testing.raft
-from kactors.testing.mutants.corpus import load_corpus
 from kactors.testing.raft import (
     Fault,
     Kind,
@@ -17,8 +16,8 @@ from kactors.testing.raft import (
     survives,
 )
 from kactors.testing.raft.recorder import Recorder
+from tests.mutants.planted import raft_mutant
 
-CORPUS = load_corpus("tests.mutants")
 FAULTY = Schedule(
     faults=(
         Fault(Kind.ISOLATE, Target.LEADER, after_ms=500, span_ms=1500),
@@ -39,7 +38,7 @@ def test_what_survives_is_returned() -> None:
 def test_a_failure_explains_itself(tmp_path: Path) -> None:
     """The message holds the property, Python to paste, the last messages, and the page."""
     with (
-        CORPUS.named("vote-forgotten-at-restart").apply(),
+        raft_mutant("vote-forgotten-at-restart").apply(),
         pytest.raises(PropertyBroken) as caught,
     ):
         survives(FAULTY, pages=tmp_path)
@@ -56,7 +55,7 @@ def test_a_failure_explains_itself(tmp_path: Path) -> None:
 
 def test_the_page_draws_every_member(tmp_path: Path) -> None:
     """One lane for each, votes, the faults, the violation, and nothing from elsewhere."""
-    with CORPUS.named("vote-forgotten-at-restart").apply():
+    with raft_mutant("vote-forgotten-at-restart").apply():
         broken = explain(FAULTY, pages=tmp_path)
 
     assert broken.page is not None

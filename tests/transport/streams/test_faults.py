@@ -6,8 +6,6 @@ from typing import Any
 import pytest
 
 from kactors.actors import System, World
-from kactors.cluster.simulated import SimulatedCluster
-from kactors.cluster.topology import NodePool, Topology
 from kactors.faults import (
     At,
     Bounce,
@@ -437,10 +435,3 @@ def test_equal_seeds_give_equal_bytes_at_equal_times(bench: Bench) -> None:
             return world.digest
 
     assert digest(b"x") == digest(b"x") != digest(b"y")
-
-
-def test_nodes_and_masters_of_a_cluster_go_by_their_addresses() -> None:
-    with SimulatedCluster(Topology(masters=1, pools=(NodePool(count=2),))) as cluster:
-        names = cluster.world.network.tcp.names
-        assert [names.host(address) for address in ("172.31.0.1", "172.16.0.2")] == ["m1", "n2"]
-        assert names.address("n1") == "172.16.0.1"
