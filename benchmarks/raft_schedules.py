@@ -66,10 +66,10 @@ def plain(number: int) -> Schedule:
         knobs=Knobs(members=MEMBERS, latency_ms=5, sync_ms=2, append_entries=8),
         faults=(
             Fault(Kind.PROPOSE_AND_ISOLATE, after_ms=2000, span_ms=2000, pick=3),
-            Fault(Kind.POWER_LOSS, Target.LEADER, after_ms=4000, span_ms=1500),
-            Fault(Kind.SWIZZLE, after_ms=5000, span_ms=2000, pick=number % 7),
+            Fault(Kind.LONG_BOUNCE, Target.LEADER, after_ms=4000, span_ms=1500),
+            Fault(Kind.SWIZZLE_CLOG, after_ms=5000, span_ms=2000, pick=number % 7),
             Fault(Kind.BOUNCE, Target.MOST_BEHIND, after_ms=4000),
-            Fault(Kind.STALL_DISK, Target.LEADER, after_ms=4000, span_ms=1000),
+            Fault(Kind.STALLED_DISK, Target.LEADER, after_ms=4000, span_ms=1000),
         ),
         seed=number,
     )

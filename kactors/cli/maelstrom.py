@@ -29,10 +29,10 @@ WORKLOADS: Final = (
     "txn-list-append", "txn-rw-register", "unique-ids",
 )  # fmt: skip
 NEMESES: Final = (
-    "partition", "kill", "pause", "clock", "packet", "stop", "crash", "power-loss",
-    "bounce-majority", "bounce-all", "bridge", "ring", "isolate", "deaf", "mute", "cut-link",
-    "slow-link", "rush", "clock-back", "drift", "slow-disk", "stall-disk", "torn-write",
-    "disk-error", "corruption", "wipe",
+    "partition", "kill", "pause", "clock", "packet", "stop", "reboot", "bounce",
+    "bounce-majority", "bounce-all", "bridge", "ring", "isolate", "deaf", "mute", "cut",
+    "delay", "clock-jump", "clock-back", "clock-drift", "slow-disk", "stalled-disk", "torn-write",
+    "disk-error", "bit-rot", "lose-disk", "loss", "duplicate", "reorder",
 )  # fmt: skip
 TOPOLOGIES: Final = ("grid", "line", "total", "tree", "tree2", "tree3", "tree4")
 MODELS: Final = (

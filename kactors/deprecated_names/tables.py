@@ -89,8 +89,10 @@ NAMES: Final[Mapping[str, Mapping[str, str]]] = {
     "scenario.campaigns.branches": {"Place": "BranchPoint"},
     "search": {"Outcome": "SubjectOutcome"},
     "search.campaign": {"as_junit": "search.junit:as_junit"},
-    "etcd_harness": {"Outcome": "EtcdOutcome"},
-    "testing.raft": {"Outcome": "RaftOutcome"},
+    "etcd_harness": {"Outcome": "EtcdOutcome", "minimise": "shrink"},
+    "etcd_harness.subject": {"minimise": "shrink"},
+    "testing.raft": {"Outcome": "RaftOutcome", "minimise": "shrink"},
+    "testing.raft.subject": {"minimise": "shrink"},
     "testing.raft.fault_scripts": {"DANCES": "FAULT_SCRIPTS", "Dance": "FaultScript"},
 }
 

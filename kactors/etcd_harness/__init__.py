@@ -1,7 +1,7 @@
 """Tests of etcd clusters under random faults: schedules, hunts and shrinking.
 
 `run` runs one `Schedule` in the simulated world and returns the violation, if any; `hunt` generates
-schedules from a seed until one fails; `minimise` shrinks a failing schedule.
+schedules from a seed until one fails; `shrink` shrinks a failing schedule.
 """
 
 from kactors.etcd_harness.knobs import InvalidSchedule as InvalidSchedule
@@ -14,8 +14,8 @@ from kactors.etcd_harness.schedule import Worker as Worker
 from kactors.etcd_harness.storm import storm as storm
 from kactors.etcd_harness.subject import Hunt as Hunt
 from kactors.etcd_harness.subject import hunt as hunt
-from kactors.etcd_harness.subject import minimise as minimise
 from kactors.etcd_harness.subject import nth_schedule as nth_schedule
+from kactors.etcd_harness.subject import shrink as shrink
 from kactors.etcd_harness.violation import Promise as Promise
 from kactors.etcd_harness.violation import Violation as Violation
 from kactors.faults import FaultPlan as FaultPlan

@@ -4,12 +4,13 @@ from collections.abc import Callable, Iterable, Iterator
 
 import attrs
 
+from kactors import search
 from kactors.etcd_harness.run import EtcdOutcome, run
 from kactors.etcd_harness.schedule import Schedule
 from kactors.etcd_harness.storm import storm
 from kactors.faults.injector import Counts
 from kactors.search import Hunt as AnyHunt
-from kactors.search import Subject, explore, items_of, milder, plainer, shrink
+from kactors.search import Subject, explore, items_of, milder, plainer
 from kactors.testing.raft.dice import Dice
 
 _KEY = 0xE7CD
@@ -83,7 +84,7 @@ def hunt(
     return explore(StoreSubject(schedule_of), seed, numbers, Hunt())
 
 
-def minimise(
+def shrink(
     outcome: EtcdOutcome, *, runs_max: int = 300, run_one: Callable[[Schedule], EtcdOutcome] = run
 ) -> EtcdOutcome:
     """Return the outcome of a smaller schedule that violates the same property.
@@ -92,7 +93,7 @@ def minimise(
         outcome: the outcome of the failing run.
         runs_max: the maximum number of schedules to try.
     """
-    return shrink(StoreSubject(run_one=run_one), outcome, runs=runs_max)[1]
+    return search.shrink(StoreSubject(run_one=run_one), outcome, runs=runs_max)[1]
 
 
 # How schedules become smaller -------------------------------------------------------------------

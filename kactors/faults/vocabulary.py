@@ -2,7 +2,7 @@
 
 Each name stands for a function that turns the members and a period into faults. The first member
 is the target, and the others follow in random order. Members may be roles, so that a fault strikes
-whichever member leads when it begins. The Raft harness uses the same names for its own faults.
+whichever member leads when it begins. The names are those of `kactors.faults.names`.
 """
 
 from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
@@ -168,8 +168,8 @@ def _corruption(strike: Strike) -> Faults:
 
 
 VOCABULARY: Final[Mapping[str, FaultKind]] = {
-    "crash": FaultKind(_of_target(host.Reboot)),
-    "power-loss": FaultKind(_of_target(host.Bounce)),
+    "reboot": FaultKind(_of_target(host.Reboot)),
+    "bounce": FaultKind(_of_target(host.Bounce)),
     "bounce-majority": FaultKind(_bounce_majority, least_members=3),
     "bounce-all": FaultKind(_bounce_all, least_members=2),
     "pause": FaultKind(_of_target(host.Pause)),
@@ -180,19 +180,19 @@ VOCABULARY: Final[Mapping[str, FaultKind]] = {
     "isolate": FaultKind(_of_target(network.Isolate), least_members=2),
     "deaf": FaultKind(_deaf, least_members=2),
     "mute": FaultKind(_mute, least_members=2),
-    "cut-link": FaultKind(_cut_link, least_members=2),
-    "slow-link": FaultKind(_slow_link),
-    "rush": FaultKind(partial(_clock_jump, 1)),
+    "cut": FaultKind(_cut_link, least_members=2),
+    "delay": FaultKind(_slow_link),
+    "clock-jump": FaultKind(partial(_clock_jump, 1)),
     "clock-back": FaultKind(partial(_clock_jump, -1)),
-    "drift": FaultKind(_drift),
+    "clock-drift": FaultKind(_drift),
     "slow-disk": FaultKind(_slow_disk),
-    "stall-disk": FaultKind(_of_target(disk.StalledDisk)),
+    "stalled-disk": FaultKind(_of_target(disk.StalledDisk)),
     "torn-write": FaultKind(_torn_write, damages=True),
     "disk-error": FaultKind(_disk_error, damages=True),
-    "corruption": FaultKind(_corruption, damages=True),
-    "wipe": FaultKind(_of_target(disk.LoseDisk), damages=True),
+    "bit-rot": FaultKind(_corruption, damages=True),
+    "lose-disk": FaultKind(_of_target(disk.LoseDisk), damages=True),
 }
-"""Every named fault."""
+"""The faults of a replicated group, by their names."""
 
 
 def draw_named_fault(

@@ -27,6 +27,7 @@ from kactors.operators.spec_probes import Probe, Steps, Suspicion
 from kactors.operators.spec_runs import Baseline, Experiment, Experimenter, Reaction
 from kactors.operators.stage import Stage, Stages, Trial
 from kactors.operators.workloads import Subject, Workload
+from kactors.plain_text import listed
 from kactors.scenario.assertions.container_predicates import Logged
 from kactors.scenario.assertions.goals import Always, Eventually, Goal
 from kactors.scenario.assertions.predicates import Not, Predicate
@@ -310,7 +311,7 @@ class SpecCampaign:
         for sample in self.samples:
             name, checks = name_of(sample.subject.sample), sample.checks
             if fields := [edit.field for edit in checks.without_effect()]:
-                yield f"{name}: these fields had no effect on any object: {_listed(fields)}"
+                yield f"{name}: these fields had no effect on any object: {listed(fields, _NAMED_MAX)}"
             for has_control, reason in (
                 (True, "no time was left to confirm what these changes suggest"),
                 (False, "these changes were not judged, as the operator may wait for its database"),
@@ -319,13 +320,7 @@ class SpecCampaign:
                     one.probe.name for one in checks.suspicions if one.has_control() == has_control
                 ]
                 if changes:
-                    yield f"{name}: {reason}: {_listed(changes)}"
-
-
-def _listed(names: Sequence[str]) -> str:
-    unique = list(dict.fromkeys(names))
-    more = f" and {len(unique) - _NAMED_MAX} more" if unique[_NAMED_MAX:] else ""
-    return ", ".join(unique[:_NAMED_MAX]) + more
+                    yield f"{name}: {reason}: {listed(changes, _NAMED_MAX)}"
 
 
 def _run_experiments(

@@ -8,14 +8,14 @@ from typing import Any, Final
 import attrs
 
 from kactors.api.objects import Object
-from kactors.resilience.release import Release, Workload, listed
+from kactors.plain_text import listed, parse_seconds
+from kactors.resilience.release import Release, Workload
 from kactors.scenario.errors import InvalidScenario
 
 #: The start time of a container, unless its probes allow less.
 START_S: Final = 10.0
 #: The time for which a preStop hook that is not a plain sleep keeps its container serving.
 HOOK_S: Final = 5
-_DURATION: Final = re.compile(r"(?:(\d+(?:\.\d+)?)h)?(?:(\d+(?:\.\d+)?)m)?(?:(\d+(?:\.\d+)?)s?)?")
 _LONGEST_S: Final = 3600
 _KEYS: Final = {
     "start": "a duration of up to an hour, such as 30s",
@@ -24,15 +24,6 @@ _KEYS: Final = {
     "needs": "names of workloads, separated by commas",
     "placement": "unlucky or scheduler",
 }
-
-
-def parse_seconds(text: str) -> float | None:
-    """Return the seconds of a duration such as ``90s``, ``1h30m`` or ``90``; None if malformed."""
-    match = _DURATION.fullmatch(text)
-    if match is None or not text:
-        return None
-    hours, minutes, seconds = (float(part or 0) for part in match.groups())
-    return 3600 * hours + 60 * minutes + seconds
 
 
 @attrs.frozen(kw_only=True)

@@ -10,12 +10,13 @@ from enum import StrEnum
 from kactors.api.objects import field
 from kactors.controllers.deployment.rolling import limits_of
 from kactors.controllers.fields import scaled_value
+from kactors.plain_text import listed
 from kactors.resilience.assumptions import allowed_start_s
 from kactors.resilience.events import DRAINS, LOSSES, ROLLOUTS
 from kactors.resilience.impact import Impact
 from kactors.resilience.installation import Installation
 from kactors.resilience.limits import Limits
-from kactors.resilience.release import Workload, listed
+from kactors.resilience.release import Workload
 from kactors.whatif.budgets import rule_of
 
 

@@ -6,9 +6,10 @@ from typing import Final
 
 from kactors.api.meta import annotations_of, get_condition, is_true, name_of
 from kactors.api.objects import Object, field
+from kactors.plain_text import listed
 from kactors.resilience.events import BEGIN_S, Event
 from kactors.resilience.installation import WORKLOAD
-from kactors.resilience.release import Workload, listed
+from kactors.resilience.release import Workload
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.why.objects import Cause, marks
 from kactors.scenario.why.records import Records

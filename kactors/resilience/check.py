@@ -9,13 +9,14 @@ from kactors.api.meta import name_of
 from kactors.api.objects import Object
 from kactors.api.releases import DEFAULT_RELEASE, minor_of
 from kactors.cluster.topology import FAST
+from kactors.plain_text import listed
 from kactors.resilience.assumptions import Assumptions
 from kactors.resilience.events import EVENTS
 from kactors.resilience.findings import Finding, findings_of
 from kactors.resilience.installation import Installation
 from kactors.resilience.intake import Intake, take_in
 from kactors.resilience.limits import Baseline, Limits
-from kactors.resilience.release import listed, template_of
+from kactors.resilience.release import template_of
 from kactors.resilience.repair import Repair
 from kactors.resilience.result import Result
 from kactors.resilience.sizing import like_dump, sized_for

@@ -13,6 +13,7 @@ from kactors.api.objects import Object, deep_copy, field, put
 from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.dns import node_local_dns_manifests
 from kactors.cluster.manifests import default_storage_class, zonal_disks
+from kactors.plain_text import listed
 from kactors.resilience.assumptions import HOOK_S, Assumptions
 from kactors.resilience.release import (
     HOSTNAME,
@@ -22,7 +23,6 @@ from kactors.resilience.release import (
     Workload,
     identity_of,
     is_shared,
-    listed,
     template_of,
     usual_key,
 )

@@ -16,7 +16,8 @@ from kactors.api.registry import REGISTRY
 from kactors.api.releases import find_removed, public_registry
 from kactors.api.resource import Resource
 from kactors.api.schema.conform import conform
-from kactors.resilience.release import Release, identity_of, keeps_running, listed, template_of
+from kactors.plain_text import listed
+from kactors.resilience.release import Release, identity_of, keeps_running, template_of
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of
 from kactors.whatif.kinds import is_known, modernised

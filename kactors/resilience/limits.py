@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import attrs
 
-from kactors.resilience.assumptions import parse_seconds
+from kactors.plain_text import parse_seconds
 from kactors.resilience.events import EVENTS
 from kactors.resilience.impact import Impact
 from kactors.resilience.release import Release

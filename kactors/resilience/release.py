@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from functools import cached_property
 from typing import Final
@@ -361,11 +361,3 @@ def _full_name(obj: Object) -> str:
 def identity_of(obj: Object) -> tuple[str, str, str]:
     """Return the kind, the namespace and the name of an object."""
     return obj["kind"], namespace_of(obj), name_of(obj)
-
-
-def listed(names: Iterable[str], most: int = 4) -> str:
-    """Return names as a list in a sentence, with the number of those beyond ``most``."""
-    *first, last = dict.fromkeys(names)
-    if len(first) >= most:
-        return f"{', '.join(first[:most])} and {len(first) + 1 - most} more"
-    return f"{', '.join(first)} and {last}" if first else last

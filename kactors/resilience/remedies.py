@@ -9,11 +9,12 @@ import attrs
 
 from kactors.api.meta import name_of, namespace_of
 from kactors.api.objects import Object, field
+from kactors.plain_text import listed
 from kactors.resilience.assumptions import HOOK_S, allowed_start_s
 from kactors.resilience.causes import Cause, unprobed_containers
 from kactors.resilience.installation import SHARED_CLASS, Installation
 from kactors.resilience.patches import Change, addition, deletion, patch_of
-from kactors.resilience.release import HOSTNAME, REQUIRED, ZONE, Workload, listed
+from kactors.resilience.release import HOSTNAME, REQUIRED, ZONE, Workload
 
 #: The first release in which a preStop hook can sleep without a program for it.
 _SLEEP_SINCE: Final = 30

@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from kactors.plain_text import listed
 from kactors.resilience.causes import Cause
 from kactors.resilience.events import EVENTS, LOSSES
 from kactors.resilience.findings import INSTALL, Finding
 from kactors.resilience.impact import Impact
 from kactors.resilience.patches import as_yaml
-from kactors.resilience.release import listed
 from kactors.resilience.result import Result
 
 LEGEND: Final = (

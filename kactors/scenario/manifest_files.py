@@ -9,6 +9,7 @@ import attrs
 
 from kactors.api.objects import Object, deep_copy
 from kactors.api.other_tools import other_tool_advice
+from kactors.plain_text import listed
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_rendering import (
     ChartOptions,
@@ -91,12 +92,16 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
             others.append(entry)
     if packages and not objects:
         raise InvalidScenario(
-            f"{path} contains only charts or kustomizations: give one of {_listed(packages)}"
+            f"{path} contains only charts or kustomizations: give one of {listed(packages, _NAMED_MAX)}"
         )
-    ignored = [f"not read, as they are no manifests: {_listed(others)}"] if others else []
+    ignored = (
+        [f"not read, as they are no manifests: {listed(others, _NAMED_MAX)}"] if others else []
+    )
     ignored += [f"{file}: {advice}" for file in others if (advice := other_tool_advice(file))]
     if packages:
-        ignored.append(f"not read, as charts and kustomizations must be named: {_listed(packages)}")
+        ignored.append(
+            f"not read, as charts and kustomizations must be named: {listed(packages, _NAMED_MAX)}"
+        )
     return Source(tuple(objects), tuple(ignored))
 
 
@@ -138,11 +143,6 @@ def _is_meant_as_manifest(file: Path) -> bool:
         )
     except (OSError, MalformedDocument):
         return True
-
-
-def _listed(paths: Sequence[Path]) -> str:
-    more = f" and {len(paths) - _NAMED_MAX} more" if len(paths) > _NAMED_MAX else ""
-    return ", ".join(map(str, paths[:_NAMED_MAX])) + more
 
 
 def files_in(path: Path) -> list[Path]:

@@ -17,9 +17,9 @@ from kactors.etcd_harness import (
     Work,
     Worker,
     hunt,
-    minimise,
     nth_schedule,
     run,
+    shrink,
 )
 from kactors.faults import At, Bounce, FaultPlan, For, KillActor
 from kactors.testing.mutants import Edit, edited
@@ -98,7 +98,7 @@ def test_a_planted_bug_is_found_and_made_small() -> None:
     with CORPUS.named("etcd-group-commit-without-sync").apply():
         found = hunt(3, range(40)).found
         assert found is not None
-        smallest = minimise(found, runs_max=25)
+        smallest = shrink(found, runs_max=25)
 
     assert found.violation is not None
     assert smallest.violation is not None

@@ -54,7 +54,7 @@ def test_a_refused_candidate_cannot_keep_the_others_waiting() -> None:
         knobs=Knobs(members=3, pre_vote=False, check_quorum=False, load_ms=50),
         faults=(
             Fault(Kind.ISOLATE, Target.MOST_BEHIND, span_ms=20_000),
-            Fault(Kind.POWER_LOSS, Target.LEADER, after_ms=19_900, span_ms=4000),
+            Fault(Kind.LONG_BOUNCE, Target.LEADER, after_ms=19_900, span_ms=4000),
         ),
     )
 

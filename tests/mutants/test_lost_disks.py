@@ -17,10 +17,10 @@ def lost_disk(inflight: int) -> Schedule:
         knobs=Knobs(latency_ms=50, inflight=inflight, load_ms=0, in_order=True),
         faults=(
             Fault(Kind.CHANGE),
-            Fault(Kind.STALL_DISK, Target.ANY, after_ms=2000, span_ms=1600, pick=1),
-            Fault(Kind.STALL_DISK, Target.ANY, span_ms=1600, pick=2),
+            Fault(Kind.STALLED_DISK, Target.ANY, after_ms=2000, span_ms=1600, pick=1),
+            Fault(Kind.STALLED_DISK, Target.ANY, span_ms=1600, pick=2),
             Fault(Kind.BURST, pick=3),
-            Fault(Kind.WIPE, Target.ANY, after_ms=1000, span_ms=1, pick=LEARNER),
+            Fault(Kind.LOSE_DISK, Target.ANY, after_ms=1000, span_ms=1, pick=LEARNER),
             Fault(Kind.DEAF, Target.ANY, after_ms=900, span_ms=1000, pick=LEARNER),
             Fault(Kind.REPLAY, Target.MOST_BEHIND, after_ms=900, pick=25),
         ),
@@ -38,11 +38,11 @@ def lost_promotion() -> Schedule:
         ),
         faults=(
             Fault(Kind.CHANGE),
-            Fault(Kind.STALL_DISK, Target.MOST_BEHIND, after_ms=2000, span_ms=487),
+            Fault(Kind.STALLED_DISK, Target.MOST_BEHIND, after_ms=2000, span_ms=487),
             Fault(Kind.CHANGE, pick=1),
             Fault(Kind.BURST, pick=3),
             Fault(Kind.MUTE, Target.ANY, after_ms=415, span_ms=15, pick=LEARNER),
-            Fault(Kind.WIPE, Target.ANY, span_ms=1, pick=LEARNER),
+            Fault(Kind.LOSE_DISK, Target.ANY, span_ms=1, pick=LEARNER),
         ),
         seed=176,
     )

@@ -10,6 +10,7 @@ from typing import Final
 
 import attrs
 
+from kactors.plain_text import listed
 from kactors.scenario.runner.outcome import Outcome, Violation
 from kactors.scenario.runner.timeline import GoalOutcome, Sample, Timeline
 
@@ -42,7 +43,7 @@ def disturbances_of(timeline: Timeline) -> list[Disturbance]:
     disturbances = [
         Disturbance(
             at_s,
-            f"{kind} {_listed([name for _, names in faults for name in names])}".strip(),
+            f"{kind} {listed([name for _, names in faults for name in names], _NAMED_MAX)}".strip(),
             tuple(named for named, _ in faults),
         )
         for (at_s, kind), faults in groups.items()
@@ -52,16 +53,10 @@ def disturbances_of(timeline: Timeline) -> list[Disturbance]:
         verb, _, target = (step.summary or step.step).partition(" ")
         steps.setdefault((step.begun_s, verb), []).append(target)
     disturbances += [
-        Disturbance(at_s, f"{verb} {_listed(targets)}".strip())
+        Disturbance(at_s, f"{verb} {listed(targets, _NAMED_MAX)}".strip())
         for (at_s, verb), targets in steps.items()
     ]
     return sorted(disturbances, key=lambda disturbance: disturbance.at_s)
-
-
-def _listed(names: Sequence[str]) -> str:
-    unique = list(dict.fromkeys(names))
-    more = f" and {len(unique) - _NAMED_MAX} more" if len(unique) > _NAMED_MAX else ""
-    return ", ".join(unique[:_NAMED_MAX]) + more
 
 
 def _until(disturbances: Sequence[Disturbance], at_s: float) -> list[Disturbance]:
@@ -119,7 +114,7 @@ class FindingGroup:
         if not others:
             return f"{after}: {first.text}"
         names = [repr(one.signature.removeprefix("goal: ")) for one in self.violations]
-        return f"{after}, {len(names)} goals failed: {_listed(names)}"
+        return f"{after}, {len(names)} goals failed: {listed(names, _NAMED_MAX)}"
 
 
 def findings_of(outcome: Outcome) -> list[FindingGroup]:

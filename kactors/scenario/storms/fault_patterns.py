@@ -288,7 +288,7 @@ def _draw_full_volume(draw: Draw) -> tuple[Fault, ...]:
 POD_PATTERNS: Final[Mapping[str, FaultPattern]] = {
     "kill-process": _draw_killed_process,
     "out-of-memory": _draw_out_of_memory,
-    "full-volume": _draw_full_volume,
+    "volume-full": _draw_full_volume,
 }
 """Patterns for applications, by name; a storm uses them only if it names them."""
 
@@ -322,10 +322,10 @@ FAULT_PATTERNS: Final[Mapping[str, FaultPattern]] = {
     "clock-drift": _draw_clock_drift,
     "slow-disk": disk_fault_patterns.slow_disk,
     "stalled-disk": disk_fault_patterns.stalled_disk,
-    "full-disk": disk_fault_patterns.full_disk,
-    "read-error": disk_fault_patterns.read_error,
-    "write-error": disk_fault_patterns.write_error,
-    "sync-error": disk_fault_patterns.sync_error,
+    "disk-full": disk_fault_patterns.full_disk,
+    "disk-read-error": disk_fault_patterns.read_error,
+    "disk-write-error": disk_fault_patterns.write_error,
+    "disk-sync-error": disk_fault_patterns.sync_error,
     "torn-write": disk_fault_patterns.torn_write,
     "lose-disk": _draw_lost_disk,
     "lost-write": disk_fault_patterns.lost_write,

@@ -12,9 +12,9 @@ from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS
 
 _PAST_QUORUM: Final = ("bounce-majority", "bounce-all")
 #: These take their target down, so they need the permission of the budget.
-_TAKE_DOWN: Final = ("power-loss", "disk-error", *_PAST_QUORUM)
+_TAKE_DOWN: Final = ("disk-error", *_PAST_QUORUM)
 #: These also strike nodes, and the leader of etcd by its role.
-_OF_ANY_HOST: Final = ("stop", "slow-link", "rush", "clock-back", "drift")
+_OF_ANY_HOST: Final = ("stop", "clock-back")
 
 
 def _draw_named(name: str, draw: Draw) -> tuple[Fault, ...]:
@@ -38,10 +38,7 @@ def _draw_named(name: str, draw: Draw) -> tuple[Fault, ...]:
 
 
 MEMBER_PATTERNS: Final[Mapping[str, FaultPattern]] = {
-    **{name: partial(_draw_named, name) for name in VOCABULARY if name not in FAULT_PATTERNS},
-    # A member of etcd with damaged data needs a new disk, which these patterns give it.
-    "corruption": FAULT_PATTERNS["bit-rot"],
-    "wipe": FAULT_PATTERNS["lose-disk"],
+    name: partial(_draw_named, name) for name in VOCABULARY if name not in FAULT_PATTERNS
 }
 """The names that `FAULT_PATTERNS` lacks."""
 

@@ -21,6 +21,7 @@ from kactors.cluster.topology import Topology
 from kactors.faults.checks import as_call
 from kactors.faults.fault import Fault
 from kactors.faults.host import Bounce, Pause
+from kactors.faults.names import present_name
 from kactors.faults.network import Isolate
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At, For
@@ -32,7 +33,7 @@ from kactors.scenario.storms.fault_patterns import FAULT_PATTERNS, POD_PATTERNS
 from kactors.scenario.storms.member_faults import MEMBER_PATTERNS, member_fault
 from kactors.scenario.storms.outages import Moment, outage
 
-__all__ = ["Drawn", "Storm", "controller_faults"]
+__all__ = ["STORM_FAULTS", "Drawn", "Storm", "controller_faults"]
 
 _LENGTHS: Final = (1, 3, 6, 12, 24)
 _WEIGHT_MAX: Final = 100
@@ -41,7 +42,9 @@ OUTAGE: Final = "outage"
 #: The pattern that adds a stopped process or a power loss of several masters to some runs.
 MEMBER_FAULT: Final = "member-fault"
 _MEMBER_FAULTS: Final = 0.3
-_PATTERNS: Final = {**MEMBER_PATTERNS, **FAULT_PATTERNS, **POD_PATTERNS}
+_PATTERNS: Final = {**FAULT_PATTERNS, **MEMBER_PATTERNS, **POD_PATTERNS}
+#: Every fault that a storm can have.
+STORM_FAULTS: Final = (*_PATTERNS, OUTAGE, MEMBER_FAULT)
 #: Share of the runs with an outage, and of these the share without any other fault.
 _OUTAGES: Final = 0.3
 _ALONE: Final = 0.5
@@ -72,10 +75,9 @@ class Storm:
     """Random faults and settings, drawn from the seed of each run.
 
     Attributes:
-        patterns: names of what it may consist of; ``outage``, ``member-fault`` and all of
-            `kactors.scenario.storms.fault_patterns.FAULT_PATTERNS` unless given.
-            ``kill-process``, ``out-of-memory`` and ``full-volume`` are used only if named,
-            as are the other names of `kactors.faults.vocabulary`, such as ``stop``.
+        patterns: the names of the faults to draw from, as in ``--fault``. By default all but
+            ``kill-process``, ``out-of-memory``, ``volume-full``, ``stop``, ``deaf``, ``mute``,
+            ``clock-back``, ``disk-error``, ``bounce-majority`` and ``bounce-all``.
         most: the largest number of patterns.
         knobs: whether settings of the components may be turned, too.
     """
@@ -90,9 +92,8 @@ class Storm:
     def _check_patterns(self, attribute: object, value: tuple[str, ...]) -> None:
         del attribute
         for name in value:
-            known = (*_PATTERNS, OUTAGE, MEMBER_FAULT)
-            if name not in known:
-                near = get_close_matches(name, known, n=1) or known
+            if present_name(name) not in STORM_FAULTS:
+                near = get_close_matches(name, STORM_FAULTS, n=1) or STORM_FAULTS
                 raise InvalidScenario(
                     f"a storm has no {name!r}: did you mean {' or '.join(map(repr, near))}?",
                     literal=name,
@@ -178,7 +179,7 @@ class Storm:
         faults: list[Fault] = []
         for _ in range(length):
             (pattern,) = chance.choices(list(weights), list(weights.values()))
-            faults += _PATTERNS[pattern](draw)
+            faults += _PATTERNS[present_name(pattern)](draw)
         return faults
 
     def _weights(self, chance: Random) -> dict[str, int]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from itertools import combinations
 from typing import Final
 
 from kactors.faults import (
@@ -60,16 +61,21 @@ def _draw_clock_fault(chance: Random, nodes: Sequence[str], start: At, end: For)
     return [ClockDrift(name, chance.randint(1, 400_000), start=start, end=end)]
 
 
-def _packet(chance: Random, nodes: Sequence[str], start: At, end: For) -> list[Fault]:
-    """Return faults that lose, duplicate, reorder or delay messages among nodes."""
-    kinds: tuple[Callable[[str, str], Fault], ...] = (
-        lambda source, other: Loss(source, other, 0.3, start=start, end=end),
-        lambda source, other: Duplicate(source, other, 0.3, spread=0.5, start=start, end=end),
-        lambda source, other: Reorder(source, other, 0.3, spread=0.5, start=start, end=end),
-        lambda source, other: Delay(source, other, Exponential(0.2), start=start, end=end),
-    )
-    kind = kinds[chance.below(len(kinds))]
-    return [kind(node, other) for index, node in enumerate(nodes) for other in nodes[index + 1 :]]
+#: Faults of one link, for its two ends and a period.
+_PACKET_FAULTS: Final[Mapping[str, Callable[..., Fault]]] = {
+    "loss": lambda *link, **period: Loss(link[0], link[1], 0.3, **period),
+    "duplicate": lambda *link, **period: Duplicate(link[0], link[1], 0.3, spread=0.5, **period),
+    "reorder": lambda *link, **period: Reorder(link[0], link[1], 0.3, spread=0.5, **period),
+    "delay": lambda *link, **period: Delay(link[0], link[1], Exponential(0.2), **period),
+}
+
+
+def _packet(
+    names: Sequence[str], chance: Random, nodes: Sequence[str], start: At, end: For
+) -> list[Fault]:
+    """Return one of the named faults of packets, for all links between nodes."""
+    fault_of = _PACKET_FAULTS[names[chance.below(len(names))]]
+    return [fault_of(*link, start=start, end=end) for link in combinations(nodes, 2)]
 
 
 def _draw_nodes(chance: Random, nodes: Sequence[str]) -> list[str]:
@@ -86,15 +92,21 @@ def _draw_named(
     return list(faults)
 
 
-NEMESES: Final[Mapping[str, Draw]] = {
+FAULTS: Final[Mapping[str, Draw]] = {
     **{name: partial(_draw_named, name) for name in VOCABULARY},
     "partition": _partition,
-    "kill": _draw_kills,
     "pause": _draw_pauses,
-    "clock": _draw_clock_fault,
-    "packet": _packet,
+    **{name: partial(_packet, (name,)) for name in ("loss", "duplicate", "reorder")},
 }
-"""The kinds of faults: those of `VOCABULARY`, and five that mean what they do in Jepsen."""
+"""The faults by their names; partitions and pauses have the shapes that they have in Jepsen."""
+
+NEMESES: Final[Mapping[str, Draw]] = {
+    **FAULTS,
+    "kill": _draw_kills,
+    "clock": _draw_clock_fault,
+    "packet": partial(_packet, tuple(_PACKET_FAULTS)),
+}
+"""The faults, and the further names that Maelstrom's ``--nemesis`` has."""
 
 
 def draw_faults(

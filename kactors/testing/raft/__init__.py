@@ -6,7 +6,7 @@ use it:
 * `survives` runs one `Schedule` and raises an exception with all details of a failure;
 * `strategies.raft_schedules` lets hypothesis choose schedules, and `stateful.RaftMachine` single
   steps;
-* `hunt` runs thousands of schedules from a seed, and `minimise` shrinks those that fail.
+* `hunt` runs thousands of schedules from a seed, and `shrink` simplifies those that fail.
 
 Start reading with `protocol`, then `schedule`, `storm` and `world`. `traits` and `rules` hold an
 implementation to what it declares.
@@ -44,8 +44,8 @@ from kactors.testing.raft.storm import storm as storm
 from kactors.testing.raft.subject import AIMED as AIMED
 from kactors.testing.raft.subject import Hunt as Hunt
 from kactors.testing.raft.subject import hunt as hunt
-from kactors.testing.raft.subject import minimise as minimise
 from kactors.testing.raft.subject import nth_schedule as nth_schedule
+from kactors.testing.raft.subject import shrink as shrink
 from kactors.testing.raft.survive import PropertyBroken as PropertyBroken
 from kactors.testing.raft.survive import explain as explain
 from kactors.testing.raft.survive import survives as survives

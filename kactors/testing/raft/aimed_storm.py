@@ -24,24 +24,24 @@ _OUTAGES: Final = (
     Kind.ISOLATE,
     Kind.MUTE,
     Kind.DEAF,
-    Kind.POWER_LOSS,
-    Kind.HOLD,
+    Kind.LONG_BOUNCE,
+    Kind.CLOG,
     Kind.PROPOSE_AND_ISOLATE,
-    Kind.STALL_DISK,
+    Kind.STALLED_DISK,
     Kind.STOP,
 )
 #: Faults of one member's power, disk or clock.
 _FAILURES: Final = (
     Kind.BOUNCE,
     Kind.BOUNCE_MAJORITY,
-    Kind.CRASH_AT_STEP,
+    Kind.BOUNCE_AT_STEP,
     Kind.TORN_WRITE,
     Kind.DISK_ERROR,
-    Kind.CORRUPTION,
-    Kind.RUSH,
+    Kind.BIT_ROT,
+    Kind.CLOCK_JUMP,
     Kind.CLOCK_BACK,
 )
-_POWER_LOSSES: Final = (Kind.BOUNCE, Kind.POWER_LOSS, Kind.BOUNCE, Kind.CRASH_AT_STEP)
+_POWER_LOSSES: Final = (Kind.BOUNCE, Kind.LONG_BOUNCE, Kind.BOUNCE, Kind.BOUNCE_AT_STEP)
 #: What clients and operators ask of a cluster.
 _REQUESTS: Final = (
     Kind.BURST,
@@ -201,7 +201,7 @@ class _Episodes:
 
     def elect(self) -> None:
         """Cause an election, and strike during it."""
-        kinds = (Kind.ISOLATE, Kind.POWER_LOSS, Kind.PROPOSE_AND_ISOLATE, Kind.TRANSFER, Kind.STOP)
+        kinds = (Kind.ISOLATE, Kind.LONG_BOUNCE, Kind.PROPOSE_AND_ISOLATE, Kind.TRANSFER, Kind.STOP)
         timeouts = random_choice(self._rng, (2, 2, 3, 3, 4, 4, 1, 20))
         self._begin(kinds, Target.LEADER, timeouts * self._timeout_ms)
         self._strike(_ELECTION_MOMENTS)
@@ -253,7 +253,7 @@ class _Episodes:
     def transfer(self) -> None:
         """Transfer leadership to a member that may be slow, around changes of the members."""
         rng = self._rng
-        self._begin((Kind.HOLD, Kind.STOP, Kind.ISOLATE, Kind.BURST), Target.ANY)
+        self._begin((Kind.CLOG, Kind.STOP, Kind.ISOLATE, Kind.BURST), Target.ANY)
         heir = self.faults[-1].pick
         if rng.below(2):
             self._add(_CHANGES)

@@ -1,7 +1,7 @@
 """Draws a failure as an HTML page, with roles and messages over time.
 
 Each member has a lane, whose colour is the term, and whose height is the role (highest for a
-leader, hatched for a candidate); a gap is a crash. Slanted lines are messages, dashed if they were
+leader, hatched for a candidate); a gap is downtime. Slanted lines are messages, dashed if they were
 lost; granted votes are bold. Time is not to scale: idle periods are compressed, and busy ones
 stretched. The page has no scripts and no external files, and supports light and dark mode.
 """
@@ -328,7 +328,7 @@ circle.violation { stroke: var(--bad); stroke-width: 3; fill: none; }
 </style>
 <h1>$title</h1>
 <p>$name. ${left_out}Time runs to the right and is not to scale: order is kept, silence is
-shortened. The colour of a lane is the term; leaders are tall, candidates hatched; ✕ is a crash.
+shortened. The colour of a lane is the term; leaders are tall, candidates hatched; at ✕ it goes down.
 Bold lines are votes granted, dashed stubs are messages that never arrived. The red line is where
 the property broke. Point at anything to read it.</p>
 <div class=chart>$names<div>$drawing</div></div>

@@ -99,7 +99,7 @@ class Injector:
         self, fault: Fault, process: Process, effect: Effect, span_ms: int
     ) -> None:
         effect.felt = True
-        process.crash(power=fault.kind is not Kind.CRASH)
+        process.crash(power=fault.kind is not Kind.REBOOT)
         self.world.after(span_ms * _MS, process.start)
 
     def crash(self, fault: Fault, effect: Effect, process: Process) -> bool:
@@ -346,8 +346,8 @@ class Injector:
 
     def burst_of_faults(self, fault: Fault, effect: Effect) -> bool:
         """Increase the rates of lost or repeated messages on all links."""
-        loss = (150, 400)[fault.pick % 2] if fault.kind is Kind.LOSSY else 0
-        echo = (100, 300)[fault.pick % 2] if fault.kind is Kind.ECHO else 0
+        loss = (150, 400)[fault.pick % 2] if fault.kind is Kind.LOSS else 0
+        echo = (100, 300)[fault.pick % 2] if fault.kind is Kind.DUPLICATE else 0
         burst = (effect, loss, echo)
         bursts = self.world.network.bursts
         bursts.append(burst)
@@ -418,30 +418,30 @@ def _last_index(process: Process) -> int:
 
 #: Faults of one member, which is their last argument.
 _AT_MEMBERS: dict[Kind, Callable[[Injector, Fault, Effect, Process], bool]] = {
-    Kind.CRASH: Injector.crash,
-    Kind.POWER_LOSS: Injector.crash,
-    Kind.CRASH_AT_STEP: Injector.crash_later,
+    Kind.REBOOT: Injector.crash,
+    Kind.LONG_BOUNCE: Injector.crash,
+    Kind.BOUNCE_AT_STEP: Injector.crash_later,
     Kind.TORN_WRITE: Injector.crash_later,
     Kind.BOUNCE: Injector.crash,
-    Kind.WIPE: Injector.wipe,
+    Kind.LOSE_DISK: Injector.wipe,
     Kind.PAUSE: Injector.pause,
-    Kind.DRIFT: Injector.drift,
-    Kind.RUSH: Injector.rush,
+    Kind.CLOCK_DRIFT: Injector.drift,
+    Kind.CLOCK_JUMP: Injector.rush,
     Kind.SLOW_DISK: Injector.slow_disk,
-    Kind.STALL_DISK: Injector.stall_disk,
+    Kind.STALLED_DISK: Injector.stall_disk,
     Kind.ISOLATE: Injector.isolate,
     Kind.ISOLATE_PAIR: Injector.isolate,
     Kind.PROPOSE_AND_ISOLATE: Injector.isolate,
     Kind.DEAF: Injector.isolate,
     Kind.MUTE: Injector.isolate,
-    Kind.CUT_LINK: Injector.cut_link,
-    Kind.HOLD: Injector.hold,
+    Kind.CUT: Injector.cut_link,
+    Kind.CLOG: Injector.hold,
     Kind.REPLAY: Injector.replay,
     Kind.BOUNCE_MAJORITY: Injector.bounce_majority,
     Kind.STOP: Injector.pause,
     Kind.CLOCK_BACK: Injector.clock_back,
     Kind.DISK_ERROR: Injector.crash_later,
-    Kind.CORRUPTION: Injector.corrupt,
+    Kind.BIT_ROT: Injector.corrupt,
     Kind.DROP: Injector.drop,
 }
 #: Faults of several members.
@@ -450,9 +450,9 @@ _AT_CLUSTER: dict[Kind, Callable[[Injector, Fault, Effect], bool]] = {
     Kind.PARTITION: Injector.partition,
     Kind.BRIDGE: Injector.partition,
     Kind.RING: Injector.partition,
-    Kind.SWIZZLE: Injector.swizzle,
-    Kind.LOSSY: Injector.burst_of_faults,
-    Kind.ECHO: Injector.burst_of_faults,
+    Kind.SWIZZLE_CLOG: Injector.swizzle,
+    Kind.LOSS: Injector.burst_of_faults,
+    Kind.DUPLICATE: Injector.burst_of_faults,
     Kind.CHANGE: Injector.change,
     Kind.TRANSFER: Injector.transfer,
     Kind.HEAL: Injector.heal,

@@ -152,7 +152,7 @@ class RecoveryPhase:
         first = leader.member
         members.remove(first)
         other = members[self.dice.below(len(members))]
-        self.world.network.cut(Effect(Kind.CUT_LINK), ((first, other), (other, first)))
+        self.world.network.cut(Effect(Kind.CUT), ((first, other), (other, first)))
 
     # Waiting
 

@@ -20,32 +20,36 @@ class _Named(Enum):
 
 
 class Kind(_Named):
-    """The kind of a fault. Each ends after its span; see `kactors.testing.raft.injector`."""
+    """The kind of a fault. Each ends after its span; see `kactors.testing.raft.injector`.
 
-    #: The process dies; the operating system still writes its buffered data.
-    CRASH = "crash"
-    #: The power fails: only a part of what was not synced is on the disk afterwards.
-    POWER_LOSS = "power loss"
-    #: As a power loss, but after a few more of the small steps between taking and applying.
-    CRASH_AT_STEP = "crash at step"
+    The names are those of `kactors.faults.names`. The values are older; they are the keys in JSON
+    and replay files, and are shown nowhere else.
+    """
+
+    #: The process ends; the operating system still writes its buffered data.
+    REBOOT = "crash"
+    #: The power fails for the span; only a part of the unsynced writes is on the disk afterwards.
+    LONG_BOUNCE = "power loss"
+    #: As a long bounce, but after a few more of the small steps between taking and applying.
+    BOUNCE_AT_STEP = "crash at step"
     #: The power fails in the midst of the target's next write of several records, within the span.
     TORN_WRITE = "torn write"
-    #: A power loss, and back at once.
+    #: The power fails, and is back at once.
     BOUNCE = "bounce"
     #: The power fails everywhere, and all are back within the span.
     BOUNCE_ALL = "bounce all"
     #: The disk is lost; the member comes back with an empty one.
-    WIPE = "wipe"
+    LOSE_DISK = "wipe"
     #: Nothing happens in the process; then everything at once, ticks first.
     PAUSE = "pause"
     #: The clock runs slower or faster.
-    DRIFT = "drift"
+    CLOCK_DRIFT = "drift"
     #: The clock jumps ahead by an election timeout or two.
-    RUSH = "rush"
+    CLOCK_JUMP = "rush"
     #: Writes take much longer.
     SLOW_DISK = "slow disk"
     #: No write is durable before the span is over.
-    STALL_DISK = "stall disk"
+    STALLED_DISK = "stall disk"
     #: No member reaches the target, and it reaches none.
     ISOLATE = "isolate"
     #: As isolate, but one companion stays with the target.
@@ -57,7 +61,7 @@ class Kind(_Named):
     #: No member receives the target's messages.
     MUTE = "mute"
     #: One link is cut, one way or both.
-    CUT_LINK = "cut link"
+    CUT = "cut link"
     #: Two halves.
     PARTITION = "partition"
     #: Two halves, and one member that reaches both.
@@ -65,15 +69,15 @@ class Kind(_Named):
     #: Each member reaches only its two neighbours.
     RING = "ring"
     #: Links are held one after the other, and released in another order.
-    SWIZZLE = "swizzle"
+    SWIZZLE_CLOG = "swizzle"
     #: The messages from and to the target are held, and delivered afterwards.
-    HOLD = "hold"
+    CLOG = "hold"
     #: Messages of long ago come again.
     REPLAY = "replay"
     #: Many messages are lost.
-    LOSSY = "lossy"
+    LOSS = "lossy"
     #: Many messages come twice, and late.
-    ECHO = "echo"
+    DUPLICATE = "echo"
     #: The members are changed.
     CHANGE = "change"
     #: Leadership is handed over to the target.
@@ -93,7 +97,7 @@ class Kind(_Named):
     #: Writes fail; at the first one the member stops, and it is back after the span.
     DISK_ERROR = "disk error"
     #: The target restarts and finds damaged data: an incomplete snapshot, or else its whole disk.
-    CORRUPTION = "corruption"
+    BIT_ROT = "corruption"
     #: The messages of the target that are under way are lost.
     DROP = "drop"
     #: The leader is asked for any change of the members, also a pointless or an invalid one.
@@ -106,6 +110,26 @@ class Kind(_Named):
     BATCH = "batch"
     #: The target's driver tells it to campaign, to forget its leader, or that a member is silent.
     HINT = "hint"
+
+    # The earlier names, as aliases.
+    CRASH = REBOOT
+    POWER_LOSS = LONG_BOUNCE
+    CRASH_AT_STEP = BOUNCE_AT_STEP
+    WIPE = LOSE_DISK
+    DRIFT = CLOCK_DRIFT
+    RUSH = CLOCK_JUMP
+    STALL_DISK = STALLED_DISK
+    CUT_LINK = CUT
+    SWIZZLE = SWIZZLE_CLOG
+    HOLD = CLOG
+    LOSSY = LOSS
+    ECHO = DUPLICATE
+    CORRUPTION = BIT_ROT
+
+    @property
+    def label(self) -> str:
+        """The name in reports and in ``--fault``."""
+        return self.name.lower().replace("_", "-")
 
 
 class Target(_Named):

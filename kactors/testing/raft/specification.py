@@ -17,12 +17,12 @@ DEVIATION: Final = "every step is one of the TLA+ specification"
 _UNKNOWN: Final = {
     Kind.CHANGE: "joint configurations",
     Kind.ANY_CHANGE: "joint configurations",
-    Kind.CORRUPTION: "member that loses its disk",
+    Kind.BIT_ROT: "member that loses its disk",
     Kind.DISK_ERROR: "partly written disk",
     Kind.BOUNCE_MAJORITY: "partly written disk",
-    Kind.WIPE: "member that loses its disk",
-    Kind.CRASH_AT_STEP: "partly written disk",
-    Kind.POWER_LOSS: "partly written disk",
+    Kind.LOSE_DISK: "member that loses its disk",
+    Kind.BOUNCE_AT_STEP: "partly written disk",
+    Kind.LONG_BOUNCE: "partly written disk",
     Kind.TORN_WRITE: "partly written disk",
 }
 

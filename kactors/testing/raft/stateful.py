@@ -110,7 +110,9 @@ class RaftMachine(RuleBasedStateMachine):
         self._inject_fault(kind, whom, span_ms, pick)
 
     @rule(
-        kind=st.sampled_from([Kind.BRIDGE, Kind.PARTITION, Kind.RING, Kind.SWIZZLE, Kind.HOLD]),
+        kind=st.sampled_from(
+            [Kind.BRIDGE, Kind.PARTITION, Kind.RING, Kind.SWIZZLE_CLOG, Kind.CLOG]
+        ),
         span_ms=_SPANS_MS,
         pick=_PICKS,
     )
@@ -119,7 +121,7 @@ class RaftMachine(RuleBasedStateMachine):
         self._inject_fault(kind, Target.ANY, span_ms, pick)
 
     @rule(
-        kind=st.sampled_from([Kind.BOUNCE, Kind.CRASH, Kind.POWER_LOSS, Kind.CRASH_AT_STEP]),
+        kind=st.sampled_from([Kind.BOUNCE, Kind.REBOOT, Kind.LONG_BOUNCE, Kind.BOUNCE_AT_STEP]),
         whom=_TARGETS,
         span_ms=_SPANS_MS,
         pick=_PICKS,
@@ -134,7 +136,7 @@ class RaftMachine(RuleBasedStateMachine):
         self._inject_fault(Kind.BOUNCE_ALL, Target.ANY, span_ms, pick)
 
     @rule(
-        kind=st.sampled_from([Kind.STALL_DISK, Kind.SLOW_DISK, Kind.PAUSE, Kind.RUSH]),
+        kind=st.sampled_from([Kind.STALLED_DISK, Kind.SLOW_DISK, Kind.PAUSE, Kind.CLOCK_JUMP]),
         whom=_TARGETS,
         span_ms=_SPANS_MS,
         pick=_PICKS,

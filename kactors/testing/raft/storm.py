@@ -27,11 +27,11 @@ from kactors.testing.raft.traits import Trait
 
 #: Kinds that need a capability or a trait.
 _NEEDS: Final[dict[Kind, Capability | Trait]] = {
-    Kind.WIPE: Capability.REJOIN,
+    Kind.LOSE_DISK: Capability.REJOIN,
     Kind.CHANGE: Capability.MEMBERSHIP,
     Kind.TRANSFER: Capability.TRANSFER,
     Kind.COMPACT: Capability.SNAPSHOTS,
-    Kind.CORRUPTION: Capability.REJOIN,
+    Kind.BIT_ROT: Capability.REJOIN,
     Kind.ANY_CHANGE: Trait.CHANGES_AT_COMMIT,
     Kind.ANY_TRANSFER: Trait.TIMEOUT_NOW,
     Kind.READS: Capability.READS,

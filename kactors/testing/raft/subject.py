@@ -6,8 +6,9 @@ from typing import Any, Final
 
 import attrs
 
+from kactors import search
 from kactors.search import Hunt as AnyHunt
-from kactors.search import Subject, explore, plainer, shrink
+from kactors.search import Subject, explore, plainer
 from kactors.testing.raft.aimed_storm import aimed_storm
 from kactors.testing.raft.dice import Dice
 from kactors.testing.raft.knobs import Knobs
@@ -160,7 +161,7 @@ def hunt(
     return explore(RaftSubject(implementation, scope), seed, numbers, Hunt())
 
 
-def minimise(
+def shrink(
     schedule: Schedule,
     implementation: Implementation | type[Any] = OURS,
     *,
@@ -179,7 +180,7 @@ def minimise(
     outcome = subject.run(schedule)
     if outcome.violation is None:
         return schedule
-    return shrink(subject, outcome, runs=runs, progress=progress)[0]
+    return search.shrink(subject, outcome, runs=runs, progress=progress)[0]
 
 
 # How schedules become smaller -------------------------------------------------------------------

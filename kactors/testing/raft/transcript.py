@@ -63,8 +63,10 @@ def _describe_happening(happening: RecordedStep, implementation: Implementation)
             return f"{member}     {describe_view(detail)}"
         case "rewritten":
             return f"{member}     removes {_entries_text(detail)} from its log"
-        case "start" | "stop":
-            return f"{member}     {happening.kind} {detail}".rstrip()
+        case "start":
+            return f"{member}     start {detail}".rstrip()
+        case "stop":  # not in that word, which is the name of another fault
+            return f"{member}     goes down"
         case "fault":
             return f"fault {detail}"
         case _:

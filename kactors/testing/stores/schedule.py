@@ -9,6 +9,7 @@ import attrs
 from kactors.errors import KactorsError
 from kactors.faults import FaultPlan, from_json, to_json
 from kactors.faults.fault import Fault
+from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY, draw_named_fault
 from kactors.runtime import Random, stream
 from kactors.testing.stores.store import FAMILIES, MEMBERSHIP, OPERATIONS, Store, StoreError
@@ -156,7 +157,7 @@ def _draw_faults(chance: Random, store: Store, periods: Periods) -> Iterator[Fau
         if (
             names := [
                 name
-                for name in FAMILIES.get(family, (family,))
+                for name in FAMILIES.get(family, (present_name(family),))
                 if VOCABULARY[name].least_members <= len(members)
             ]
         )

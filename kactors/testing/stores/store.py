@@ -10,6 +10,7 @@ from typing import Any, Final
 import attrs
 
 from kactors.errors import KactorsError
+from kactors.faults.names import present_name
 from kactors.faults.vocabulary import VOCABULARY
 from kactors.search.user_code import located
 
@@ -17,17 +18,18 @@ from kactors.search.user_code import located
 PROMISES: Final = ("linearizable", "durable")
 #: The kinds of faults that a run can have, unless a store names its own.
 FAULTS: Final = ("power", "kill", "pause", "stop", "cut", "slow", "clock")
-#: Names that stand for faults of the vocabulary; one that is listed twice is drawn twice as often.
+#: Names that stand for several faults; one that is listed twice is drawn twice as often. Because
+#: ``cut`` is a family here, the single fault of that name is written ``cut-link``.
 FAMILIES: Final[Mapping[str, tuple[str, ...]]] = {
-    "power": ("power-loss", "bounce-majority", "bounce-all"),
-    "kill": ("crash",),
-    "cut": ("partition", "partition", "isolate", "mute", "deaf", "bridge", "ring", "cut-link"),
-    "slow": ("slow-link",),
-    "clock": ("rush", "clock-back", "drift"),
-    "disk": ("stall-disk",),
+    "power": ("bounce", "bounce-majority", "bounce-all"),
+    "kill": ("reboot",),
+    "cut": ("partition", "partition", "isolate", "mute", "deaf", "bridge", "ring", "cut"),
+    "slow": ("delay",),
+    "clock": ("clock-jump", "clock-back", "clock-drift"),
+    "disk": ("stalled-disk",),
 }
 #: All kinds that a store can name.
-_KINDS: Final = (*FAMILIES, *VOCABULARY)
+_KINDS: Final = tuple(dict.fromkeys((*FAMILIES, *VOCABULARY)))
 #: The operations that change the members.
 MEMBERSHIP: Final = ("add_voter", "add_learner", "remove")
 #: The operations of an administrator that a store can have; each is a method of its client.
@@ -134,7 +136,7 @@ class Store:
         choices = {"faults": _KINDS, "operations": OPERATIONS, "spares": tuple(members)}
         for field, known in choices.items():
             for name in getattr(self, field):
-                if name not in known:
+                if (present_name(name) if field == "faults" else name) not in known:
                     yield f"{field}: {name!r} is not one of {', '.join(known)}"
         if set(members) <= set(self.spares):
             yield "spares: at least one member has to belong to the group from the start"

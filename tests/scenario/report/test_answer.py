@@ -75,7 +75,9 @@ def test_a_goal_shows_when_it_really_became_true(held):
 
 
 def test_goals_that_fail_after_one_fault_are_one_finding(violated):
-    assert answer_of(violated) == "After Bounce n1 at 2 s, 2 goals failed: 'one runs', 'two run'."
+    assert (
+        answer_of(violated) == "After Bounce n1 at 2 s, 2 goals failed: 'one runs' and 'two run'."
+    )
     bug = Violation("watch", "watch: gap", "an event was skipped", 3.0)
     with_bug = attrs.evolve(violated, violations=(*violated.violations, bug))
     assert [len(group.violations) for group in findings_of(with_bug)] == [2, 1]

@@ -31,7 +31,7 @@ def world_of(seed=4, **knobs):
 
 
 def test_a_fault_strikes_the_member_at_its_moment():
-    fault = Fault(Kind.POWER_LOSS, Target.INVOLVED, span_ms=500, when=Moment.VOTE)
+    fault = Fault(Kind.LONG_BOUNCE, Target.INVOLVED, span_ms=500, when=Moment.VOTE)
     recorder = Recorder()
 
     run(Schedule(faults=(fault,), warm_up_ms=0, calm=Calm.NONE), recorder=recorder)
@@ -47,7 +47,7 @@ def test_a_fault_strikes_the_member_at_its_moment():
 
 
 def test_a_fault_waits_at_most_three_timeouts():
-    fault = Fault(Kind.CRASH, when=Moment.INSTALLATION)
+    fault = Fault(Kind.REBOOT, when=Moment.INSTALLATION)
 
     outcome = run(Schedule(faults=(fault,), warm_up_ms=0, wind_down_ms=0, calm=Calm.NONE))
 
@@ -129,4 +129,4 @@ def test_the_last_acknowledger_has_the_latest_entry():
     world.clients.write(world.leader())
     world.run_for(50 * MS)
 
-    assert Injector(world).victim(Fault(Kind.CRASH, Target.LAST_ACKNOWLEDGER)) is follower
+    assert Injector(world).victim(Fault(Kind.REBOOT, Target.LAST_ACKNOWLEDGER)) is follower

@@ -11,7 +11,7 @@ from kactors.testing.raft.world import World
 MS = 1_000_000
 #: Faults of the network as a whole, and a wish that waits for somebody to hear it.
 NOBODYS = (
-    *(Kind.LOSSY, Kind.ECHO, Kind.PARTITION, Kind.BRIDGE, Kind.RING, Kind.SWIZZLE),
+    *(Kind.LOSS, Kind.DUPLICATE, Kind.PARTITION, Kind.BRIDGE, Kind.RING, Kind.SWIZZLE_CLOG),
     Kind.CHANGE,
 )
 
@@ -51,7 +51,7 @@ def test_every_target_finds_somebody(target: Target) -> None:
     world = world_of()
     injector = Injector(world)
 
-    victim = injector.victim(Fault(Kind.CRASH, target, pick=3))
+    victim = injector.victim(Fault(Kind.REBOOT, target, pick=3))
 
     assert victim is not None
     leader = world.leader()
@@ -74,19 +74,19 @@ def test_a_second_disk_is_not_lost_before_the_first_is_back() -> None:
     world = world_of()
     injector = Injector(world)
 
-    assert injector.inject(Fault(Kind.WIPE, Target.MOST_BEHIND, span_ms=500))
-    assert not injector.inject(Fault(Kind.WIPE, Target.LEADER, span_ms=500))
+    assert injector.inject(Fault(Kind.LOSE_DISK, Target.MOST_BEHIND, span_ms=500))
+    assert not injector.inject(Fault(Kind.LOSE_DISK, Target.LEADER, span_ms=500))
     world.run_for(15_000 * MS)
 
     assert not world.wiped
-    assert injector.inject(Fault(Kind.WIPE, Target.LEADER, span_ms=500))
+    assert injector.inject(Fault(Kind.LOSE_DISK, Target.LEADER, span_ms=500))
 
 
 def test_clocks_are_left_alone_where_leases_trust_them() -> None:
     """A jump of the clock is beyond what lease reads promise to survive."""
     world = world_of(lease_reads=True)
 
-    assert not Injector(world).inject(Fault(Kind.RUSH, pick=1))
+    assert not Injector(world).inject(Fault(Kind.CLOCK_JUMP, pick=1))
 
 
 def test_a_change_waits_for_a_leader() -> None:

@@ -68,7 +68,7 @@ def test_losses_repeats_and_echoes_have_their_rates() -> None:
 
 def test_a_burst_raises_the_rates_for_a_while() -> None:
     post = Post()
-    burst = (Effect(Kind.LOSSY), 400, 0)
+    burst = (Effect(Kind.LOSS), 400, 0)
     post.network.bursts.append(burst)
 
     post.send(500)
@@ -84,7 +84,7 @@ def test_a_burst_raises_the_rates_for_a_while() -> None:
 def test_a_cut_loses_and_a_mended_link_delivers() -> None:
     """One way only, if one way is cut; two cuts must both be mended."""
     post = Post()
-    one, other = Effect(Kind.ISOLATE), Effect(Kind.CUT_LINK)
+    one, other = Effect(Kind.ISOLATE), Effect(Kind.CUT)
     post.network.cut(one, [(1, 2)])
     post.network.cut(other, [(1, 2)])
 
@@ -104,7 +104,7 @@ def test_what_is_held_arrives_at_the_release() -> None:
     """All of it, in order or backwards, unless another hold still has it."""
     for backwards in (False, True):
         post = Post()
-        hold, other = Effect(Kind.HOLD), Effect(Kind.SWIZZLE)
+        hold, other = Effect(Kind.CLOG), Effect(Kind.SWIZZLE_CLOG)
         post.network.hold(hold, [(1, 2)])
         post.network.hold(other, [(1, 2)])
         post.send(4)
@@ -137,7 +137,7 @@ def test_calm_ends_everything() -> None:
     """No losses, no cuts, no holds, and the latency of the calm."""
     post = Post(loss=500, echo=500, repeat=500, latency_ms=400)
     post.network.cut(Effect(Kind.ISOLATE), [(1, 2)])
-    post.network.hold(Effect(Kind.HOLD), [(2, 1)])
+    post.network.hold(Effect(Kind.CLOG), [(2, 1)])
     post.network.send(0, 2, 1, 1, "held")
 
     post.network.calm_down(0, latency_ms=1)

@@ -187,7 +187,7 @@ def test_applying_may_lag() -> None:
 def test_a_fuse_burns_down_between_any_two_steps(fuse: int) -> None:
     """Before the first write, between writes, before a message, between two entries, or never."""
     it = solo()
-    it.process.fuse, it.process.fuse_effect = fuse, Effect(Kind.CRASH_AT_STEP)
+    it.process.fuse, it.process.fuse_effect = fuse, Effect(Kind.BOUNCE_AT_STEP)
     it.core.owed = [OUTPUT]
 
     it.process.act(it.process._nothing)

@@ -15,8 +15,8 @@ CHAOS = Schedule(
     faults=(
         Fault(Kind.PROPOSE_AND_ISOLATE, after_ms=500, span_ms=2000, pick=3),
         Fault(Kind.BOUNCE, Target.LAST_VOTER, after_ms=700),
-        Fault(Kind.SWIZZLE, after_ms=900, span_ms=1500, pick=5),
-        Fault(Kind.POWER_LOSS, Target.LEADER, after_ms=2000, span_ms=800),
+        Fault(Kind.SWIZZLE_CLOG, after_ms=900, span_ms=1500, pick=5),
+        Fault(Kind.LONG_BOUNCE, Target.LEADER, after_ms=2000, span_ms=800),
     ),
     seed=7,
 )

@@ -33,10 +33,10 @@ def test_a_schedule_is_its_text(seed: int, number: int) -> None:
 
 def test_defaults_are_not_printed() -> None:
     """The printed arguments are those that matter."""
-    schedule = Schedule(faults=(Fault(Kind.CRASH, after_ms=5),), calm=Calm.BRIDGE)
+    schedule = Schedule(faults=(Fault(Kind.REBOOT, after_ms=5),), calm=Calm.BRIDGE)
 
     assert repr(schedule) == (
-        "Schedule(faults=(Fault(kind=Kind.CRASH, after_ms=5),), calm=Calm.BRIDGE)"
+        "Schedule(faults=(Fault(kind=Kind.REBOOT, after_ms=5),), calm=Calm.BRIDGE)"
     )
 
 

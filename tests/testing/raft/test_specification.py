@@ -30,11 +30,11 @@ def test_a_step_that_is_not_in_it_ends_the_run() -> None:
 
 def test_a_refusal_that_leaves_before_its_term_is_durable_is_no_deviation():
     faults = (
-        Fault(Kind.RUSH, Target.ANY, pick=21),
+        Fault(Kind.CLOCK_JUMP, Target.ANY, pick=21),
         Fault(Kind.PAUSE, Target.ANY, after_ms=8020, span_ms=2000, pick=2),
-        Fault(Kind.STALL_DISK, Target.ANY, after_ms=2000, span_ms=23),
+        Fault(Kind.STALLED_DISK, Target.ANY, after_ms=2000, span_ms=23),
         Fault(Kind.BURST),
-        Fault(Kind.CRASH, after_ms=11),
+        Fault(Kind.REBOOT, after_ms=11),
     )
     knobs = Knobs(members=4, pre_vote=False, check_quorum=False)
     times = {"warm_up_ms": 1000, "wind_down_ms": 0}

@@ -25,8 +25,8 @@ def test_rules_are_faults_and_waiting() -> None:
     machine.propose(Target.LEADER, 1)
     machine.isolate(Kind.DEAF, Target.LEADER, 500, 0)
     machine.divide(Kind.PARTITION, 500, 3)
-    machine.crash(Kind.POWER_LOSS, Target.MOST_BEHIND, 500, 0)
-    machine.delay(Kind.STALL_DISK, Target.ANY, 500, 0)
+    machine.crash(Kind.LONG_BOUNCE, Target.MOST_BEHIND, 500, 0)
+    machine.delay(Kind.STALLED_DISK, Target.ANY, 500, 0)
     machine.change(0)
     machine.black_out(500, 1)
     assert machine.world.now_ns == steps
@@ -36,7 +36,7 @@ def test_rules_are_faults_and_waiting() -> None:
     assert machine.world.now_ns == steps + 4_000_000_000
     armed = {kind for kind, count in machine.world.tally.counts.items() if count.armed}
     assert armed == {
-        *(Kind.BURST, Kind.DEAF, Kind.PARTITION, Kind.POWER_LOSS, Kind.STALL_DISK),
+        *(Kind.BURST, Kind.DEAF, Kind.PARTITION, Kind.LONG_BOUNCE, Kind.STALLED_DISK),
         *(Kind.CHANGE, Kind.BOUNCE_ALL, Kind.HEAL),
     }
     machine.teardown()
@@ -48,7 +48,7 @@ def test_what_breaks_in_a_step_breaks_the_step() -> None:
 
     def crash_often() -> None:
         for _ in range(5):
-            machine.crash(Kind.POWER_LOSS, Target.LEADER, 100, 0)
+            machine.crash(Kind.LONG_BOUNCE, Target.LEADER, 100, 0)
             machine.wait(1000)
 
     with MUTANT.apply(), pytest.raises(Broken, match="votes for one candidate"):

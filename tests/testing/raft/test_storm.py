@@ -74,7 +74,7 @@ def test_what_is_not_offered_is_not_asked_for() -> None:
     for schedule in many(frozenset()):
         kinds = {fault.kind for fault in schedule.faults}
 
-        assert not kinds & {Kind.WIPE, Kind.CHANGE, Kind.TRANSFER, Kind.COMPACT}
+        assert not kinds & {Kind.LOSE_DISK, Kind.CHANGE, Kind.TRANSFER, Kind.COMPACT}
         assert not schedule.knobs.lease_reads
         assert not schedule.knobs.snapshot_every
 

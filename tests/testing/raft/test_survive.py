@@ -21,7 +21,7 @@ from tests.mutants.planted import raft_mutant
 FAULTY = Schedule(
     faults=(
         Fault(Kind.ISOLATE, Target.LEADER, after_ms=500, span_ms=1500),
-        Fault(Kind.POWER_LOSS, Target.LAST_VOTER, after_ms=2500, span_ms=500),
+        Fault(Kind.LONG_BOUNCE, Target.LAST_VOTER, after_ms=2500, span_ms=500),
     ),
     seed=3,
 )

@@ -88,7 +88,7 @@ def test_faults_are_told_with_their_targets() -> None:
     """A schedule's faults are found again in the transcript of its run, in order."""
     faults = (
         Fault(Kind.ISOLATE, after_ms=500, span_ms=100),
-        Fault(Kind.CRASH, Target.MOST_BEHIND, after_ms=500, span_ms=100),
+        Fault(Kind.REBOOT, Target.MOST_BEHIND, after_ms=500, span_ms=100),
     )
     recorder = Recorder()
     run(Schedule(faults=faults, seed=3), recorder=recorder)

@@ -7,11 +7,11 @@ from kactors.testing.raft.protocol import Rng
 from kactors.testing.raft.schedule import Fault, Kind, Target
 
 
-@fault_script(Kind.HOLD)
+@fault_script(Kind.CLOG)
 def messages_of_a_former_leader(rng: Rng, timeout: int) -> list[Fault]:
     """Delay a leader's messages until there is a new leader."""
     return [
-        Fault(Kind.HOLD, Target.LEADER, timeout // 2, timeout * (2 + rng.below(4)), rng.below(6)),
+        Fault(Kind.CLOG, Target.LEADER, timeout // 2, timeout * (2 + rng.below(4)), rng.below(6)),
         Fault(Kind.BURST, Target.LEADER, rng.below(timeout // 2 + 1), pick=rng.below(2)),
         Fault(Kind.ISOLATE, Target.LEADER, rng.below(timeout + 1), timeout * (1 + rng.below(4))),
     ]
@@ -22,11 +22,11 @@ def late_votes(rng: Rng, timeout: int) -> list[Fault]:
     """Deliver the votes for one campaign during the candidate's next one."""
     pick = 1 + 6 * rng.below(4)
     return [
-        Fault(Kind.HOLD, Target.ANY, timeout, timeout, pick),
-        Fault(Kind.RUSH, Target.ANY, pick=pick),
+        Fault(Kind.CLOG, Target.ANY, timeout, timeout, pick),
+        Fault(Kind.CLOCK_JUMP, Target.ANY, pick=pick),
         Fault(Kind.MUTE, Target.ANY, rng.below(timeout // 4 + 1), 2 * timeout, pick),
-        Fault(Kind.RUSH, Target.ANY, rng.below(timeout // 4 + 1), pick=pick),
-        Fault(Kind.RUSH, Target.ANY, rng.below(timeout + 1), pick=pick + 2),
+        Fault(Kind.CLOCK_JUMP, Target.ANY, rng.below(timeout // 4 + 1), pick=pick),
+        Fault(Kind.CLOCK_JUMP, Target.ANY, rng.below(timeout + 1), pick=pick + 2),
     ]
 
 
@@ -37,7 +37,7 @@ def old_acknowledgements(rng: Rng, timeout: int) -> list[Fault]:
         Fault(Kind.ISOLATE_PAIR, Target.LEADER, timeout, 2 * timeout, rng.below(4)),
         Fault(Kind.BURST, Target.LEADER, pick=1 + rng.below(2)),
         Fault(
-            (Kind.RUSH, Kind.TRANSFER)[rng.below(2)],
+            (Kind.CLOCK_JUMP, Kind.TRANSFER)[rng.below(2)],
             Target.OLD_LEADER,
             timeout * (3 + rng.below(2)),
             pick=1,
@@ -49,7 +49,7 @@ def old_acknowledgements(rng: Rng, timeout: int) -> list[Fault]:
     ]
 
 
-@fault_script(Kind.HOLD)
+@fault_script(Kind.CLOG)
 def messages_of_an_earlier_start(rng: Rng, timeout: int) -> list[Fault]:
     """Deliver responses to a leader's messages after its restart and re-election.
 
@@ -58,15 +58,15 @@ def messages_of_an_earlier_start(rng: Rng, timeout: int) -> list[Fault]:
     quarter = max(1, timeout // 4)
     tenth = max(1, timeout // 10)
     return [
-        Fault((Kind.BOUNCE, Kind.CRASH)[rng.below(2)], Target.LEADER, 4 * timeout, tenth),
+        Fault((Kind.BOUNCE, Kind.REBOOT)[rng.below(2)], Target.LEADER, 4 * timeout, tenth),
         Fault(
-            (Kind.TRANSFER, Kind.RUSH)[rng.below(2)],
+            (Kind.TRANSFER, Kind.CLOCK_JUMP)[rng.below(2)],
             Target.OLD_LEADER,
             timeout * 3 // 2 + rng.below(timeout),
             pick=1,
         ),
         Fault(
-            Kind.HOLD,
+            Kind.CLOG,
             Target.LEADER,
             quarter + rng.below(2 * quarter),
             3 * quarter + rng.below(timeout),
@@ -74,14 +74,14 @@ def messages_of_an_earlier_start(rng: Rng, timeout: int) -> list[Fault]:
         ),
         Fault(Kind.REPLAY, Target.LEADER, pick=1 + 2 * rng.below(3)),
         Fault(Kind.MUTE, Target.LEADER, tenth + rng.below(quarter), 4 * timeout),
-        Fault(Kind.RUSH, Target.MOST_BEHIND, rng.below(tenth + 1), pick=1),
-        Fault(Kind.RUSH, Target.MOST_AHEAD, rng.below(tenth + 1), pick=1),
+        Fault(Kind.CLOCK_JUMP, Target.MOST_BEHIND, rng.below(tenth + 1), pick=1),
+        Fault(Kind.CLOCK_JUMP, Target.MOST_AHEAD, rng.below(tenth + 1), pick=1),
         Fault(Kind.BURST, Target.LEADER, quarter // 2 + rng.below(quarter)),
         Fault(Kind.BURST, Target.LEADER, quarter // 2),
     ]
 
 
-@fault_script(Kind.HOLD, leases=True)
+@fault_script(Kind.CLOG, leases=True)
 def late_confirmations_of_reads(rng: Rng, timeout: int) -> list[Fault]:
     """Deliver old acknowledgements to a disconnected leader while clients read.
 
@@ -92,7 +92,7 @@ def late_confirmations_of_reads(rng: Rng, timeout: int) -> list[Fault]:
     faults: list[Fault] = []
     for _ in range(1 + rng.below(3)):
         faults += [
-            Fault(Kind.HOLD, Target.LEADER, 2 * timeout, timeout - rng.below(2 * tenth), 1),
+            Fault(Kind.CLOG, Target.LEADER, 2 * timeout, timeout - rng.below(2 * tenth), 1),
             Fault(Kind.ISOLATE, Target.LEADER, tenth + rng.below(tenth), 2 * timeout),
             Fault(Kind.BURST, Target.LEADER, timeout + rng.below(2 * tenth)),
         ]
@@ -115,7 +115,7 @@ def two_snapshots(rng: Rng, timeout: int) -> list[Fault]:
     for _ in range(3 + rng.below(4)):
         third_ms = 60 + 40 * rng.below(5)
         faults += [
-            Fault(Kind.HOLD, Target.MOST_BEHIND, 1 + rng.below(50), 2 * third_ms + 150, 1),
+            Fault(Kind.CLOG, Target.MOST_BEHIND, 1 + rng.below(50), 2 * third_ms + 150, 1),
             Fault(Kind.BURST, after_ms=third_ms),
             Fault(Kind.COMPACT, after_ms=third_ms),
         ]

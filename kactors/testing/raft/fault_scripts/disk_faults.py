@@ -7,12 +7,12 @@ from kactors.testing.raft.protocol import Rng
 from kactors.testing.raft.schedule import Fault, Kind, Target
 
 
-@fault_script(Kind.STALL_DISK)
+@fault_script(Kind.STALLED_DISK)
 def slow_disk_during_elections(rng: Rng, timeout: int) -> list[Fault]:
     """Slow down a disk while leaders change."""
     return [
         Fault(
-            Kind.STALL_DISK,
+            Kind.STALLED_DISK,
             (Target.MOST_AHEAD, Target.LEADER, Target.ANY)[rng.below(3)],
             timeout // 2,
             timeout * (2 + rng.below(5)),
@@ -26,7 +26,7 @@ def slow_disk_during_elections(rng: Rng, timeout: int) -> list[Fault]:
             rng.below(4),
         ),
         Fault(
-            (Kind.ISOLATE, Kind.POWER_LOSS)[rng.below(2)],
+            (Kind.ISOLATE, Kind.LONG_BOUNCE)[rng.below(2)],
             Target.LEADER,
             timeout * (1 + rng.below(2)),
             timeout * (1 + rng.below(3)),
@@ -39,9 +39,9 @@ def restart_after_a_vote(rng: Rng, timeout: int) -> list[Fault]:
     """Restart a voter right after its vote, while the candidate is disconnected."""
     return [
         Fault(Kind.ISOLATE, Target.LEADER, timeout, 2 * timeout),
-        Fault(Kind.RUSH, Target.ANY, rng.below(timeout // 2 + 1), pick=rng.below(5)),
+        Fault(Kind.CLOCK_JUMP, Target.ANY, rng.below(timeout // 2 + 1), pick=rng.below(5)),
         Fault(Kind.BOUNCE, Target.LAST_VOTER, rng.below(timeout // 5 + 1)),
-        Fault(Kind.RUSH, Target.ANY, rng.below(timeout // 10 + 1), pick=rng.below(5)),
+        Fault(Kind.CLOCK_JUMP, Target.ANY, rng.below(timeout // 10 + 1), pick=rng.below(5)),
         Fault(Kind.BOUNCE, Target.LAST_VOTER, rng.below(timeout // 5 + 1)),
     ]
 
@@ -72,7 +72,7 @@ def member_that_needs_a_snapshot(rng: Rng, timeout: int) -> list[Fault]:
         Fault(Kind.COMPACT, Target.LEADER, rng.below(timeout + 1), pick=rng.below(3)),
         # What it gets comes twice, or the power fails while it gets it.
         Fault(
-            (Kind.REPLAY, Kind.POWER_LOSS, Kind.TORN_WRITE)[rng.below(3)],
+            (Kind.REPLAY, Kind.LONG_BOUNCE, Kind.TORN_WRITE)[rng.below(3)],
             Target.MOST_BEHIND,
             rng.below(2 * timeout + 1),
             timeout * (1 + rng.below(3)),
@@ -81,15 +81,15 @@ def member_that_needs_a_snapshot(rng: Rng, timeout: int) -> list[Fault]:
     ]
 
 
-@fault_script(Kind.STALL_DISK)
+@fault_script(Kind.STALLED_DISK)
 def torn_write_of_a_former_leader(rng: Rng, timeout: int) -> list[Fault]:
     """Cut the power of a former leader while it writes the entries that it has missed."""
     return [
         Fault(Kind.PROPOSE_AND_ISOLATE, Target.LEADER, timeout, 3 * timeout, 3),
         Fault(Kind.BURST, Target.LEADER, timeout * 5 // 2, pick=rng.below(2)),
-        Fault(Kind.STALL_DISK, Target.OLD_LEADER, timeout // 2 - 1, timeout),
+        Fault(Kind.STALLED_DISK, Target.OLD_LEADER, timeout // 2 - 1, timeout),
         Fault(
-            (Kind.POWER_LOSS, Kind.CRASH_AT_STEP)[rng.below(2)],
+            (Kind.LONG_BOUNCE, Kind.BOUNCE_AT_STEP)[rng.below(2)],
             Target.OLD_LEADER,
             rng.below(timeout // 2 + 1),
             timeout // 2,

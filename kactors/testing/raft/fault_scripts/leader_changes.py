@@ -27,9 +27,9 @@ def figure_8(rng: Rng, timeout: int) -> list[Fault]:
             timeout * (2 + rng.below(2)),
             rng.below(4),
         ),
-        Fault(Kind.RUSH, Target.OLD_LEADER, tenth + rng.below(timeout), pick=1),
+        Fault(Kind.CLOCK_JUMP, Target.OLD_LEADER, tenth + rng.below(timeout), pick=1),
         Fault(
-            (Kind.PROPOSE_AND_ISOLATE, Kind.ISOLATE, Kind.POWER_LOSS)[rng.below(3)],
+            (Kind.PROPOSE_AND_ISOLATE, Kind.ISOLATE, Kind.LONG_BOUNCE)[rng.below(3)],
             Target.LEADER,
             rng.below(4 * tenth),
             timeout * 3,
@@ -43,7 +43,7 @@ def leaders_lost_in_a_row(rng: Rng, timeout: int) -> list[Fault]:
     """Stop several leaders in a row, each with an entry that no other member has."""
     return [
         Fault(
-            (Kind.PROPOSE_AND_ISOLATE, Kind.ISOLATE_PAIR, Kind.POWER_LOSS)[rng.below(3)],
+            (Kind.PROPOSE_AND_ISOLATE, Kind.ISOLATE_PAIR, Kind.LONG_BOUNCE)[rng.below(3)],
             Target.LEADER,
             timeout * (1 + rng.below(3)) + rng.below(timeout),
             timeout * (2 + rng.below(3)),
@@ -60,7 +60,7 @@ def return_of_a_former_leader(rng: Rng, timeout: int) -> list[Fault]:
         Fault(Kind.PROPOSE_AND_ISOLATE, Target.LEADER, timeout, timeout * (3 + rng.below(3)), 3),
         Fault(Kind.BURST, Target.OLD_LEADER, timeout // 4, pick=rng.below(3)),
         Fault(
-            (Kind.ISOLATE, Kind.POWER_LOSS)[rng.below(2)],
+            (Kind.ISOLATE, Kind.LONG_BOUNCE)[rng.below(2)],
             Target.LEADER,
             timeout * (1 + rng.below(3)),
             timeout * (1 + rng.below(3)),

@@ -25,7 +25,7 @@ def changes_of_members_and_leaders(rng: Rng, timeout: int) -> list[Fault]:
     for _ in range(1 + rng.below(3)):
         faults.append(
             Fault(
-                (Kind.ISOLATE, Kind.POWER_LOSS, Kind.PARTITION, Kind.BOUNCE_ALL)[rng.below(4)],
+                (Kind.ISOLATE, Kind.LONG_BOUNCE, Kind.PARTITION, Kind.BOUNCE_ALL)[rng.below(4)],
                 Target.LEADER,
                 rng.below(timeout + 1),
                 timeout * (1 + rng.below(3)),
@@ -44,7 +44,7 @@ def promotion_that_a_learner_misses(rng: Rng, timeout: int) -> list[Fault]:
     return [
         Fault(Kind.CHANGE, after_ms=timeout, pick=0),
         Fault(
-            (Kind.ISOLATE, Kind.CUT_LINK)[rng.below(2)],
+            (Kind.ISOLATE, Kind.CUT)[rng.below(2)],
             Target.LEADER,
             timeout,
             timeout,
@@ -52,7 +52,7 @@ def promotion_that_a_learner_misses(rng: Rng, timeout: int) -> list[Fault]:
         ),
         Fault(Kind.CHANGE, pick=1),
         Fault(
-            (Kind.CRASH, Kind.POWER_LOSS, Kind.BOUNCE_ALL)[rng.below(3)],
+            (Kind.REBOOT, Kind.LONG_BOUNCE, Kind.BOUNCE_ALL)[rng.below(3)],
             Target.LEADER,
             1 + rng.below(timeout // 2),
             timeout // 2,
@@ -78,7 +78,7 @@ def leader_with_learners_only(rng: Rng, timeout: int) -> list[Fault]:
     ]
 
 
-@fault_script(Kind.WIPE)
+@fault_script(Kind.LOSE_DISK)
 def recovery_lost_in_a_power_failure(rng: Rng, timeout: int) -> list[Fault]:
     """Cut the power of a recovered member before its promotion is durable.
 
@@ -89,11 +89,11 @@ def recovery_lost_in_a_power_failure(rng: Rng, timeout: int) -> list[Fault]:
     readmitted_ms = timeout + 1000
     early_ms = 100 + rng.below(300)
     return [
-        Fault(Kind.WIPE, Target.ANY, timeout, timeout, pick),
-        Fault(Kind.STALL_DISK, Target.LEADER, readmitted_ms - early_ms, 1200),
-        Fault(Kind.STALL_DISK, Target.ANY, early_ms + rng.below(1000), 4000 + 2 * timeout, pick),
+        Fault(Kind.LOSE_DISK, Target.ANY, timeout, timeout, pick),
+        Fault(Kind.STALLED_DISK, Target.LEADER, readmitted_ms - early_ms, 1200),
+        Fault(Kind.STALLED_DISK, Target.ANY, early_ms + rng.below(1000), 4000 + 2 * timeout, pick),
         Fault(
-            (Kind.BOUNCE, Kind.POWER_LOSS)[rng.below(2)],
+            (Kind.BOUNCE, Kind.LONG_BOUNCE)[rng.below(2)],
             Target.ANY,
             1500 + rng.below(2000),
             timeout,
@@ -114,8 +114,8 @@ def lease_forgotten_at_a_restart(rng: Rng, timeout: int) -> list[Fault]:
     for _ in range(1 + rng.below(4)):
         tenths = 3 + rng.below(7)
         faults += [
-            Fault(Kind.CUT_LINK, Target.LEADER, 2 * timeout, 2 * timeout, 1),
-            Fault(Kind.STALL_DISK, Target.MOST_AHEAD, span_ms=tenths * tenth),
+            Fault(Kind.CUT, Target.LEADER, 2 * timeout, 2 * timeout, 1),
+            Fault(Kind.STALLED_DISK, Target.MOST_AHEAD, span_ms=tenths * tenth),
             Fault(Kind.ISOLATE, Target.LEADER, tenths * tenth - 1, 2 * timeout),
             Fault(Kind.BOUNCE, Target.MOST_AHEAD),
             Fault(Kind.BURST, Target.LEADER, (11 - tenths) * tenth),
@@ -124,7 +124,7 @@ def lease_forgotten_at_a_restart(rng: Rng, timeout: int) -> list[Fault]:
     return faults
 
 
-@fault_script(Kind.WIPE)
+@fault_script(Kind.LOSE_DISK)
 def acknowledgements_of_a_lost_disk(rng: Rng, timeout: int) -> list[Fault]:
     """Deliver old acknowledgements of a learner after it has lost its disk and recovered.
 
@@ -136,10 +136,10 @@ def acknowledgements_of_a_lost_disk(rng: Rng, timeout: int) -> list[Fault]:
     stalled_ms = timeout * 3 // 2 + rng.below(half)
     faults = [
         Fault(Kind.CHANGE, after_ms=timeout),
-        Fault(Kind.STALL_DISK, Target.ANY, 2 * timeout, stalled_ms, slow),
-        Fault(Kind.STALL_DISK, Target.ANY, span_ms=stalled_ms, pick=slow + 1),
+        Fault(Kind.STALLED_DISK, Target.ANY, 2 * timeout, stalled_ms, slow),
+        Fault(Kind.STALLED_DISK, Target.ANY, span_ms=stalled_ms, pick=slow + 1),
         Fault(Kind.BURST, Target.LEADER, pick=3),
-        Fault(Kind.WIPE, Target.ANY, timeout, 1, _NEWEST),
+        Fault(Kind.LOSE_DISK, Target.ANY, timeout, 1, _NEWEST),
     ]
     for count in range(2 + rng.below(3)):
         faults += [
@@ -155,7 +155,7 @@ def acknowledgements_of_a_lost_disk(rng: Rng, timeout: int) -> list[Fault]:
     return faults
 
 
-@fault_script(Kind.WIPE)
+@fault_script(Kind.LOSE_DISK)
 def disk_lost_during_a_promotion(rng: Rng, timeout: int) -> list[Fault]:
     """Delete the disk of a learner after it has acknowledged its own promotion.
 
@@ -172,8 +172,8 @@ def disk_lost_during_a_promotion(rng: Rng, timeout: int) -> list[Fault]:
         *_stalled_voters(2 * timeout, stalled_ms),
         Fault(Kind.CHANGE, pick=1),
         Fault(Kind.BURST, pick=3),
-        Fault(Kind.HOLD, Target.LEADER, before_ms, held_ms, 4),
-        Fault(Kind.WIPE, Target.ANY, held_ms - lost_ms, 1, _NEWEST),
+        Fault(Kind.CLOG, Target.LEADER, before_ms, held_ms, 4),
+        Fault(Kind.LOSE_DISK, Target.ANY, held_ms - lost_ms, 1, _NEWEST),
         *_stalled_voters(lost_ms, timeout),
     ]
 
@@ -181,7 +181,7 @@ def disk_lost_during_a_promotion(rng: Rng, timeout: int) -> list[Fault]:
 def _stalled_voters(after_ms: int, span_ms: int) -> list[Fault]:
     """Return faults that slow down three disks, leaving some members unaffected."""
     return [
-        Fault(Kind.STALL_DISK, Target.ANY, 0 if count else after_ms, span_ms, pick)
+        Fault(Kind.STALLED_DISK, Target.ANY, 0 if count else after_ms, span_ms, pick)
         for count, pick in enumerate((0, 1, 18))
     ]
 

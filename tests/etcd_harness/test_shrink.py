@@ -11,7 +11,7 @@ from kactors.etcd_harness import (
     Violation,
     Work,
     Worker,
-    minimise,
+    shrink,
 )
 from kactors.faults import At, Bounce, FaultPlan, For, Isolate
 
@@ -67,7 +67,7 @@ def test_only_what_is_needed_is_left() -> None:
     """One fault of eleven, one client of three, plain settings, and little time."""
     runner = Runner()
 
-    smallest = minimise(runner(BIG), run_one=runner).schedule
+    smallest = shrink(runner(BIG), run_one=runner).schedule
 
     assert [type(fault) for fault in smallest.plan] == [Isolate]
     assert [worker.work for worker in smallest.workers] == [Work.TXN]
@@ -81,7 +81,7 @@ def test_only_what_is_needed_is_left() -> None:
 def test_the_budget_is_kept() -> None:
     runner = Runner()
 
-    smallest = minimise(runner(BIG), runs_max=7, run_one=runner)
+    smallest = shrink(runner(BIG), runs_max=7, run_one=runner)
 
     assert runner.runs == 8
     assert smallest.violation is not None
@@ -93,7 +93,7 @@ def test_another_violation_is_not_the_same() -> None:
     """A schedule that breaks another promise is not smaller, it is different."""
     runner = Runner()
 
-    smallest = minimise(runner(BIG), run_one=runner)
+    smallest = shrink(runner(BIG), run_one=runner)
 
     assert any(worker.work is Work.TXN for worker in smallest.schedule.workers)
 
@@ -101,4 +101,4 @@ def test_another_violation_is_not_the_same() -> None:
 def test_what_breaks_nothing_cannot_be_made_smaller() -> None:
     """The error says that the schedule broke nothing."""
     with pytest.raises(AssertionError, match="broke nothing"):
-        minimise(outcome(BIG, None))
+        shrink(outcome(BIG, None))

@@ -2,14 +2,14 @@
 
 import attrs
 
-from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, hunt, minimise, run
+from kactors.testing.raft import Fault, Kind, Knobs, Schedule, Target, hunt, run, shrink
 from tests.mutants.planted import raft_mutant
 
 
 def test_a_schedule_that_holds_stays() -> None:
     schedule = Schedule(faults=(Fault(Kind.BOUNCE, after_ms=100),))
 
-    assert minimise(schedule) is schedule
+    assert shrink(schedule) is schedule
 
 
 def test_what_is_found_is_made_small() -> None:
@@ -19,7 +19,7 @@ def test_what_is_found_is_made_small() -> None:
         assert found is not None
         assert found.violation is not None
 
-        smallest = minimise(found.schedule, runs=80)
+        smallest = shrink(found.schedule, runs=80)
         violation = run(smallest).violation
 
     assert violation is not None
@@ -33,12 +33,12 @@ def test_what_does_not_matter_goes() -> None:
         Knobs(members=5, latency_ms=50, sync_ms=60, repeat=100, chunk_bytes=5),
         faults=(
             Fault(Kind.HEAL, after_ms=100),
-            Fault(Kind.DRIFT, Target.ANY, after_ms=100, span_ms=100),
+            Fault(Kind.CLOCK_DRIFT, Target.ANY, after_ms=100, span_ms=100),
             Fault(Kind.BOUNCE, Target.LEADER, after_ms=100, pick=7),
         ),
     )
     with raft_mutant("vote-forgotten-at-restart").apply():
-        smallest = minimise(schedule)
+        smallest = shrink(schedule)
 
     assert attrs.evolve(smallest.knobs, members=3) == Knobs()
     assert len(smallest.faults) == 1
@@ -50,6 +50,6 @@ def test_the_budget_is_kept() -> None:
         found = hunt(1, range(20)).found
         assert found is not None
 
-        smallest = minimise(found.schedule, runs=1)
+        smallest = shrink(found.schedule, runs=1)
 
         assert run(smallest).violation is not None

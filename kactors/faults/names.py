@@ -1,0 +1,140 @@
+"""The names of faults, which mean the same in ``--fault``, storms, stores and Raft schedules.
+
+A fault is named after its class, so ``clock-jump`` is a `kactors.faults.ClockJump`. The other names
+stand for combinations of faults. No subject has all of them; `choose_faults` checks a selection.
+"""
+
+import re
+from collections.abc import Collection, Iterable, Mapping
+from difflib import get_close_matches
+from typing import Final
+
+from kactors.errors import KactorsError
+
+#: Name -> what happens.
+MEANINGS: Final[Mapping[str, str]] = {
+    "crash": "A host loses power, and with it all unsynced writes, until it is restarted.",
+    "bounce": "A host loses power, and starts again by itself.",
+    "bounce-majority": "A majority of the members loses power at the same instant.",
+    "bounce-all": "All members lose power at the same instant.",
+    "rolling-bounce": "The hosts lose power one after the other.",
+    "reboot": "The processes of a host end and start again; everything that they wrote is kept.",
+    "pause": "A host freezes, with its network, as in the migration of a virtual machine.",
+    "stop": "The processes of a host stop, while its kernel still accepts and buffers data.",
+    "kill-actor": "One component fails, and its supervisor restarts it.",
+    "kill-process": "The process of a container is killed.",
+    "out-of-memory": "A container runs out of memory.",
+    "cut": "The link between two hosts is cut.",
+    "flapping-link": "A link is cut and restored several times.",
+    "isolate": "A host is cut off from all others.",
+    "deaf": "A member receives nothing from the others, but they receive its messages.",
+    "mute": "The others receive nothing from a member, but it receives their messages.",
+    "partition": "The hosts form two groups that cannot reach each other.",
+    "bridge": "The hosts form two groups, and one more host reaches both.",
+    "ring": "Each host reaches only its neighbors.",
+    "delay": "Messages take longer.",
+    "loss": "A share of the messages is lost.",
+    "duplicate": "A share of the messages arrives twice.",
+    "reorder": "Messages overtake each other.",
+    "throttle": "A link has little bandwidth.",
+    "clog": "The messages of a link are held back, and delivered afterwards.",
+    "swizzle-clog": "Several links are clogged one by one, and released in another order.",
+    "drop": "Particular messages are lost.",
+    "hold": "Particular messages are held back, and delivered afterwards.",
+    "lost-answers": "The requests of a component are executed, but the responses are lost.",
+    "late-writes": "The writes of a component arrive late.",
+    "late-cache": "The watch cache of an API server lags behind etcd.",
+    "late-informer": "A component restarts, and one of its watches lags behind the others.",
+    "clock-jump": "The clock of a host jumps.",
+    "clock-back": "The clock of a host jumps back.",
+    "clock-drift": "The clock of a host runs too fast or too slowly.",
+    "slow-disk": "A disk is slow.",
+    "stalled-disk": "A disk hangs.",
+    "disk-full": "A disk is full.",
+    "volume-full": "The volume of a PVC is full.",
+    "disk-read-error": "Reads from a disk fail.",
+    "disk-write-error": "Writes to a disk fail.",
+    "disk-sync-error": "Syncs of a disk fail.",
+    "disk-error": "Writes or syncs fail, and the member is restarted afterwards.",
+    "torn-write": "The power fails during a write, and leaves a part of it.",
+    "lost-write": "A disk acknowledges writes that it does not keep.",
+    "misdirected-write": "A disk writes to the wrong place.",
+    "bit-rot": "A member restarts, and finds damaged data on its disk.",
+    "lose-disk": "A host restarts with an empty disk.",
+    "outage": "A large outage, such as that of all nodes, aimed at a step of the script.",
+    "member-fault": "A stop or, beyond the fault budget, a power loss of the quorum.",
+}
+
+#: Names that keep working, with those of today.
+EARLIER_NAMES: Final[Mapping[str, str]] = {
+    "power-loss": "bounce",
+    "cut-link": "cut",
+    "slow-link": "delay",
+    "lossy": "loss",
+    "echo": "duplicate",
+    "swizzle": "swizzle-clog",
+    "rush": "clock-jump",
+    "drift": "clock-drift",
+    "stall-disk": "stalled-disk",
+    "full-disk": "disk-full",
+    "full-volume": "volume-full",
+    "read-error": "disk-read-error",
+    "write-error": "disk-write-error",
+    "sync-error": "disk-sync-error",
+    "corruption": "bit-rot",
+    "wipe": "lose-disk",
+}
+
+#: Both are a power loss. A subject that has only one of them restarts every host in the end, so
+#: there the other name means the same.
+_TWINS: Final = {"crash": "bounce", "bounce": "crash"}
+#: Words that other tools use for different faults.
+_AMBIGUOUS: Final = {"kill": ("reboot", "bounce"), "power": ("bounce",), "restart": ("reboot",)}
+
+
+class UnknownFault(KactorsError):
+    """A subject has no fault of this name."""
+
+
+def name_of(fault_class: type) -> str:
+    """Return the name of a class of faults.
+
+    Example:
+        >>> from kactors.faults import ClockJump
+        >>> name_of(ClockJump)
+        'clock-jump'
+    """
+    return re.sub(r"(?<=.)(?=[A-Z])", "-", fault_class.__name__).lower()
+
+
+def present_name(name: str) -> str:
+    """Return the name of today for an earlier one; any other name is returned as it is."""
+    return EARLIER_NAMES.get(name, name)
+
+
+def choose_faults(names: Iterable[str], offered: Collection[str], subject: str) -> tuple[str, ...]:
+    """Return the faults that a user has named, by their names among those of a subject.
+
+    Args:
+        names: the selection, perhaps with earlier names.
+        offered: the faults that the subject has.
+        subject: its name in messages, such as "a store".
+
+    Raises:
+        UnknownFault: the subject lacks one of them.
+    """
+    chosen = []
+    for given in names:
+        name = given if given in offered else present_name(given)
+        name = name if name in offered else _TWINS.get(name, name)
+        if name not in offered:
+            near = _AMBIGUOUS.get(name) or (
+                () if name in MEANINGS else get_close_matches(name, offered, n=1)
+            )
+            guesses = " or ".join(repr(guess) for guess in near if guess in offered)
+            hint = f" (did you mean {guesses}?)" if guesses else ""
+            raise UnknownFault(
+                f"{subject} has no fault {given!r}{hint}; it has {', '.join(offered) or 'none'}"
+            )
+        chosen.append(name)
+    return tuple(dict.fromkeys(chosen))
