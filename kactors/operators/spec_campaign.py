@@ -311,7 +311,8 @@ class SpecCampaign:
         for sample in self.samples:
             name, checks = name_of(sample.subject.sample), sample.checks
             if fields := [edit.field for edit in checks.without_effect()]:
-                yield f"{name}: these fields had no effect on any object: {listed(fields, _NAMED_MAX)}"
+                names = listed(fields, _NAMED_MAX)
+                yield f"{name}: these fields had no effect on any object: {names}"
             for has_control, reason in (
                 (True, "no time was left to confirm what these changes suggest"),
                 (False, "these changes were not judged, as the operator may wait for its database"),

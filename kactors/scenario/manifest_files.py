@@ -92,7 +92,8 @@ def read_source(path: Path, options: ChartOptions | None = None) -> Source:
             others.append(entry)
     if packages and not objects:
         raise InvalidScenario(
-            f"{path} contains only charts or kustomizations: give one of {listed(packages, _NAMED_MAX)}"
+            f"{path} contains only charts or kustomizations: "
+            f"give one of {listed(packages, _NAMED_MAX)}"
         )
     ignored = (
         [f"not read, as they are no manifests: {listed(others, _NAMED_MAX)}"] if others else []

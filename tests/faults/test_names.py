@@ -42,7 +42,7 @@ def test_a_crash_is_a_power_loss_also_where_hosts_always_come_back():
     ("name", "message"),
     [
         ("kill", "did you mean 'reboot' or 'bounce'"),
-        ("partiton", "did you mean 'partition'"),
+        ("partitions", "did you mean 'partition'"),
         ("late-cache", "a store has no fault 'late-cache'; it has reboot, bounce"),
     ],
 )

@@ -277,7 +277,7 @@ def _draw_mark(mark: Mark, layout: DiagramLayout) -> str:
         return (
             f'<g>{title}<line class=fault x1="{mark.at:.1f}" x2="{mark.at:.1f}" y1="64" '
             f'y2="{bottom:.0f}"/><text class=fault transform="translate({mark.at:.1f},60) '
-            f'rotate(-28)">{name.replace("_", " ")}</text></g>'
+            f'rotate(-28)">{name.replace("_", "-")}</text></g>'
         )
     y = layout.lanes.get(mark.member, 0.0)
     sign = "✕" if mark.kind == "stop" else "▸"
@@ -328,7 +328,7 @@ circle.violation { stroke: var(--bad); stroke-width: 3; fill: none; }
 </style>
 <h1>$title</h1>
 <p>$name. ${left_out}Time runs to the right and is not to scale: order is kept, silence is
-shortened. The colour of a lane is the term; leaders are tall, candidates hatched; at ✕ it goes down.
+shortened. The colour of a lane is the term; leaders are tall, candidates hatched; ✕ is downtime.
 Bold lines are votes granted, dashed stubs are messages that never arrived. The red line is where
 the property broke. Point at anything to read it.</p>
 <div class=chart>$names<div>$drawing</div></div>

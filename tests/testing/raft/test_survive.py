@@ -62,7 +62,7 @@ def test_the_page_draws_every_member(tmp_path: Path) -> None:
     page = broken.page.read_text(encoding="utf-8")
     assert all(f"member {member}</text>" in page for member in (1, 2, 3))
     assert 'class="vote"' in page
-    assert "power loss</text>" in page
+    assert "long-bounce</text>" in page
     assert "line class=violation" in page
     assert f"text-anchor=end>{broken.violation.invariant}</text>" in page
     assert "prefers-color-scheme: dark" in page

@@ -51,7 +51,7 @@ def test_repetitions_are_counted_until_something_happens() -> None:
     assert transcript(recorder, FOREIGN).splitlines() == [
         "    (2 repeated messages are left out)",
         "     0.001 s  2->1  append! 1 True 4",
-        "     0.004 s  3     stop",
+        "     0.004 s  3     goes down",
         "     0.005 s  2->1  append! 1 True 4",
     ]
 
