@@ -1,4 +1,4 @@
-"""The shop of the guide loses an order when its worker's node fails, until it is mended."""
+"""The shop of the guide loses an order when its worker's node fails, until it is fixed."""
 
 import json
 import re
@@ -32,7 +32,7 @@ def test_the_guide_shows_the_scenario_as_it_is():
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-def test_an_order_is_lost_until_the_worker_is_mended(tmp_path, monkeypatch):
+def test_an_order_is_lost_until_the_worker_is_fixed(tmp_path, monkeypatch):
     try:
         check_available()
     except NativeUnavailable as reason:
@@ -57,10 +57,10 @@ def test_an_order_is_lost_until_the_worker_is_mended(tmp_path, monkeypatch):
         assert done.stdout, done.stderr
         return json.loads(done.stdout)
 
-    broken, mended = run("images.tar"), run("mended.tar")
+    broken, fixed = run("images.tar"), run("fixed.tar")
     shutil.rmtree(tmp_path, ignore_errors=True)  # half a gigabyte, which pytest would keep
 
     assert broken["real_images"] == ["shop-postgres:15", "shop-redis:7", "shop:dev"]
     (violation,) = broken["violations"]
     assert re.search(r"get 'order-\d+' .* absent, .* between: Bounce", violation["text"])
-    assert mended["violations"] == []
+    assert fixed["violations"] == []

@@ -1,4 +1,4 @@
-"""Writes images.tar and mended.tar from this machine's Debian packages, in place of Docker.
+"""Writes images.tar and fixed.tar from this machine's Debian packages, in place of Docker.
 
 apt-get install redis-server postgresql-15 python3-redis python3-pg8000
 """
@@ -91,8 +91,8 @@ def main() -> None:
             Image(names=["shop-postgres:15"], root=postgres, user="999", entrypoint=start),
         ]
         write_archive("images.tar", images)
-        shutil.copy(HERE / "mended/worker.py", shop / "app")
-        write_archive("mended.tar", images)
+        shutil.copy(HERE / "fixed/worker.py", shop / "app")
+        write_archive("fixed.tar", images)
 
 
 if __name__ == "__main__":

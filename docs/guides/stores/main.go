@@ -102,9 +102,9 @@ func (s *server) append(m message) answer {
 	if m.Index > s.last() || s.saved.Log[m.Index].Term != m.IndexTerm {
 		return answer{s.saved.Term, false}
 	}
-	for number, each := range m.Entries {
+	for number, received := range m.Entries {
 		place := m.Index + 1 + number
-		if place > s.last() || s.saved.Log[place].Term != each.Term {
+		if place > s.last() || s.saved.Log[place].Term != received.Term {
 			s.saved.Log = append(s.saved.Log[:place:place], m.Entries[number:]...)
 			s.save()
 			break
@@ -120,8 +120,8 @@ func (s *server) apply(commit int) {
 	s.commit = commit
 	for s.applied < commit {
 		s.applied++
-		if each := s.saved.Log[s.applied]; each.Key != "" {
-			s.values[each.Key] = each.Value
+		if committed := s.saved.Log[s.applied]; committed.Key != "" {
+			s.values[committed.Key] = committed.Value
 		}
 	}
 	s.changed.Broadcast()
@@ -174,9 +174,9 @@ func (s *server) lead() {
 }
 
 // propose appends an entry to the log, and returns its place.
-func (s *server) propose(each entry) int {
-	each.Term = s.saved.Term
-	s.saved.Log = append(s.saved.Log, each)
+func (s *server) propose(proposal entry) int {
+	proposal.Term = s.saved.Term
+	s.saved.Log = append(s.saved.Log, proposal)
 	s.save()
 	s.replicate()
 	return s.last()
@@ -205,8 +205,8 @@ func (s *server) replicate() {
 			s.match[peer] = max(s.match[peer], m.Index+len(m.Entries))
 			s.next[peer] = s.match[peer] + 1
 			places := []int{s.last()}
-			for _, each := range s.peers {
-				places = append(places, s.match[each])
+			for _, peer := range s.peers {
+				places = append(places, s.match[peer])
 			}
 			sort.Ints(places)
 			agreed := places[(len(places)-1)/2]
@@ -218,8 +218,8 @@ func (s *server) replicate() {
 }
 
 // agree returns true when a majority has the entry.
-func (s *server) agree(each entry) bool {
-	term, place := s.saved.Term, s.propose(each)
+func (s *server) agree(proposal entry) bool {
+	term, place := s.saved.Term, s.propose(proposal)
 	for s.commit < place && s.saved.Term == term {
 		s.changed.Wait()
 	}
@@ -235,11 +235,11 @@ func (s *server) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "not the leader", http.StatusMisdirectedRequest)
 		return
 	}
-	each := entry{}
+	proposal := entry{}
 	if r.Method == "PUT" {
-		each = entry{Key: key, Value: string(body)}
+		proposal = entry{Key: key, Value: string(body)}
 	}
-	if r.Method == "PUT" && !s.agree(each) {
+	if r.Method == "PUT" && !s.agree(proposal) {
 		http.Error(w, "no longer the leader", http.StatusInternalServerError)
 		return
 	}

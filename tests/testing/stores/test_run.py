@@ -38,10 +38,10 @@ def replayed() -> tuple[int, str]:
 def servers(go_program: Compile, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]:
     """Return the server of the guide, and the same one as the guide mends it."""
     source = (GUIDE / "main.go").read_text(encoding="utf-8")
-    wrong = 'if r.Method == "PUT" && !s.agree(each) {'
+    wrong = 'if r.Method == "PUT" && !s.agree(proposal) {'
     assert source.count(wrong) == 1
     mended = tmp_path_factory.mktemp("mended") / "mended.go"
-    mended.write_text(source.replace(wrong, "if !s.agree(each) {"), encoding="utf-8")
+    mended.write_text(source.replace(wrong, "if !s.agree(proposal) {"), encoding="utf-8")
     return go_program(GUIDE / "main.go"), go_program(mended)
 
 

@@ -1,4 +1,4 @@
-"""The mended worker: an order stays in Redis until the ledger has booked it."""
+"""The fixed worker: an order stays in Redis until the ledger has booked it."""
 
 import time
 from urllib.request import Request, urlopen
