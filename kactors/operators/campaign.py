@@ -31,7 +31,7 @@ _IDLE: Final = (
 )
 #: The cost of a copy, in virtual seconds. Time is shared by these and not by the clock, so that a
 #: campaign in one process always takes the same order.
-_COPY_S: Final = 40
+_COPY_S: Final = 100
 
 
 def perturb(
@@ -78,37 +78,39 @@ def perturb(
     originals = [Workload(scenario)] if isinstance(scenario, Scenario) else scenario
     workloads = deque(attrs.evolve(one, scenario=comparable(one.scenario)) for one in originals)
     callbacks = (progress or (lambda *_: None), until, on_found, on_note, on_tried)
-    ledger = Ledger(*callbacks, checkpoint or Checkpoint())
+    ledger = Ledger(*callbacks, checkpoint or Checkpoint(), deadline, cpu_budget_s)
     with Stages(name, seed) as stages:
         stages.of(workloads[0].scenario)
         specs = SpecCampaign(stages, ledger)
-        on_prepared = specs.add if PATTERN in patterns else lambda *_: None
+        on_prepared = specs.add if PATTERN in patterns else lambda *_, **_options: False
         faults = FaultCampaign(stages, ledger, workloads, patterns, processes, on_prepared)
-        campaign = _Campaign(faults, specs, deadline, cpu_budget_s, on_total, faults.jobs())
+        campaign = _Campaign(faults, specs, on_total, faults.jobs())
         complete = True
         try:
             campaign.run()
         except KeyboardInterrupt:
             complete = False
-        if complete and ledger.skipped and not (faults.prepared or ledger.findings):
+        if (
+            complete
+            and ledger.skipped
+            and not (faults.prepared or specs.samples or ledger.findings)
+        ):
             raise InvalidScenario(ledger.skipped[0])
         return campaign.result(complete=complete)
 
 
 @attrs.define
 class _Campaign:
-    """Runs the jobs of both parts in turn, so that each gets half of the time."""
+    """Runs the jobs of both parts in turn, so that each gets half of the virtual time."""
 
     faults: FaultCampaign
     specs: SpecCampaign
-    deadline: float
-    cpu_budget_s: float
     on_total: Callable[[int], None] | None
     _fault_jobs: Iterator[Job | float]
     _spent_s: list[float] = attrs.Factory(lambda: [0.0, 0.0])
 
     def _has_time(self) -> bool:
-        return monotonic() < self.deadline and self.faults.ledger.spent_cpu_s < self.cpu_budget_s
+        return self.faults.ledger.left_s > 0
 
     def run(self) -> None:
         """Run jobs until there are none, or no time is left; then make the findings smaller."""
@@ -138,7 +140,9 @@ class _Campaign:
     def _next_job(self) -> tuple[int, Job] | None:
         """Return the next job with the number of its part; None if there is none now."""
         sources = (lambda: next(self._fault_jobs, None), self.specs.next_job)
-        while self._has_time() or not self.faults.prepared:
+        while self._has_time() or not (self.faults.prepared or self.specs.samples):
+            if confirmation := self.specs.next_confirmation():
+                return 1, confirmation
             for part in sorted((0, 1), key=self._spent_s.__getitem__):
                 if (job := sources[part]()) is not None:
                     break

@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from kactors.api.objects import Object, field
@@ -10,11 +10,16 @@ from kactors.images.names import without_tag
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.logs import is_error, readable, shape_of
 from kactors.operators.observation import Observed
+from kactors.scenario.runner.end_differences import Difference
 from kactors.scenario.runner.end_state import stable_status
 
 _LAST_LINES: Final = 5
 _SHOWN_MAX: Final = 3
 _LINE_MAX: Final = 400
+_REPEATS_MIN: Final = 3
+_ERROR_MAX: Final = 300
+#: Operators go on with other objects while they hold these back for their database.
+_WORKLOADS: Final = ("daemonsets", "deployments", "pods", "statefulsets")
 _HTTP: Final = re.compile(r"(GET|HEAD|POST|PUT|PATCH|DELETE) (/[^?]*)")
 _UNFINISHED: Final = re.compile(
     r"(?i)pending|progress|creating|initiali[sz]ing|reconciling|wait|starting|fail|error|not.?ready"
@@ -22,7 +27,7 @@ _UNFINISHED: Final = re.compile(
 _TLS: Final = "\x16\x03"
 _HEADER: Final = '''"""Stand-ins for the containers that the operator calls. Fill in the answers."""
 
-from kactors.images import StandIn
+from kactors.cluster import StandIn
 '''
 
 
@@ -59,6 +64,70 @@ def causes(observed: Observed) -> str:
         for text in shown
     )
     return "".join(f"\n  {line}" for line in lines)
+
+
+def lasting_errors(observed: Observed) -> list[str]:
+    """Return the errors that a program logs after its last write, if they are several.
+
+    Such a program has stopped halfway, so runs with faults never reach the rest of its work.
+    """
+    last_write_s = max((write.at_s for write, _ in observed.writes), default=0.0)
+    errors = [
+        text for at_s, text in readable(observed.log) if at_s > last_write_s and is_error(text)
+    ]
+    return errors if len(errors) >= _REPEATS_MIN else []
+
+
+def lasting_error(observed: Observed) -> str:
+    """Return the last of the `lasting_errors` in one short line; empty if there are none."""
+    half = _ERROR_MAX // 2  # the cause is usually at the end
+    last = " ".join("".join(lasting_errors(observed)[-1:]).split())
+    return last if len(last) <= _ERROR_MAX else f"{last[:half]} ... {last[-half:]}"
+
+
+def is_held_up(observed: Observed) -> bool:
+    """Return whether an operator may be waiting for something that cannot happen here."""
+    is_unfinished = any(map(unfinished_state, observed.custom))
+    return bool(
+        observed.calls or observed.failed_calls or is_unfinished or lasting_errors(observed)
+    )
+
+
+def may_still_come(
+    differences: Sequence[Difference], observed: Observed, faultless: Observed, fault_s: float
+) -> bool:
+    """Return whether an operator that is held up could still remove the differences of its end.
+
+    It cannot be blamed for work that it has not come to. It has come to an object if, after the
+    fault, it has made a write that comes later than that object's in the run without faults.
+    """
+    if not (differences and is_held_up(faultless) and _waits_at_end(observed)):
+        return False
+    usual = [event for _, event in faultless.writes if not event.is_custom]
+    made = {(event.title, event.effect) for _, event in observed.writes if event.at_s > fault_s}
+    written = {event.title: event for _, event in (*observed.writes, *faultless.writes)}
+    # The other objects, such as pods and endpoints, follow from the operator's.
+    own = [difference for difference in differences if difference.title in written]
+
+    def is_ahead(difference: Difference) -> bool:
+        titles = [event.title for event in usual]
+        if difference.topic == "data" or difference.title not in titles:
+            return False
+        is_workload = written[difference.title].resource in _WORKLOADS
+        later = usual[len(titles) - titles[::-1].index(difference.title) :]
+        return not any(
+            (event.title, event.effect) in made and is_workload <= (event.resource in _WORKLOADS)
+            for event in later
+        )
+
+    # A status follows from the objects, too, unless it is all that differs.
+    objects = [difference for difference in own if not written[difference.title].is_custom]
+    return bool(objects) and all(map(is_ahead, objects))
+
+
+def _waits_at_end(observed: Observed) -> bool:
+    """Like `is_held_up`, without the errors that a fault may have caused."""
+    return bool(observed.calls) or any(map(unfinished_state, observed.custom))
 
 
 def unfinished_state(resource: Object) -> str:

@@ -1,12 +1,10 @@
 """The part of a campaign that has faults: runs without them, the plans that follow, and results."""
 
-import re
 from collections import deque
 from collections.abc import Callable, Collection, Iterator
-from contextlib import closing
 from functools import partial
 from math import inf
-from typing import Any, Final
+from typing import Final
 
 import attrs
 
@@ -14,18 +12,18 @@ from kactors.api.meta import finalizers_of, is_being_deleted, kind_of, name_of, 
 from kactors.evidence.verdict import Coverage
 from kactors.faults.fault import Fault
 from kactors.faults.plan import FaultPlan
-from kactors.forks.forked_process import Death, in_copies, in_copy
+from kactors.forks.forked_process import Death, in_copy
 from kactors.operators.component import component_of
-from kactors.operators.diagnosis import causes
-from kactors.operators.findings import Found, Tried, evidence_of, lasting_error
+from kactors.operators.diagnosis import lasting_error, may_still_come
+from kactors.operators.findings import Found, Tried, evidence_of
 from kactors.operators.ledger import Job, Ledger
 from kactors.operators.moments import Rank
 from kactors.operators.observation import Observed
 from kactors.operators.plans import Perturbed, Planner
+from kactors.operators.references import best_reference, run_reference
 from kactors.operators.stage import Shortcuts, Stages, Trial, second_replica
 from kactors.operators.workloads import Workload
-from kactors.scenario.errors import InvalidScenario
-from kactors.scenario.oracles.end_state import VARIANTS, References
+from kactors.scenario.oracles.end_state import References, SameEnd
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.script.etcd_steps import AnyStep
@@ -34,7 +32,6 @@ from kactors.search.delta_debugging import ddmin
 _WITHOUT_FAULTS: Final = Perturbed("none", "without faults", FaultPlan())
 _CANNOT_START: Final = " ends at every start"
 _NO_OLD_CACHES: Final = "streams its lists, which are never old: --kubernetes 1.33 tries old caches"
-_REFUSAL: Final = re.compile(r"^Patch.*? is refused: (.*): make it fit the cluster$")
 
 
 @attrs.define(eq=False)
@@ -53,7 +50,7 @@ class FaultCampaign:
 
     Attributes:
         waiting: the workloads that have not run without faults yet.
-        on_prepared: called with each workload that holds without faults.
+        on_prepared: `SpecCampaign.add`, which gets each workload with its run without faults.
         limits: the limits that the runs without faults have met.
         idle: the workloads in which the user's controller or program wrote nothing.
     """
@@ -63,7 +60,7 @@ class FaultCampaign:
     waiting: deque[Workload]
     patterns: Collection[str]
     processes: int
-    on_prepared: Callable[[Workload, Observed], None]
+    on_prepared: Callable[..., bool]
     prepared: list[Prepared] = attrs.Factory(list)
     limits: list[str] = attrs.Factory(list)
     idle: list[str] = attrs.Factory(list)
@@ -107,20 +104,11 @@ class FaultCampaign:
 
     def _prepare(self, workload: Workload, *, replicas: bool = False) -> Prepared | None:
         """Run a workload without faults, and derive its plans; return None if it fails."""
-        scenario, ledger, name = workload.scenario, self.ledger, self.stages.name
-        ledger.on_note(f"{scenario.name}: running without faults")
-        is_up = False
-        try:
-            is_up = self.stages.of(scenario).environment.is_up
-            prepared = self._without_faults(workload, replicas=replicas)
-        except InvalidScenario as problem:
-            # These would be the same for each workload.
-            is_general = not self.prepared and (not is_up or _CANNOT_START in str(problem))
-            if is_general or not (self.prepared or self.waiting or ledger.skipped):
-                raise
-            ledger.skip(str(problem))
+        ledger, name = self.ledger, self.stages.name
+        if (prepared := self._without_faults(workload, replicas=replicas)) is None:
             return None
-        trial, observed = prepared.trial, prepared.trial.observed
+        workload, trial, observed = prepared.workload, prepared.trial, prepared.trial.observed
+        scenario = workload.scenario
         if trial.outcome.violations:
             self._note_failure(prepared, _WITHOUT_FAULTS, _explained(trial))
             return None
@@ -166,45 +154,39 @@ class FaultCampaign:
             if not any(warning.endswith(needless) for warning in ledger.warnings):
                 ledger.warn(f"{workload_name}: even without faults, {needless}")
 
-    def _without_faults(self, workload: Workload, *, replicas: bool) -> Prepared:
-        """Run a workload without faults; it may still have a panic or a denial.
+    def _without_faults(self, workload: Workload, *, replicas: bool) -> Prepared | None:
+        """Run a workload without faults; return None if that is no standard for other runs.
 
         Raises:
-            InvalidScenario: the run is no standard for others.
+            InvalidScenario: nothing at all can be tested.
         """
-        scenario, name = workload.scenario, workload.scenario.name
-        stage = self.stages.of(scenario)
-        functions: list[Callable[[], Any]] = [partial(stage.run, scenario)]
-        sure = not any(step.may_fail for step in scenario.script)
-        if self.processes > 1 and scenario.programs and sure and not self.prepared:
-            # Operators nearly always need them, and each concurrent run would make its own.
-            functions += [
-                partial(stage.end_without_faults, scenario, (), n) for n in range(1, VARIANTS)
-            ]
-        try:
-            with closing(in_copies(functions, self.processes)) as runs:
-                trial, *varied = (result for _, result in sorted(runs, key=lambda run: run[0]))
-        except InvalidScenario as problem:
-            text = str(problem)
-            # A derived change is not the user's, who therefore has nothing to correct.
-            if workload.since_s and (refusal := _REFUSAL.search(text)):
-                text = f"left out, because its change is refused: {refusal[1][:300]}"
-            raise InvalidScenario(f"{name}: {text}", literal=problem.literal) from problem
-        if isinstance(trial, Death):
-            raise InvalidScenario(f"the process of {name} without faults {trial.why}")
-        # A sample that was accepted before may be denied when it is created again.
-        denied = "liveness: step Apply" if 0 < workload.since_s < inf else ""
-        if trial.outcome.signature not in {"", "program: panics", denied}:
-            self.ledger.calls |= dict.fromkeys(trial.observed.calls)
-            text = f"{name} does not hold even without faults: {trial.outcome.violations[0].text}"
-            raise InvalidScenario(text + causes(trial.observed))
-        if workload.needs_writes and not (trial.observed.writes or trial.outcome.violations):
-            reasons = causes(trial.observed) or ": check the namespace that it watches"
-            raise InvalidScenario(f"{stage.name} changes nothing in {name}{reasons}")
-        if replicas and len({write.host for write, _ in trial.observed.writes}) > 1:
-            raise InvalidScenario(f"both replicas in {name} write: they may have one identity")
-        others = (end if isinstance(end, EndState) else None for end in varied)
-        return Prepared(workload, trial, [*trial.ends, *others])
+        ledger, name = self.ledger, workload.scenario.name
+        ledger.on_note(f"{name}: running without faults")
+        # Operators nearly always need the varied runs, and each concurrent run would make its own.
+        run = partial(run_reference, self.stages, processes=1 if self.prepared else self.processes)
+        reference = best_reference(workload, run, ledger.warn)
+        trial, problem = reference.trial, reference.problem
+        if trial and not problem:
+            if replicas and len({write.host for write, _ in trial.observed.writes}) > 1:
+                ledger.skip(f"both replicas in {name} write: they may have one identity")
+                return None
+            return Prepared(reference.workload, trial, list(reference.ends))
+        assert problem is not None, "it is the reason for the lack of a run"
+        ledger.calls |= dict.fromkeys(trial.observed.calls if trial else ())
+        is_sample = trial and reference.is_unsettled and workload.needs_writes
+        if (
+            trial
+            and is_sample
+            and self.on_prepared(reference.workload, trial.observed, settles=False)
+        ):
+            ledger.skip(f"{problem}\n  so it gets no faults, but its spec is changed")
+            return None
+        # These would be the same for each workload.
+        is_general = not self.prepared and (not reference.is_up or _CANNOT_START in str(problem))
+        if is_general or not (self.prepared or self.waiting or ledger.skipped):
+            raise problem
+        ledger.skip(str(problem))
+        return None
 
     # -- runs with faults ------------------------------------------------------------------------
 
@@ -218,6 +200,8 @@ class FaultCampaign:
             return 0.0
 
         def finish(trial: Trial | Death) -> float:
+            if not isinstance(trial, Death):
+                trial = self._unless_held_up(prepared, perturbed, trial)
             result = trial if isinstance(trial, Death) else trial.outcome
             if isinstance(trial, Death):
                 ledger.lost.append(f"{perturbed.text}: its process {trial.why}")
@@ -234,7 +218,7 @@ class FaultCampaign:
             if isinstance(result, Death):
                 return 0.0
             ledger.is_stopped |= ledger.until(result)
-            return result.timeline.phases["end"] * max(1, perturbed.rank)  # these give way sooner
+            return result.timeline.phases["end"] * (1 + perturbed.rank)  # these give way sooner
 
         self.stages.of(scenario)  # here, and not in each copy
         known = frozenset(
@@ -244,6 +228,18 @@ class FaultCampaign:
         )
         shortcuts = Shortcuts(prepared.trial.waypoints, perturbed.chaos_s, known)
         return Job(partial(self._run_trial, prepared, perturbed, shortcuts), finish)
+
+    def _unless_held_up(self, prepared: Prepared, perturbed: Perturbed, trial: Trial) -> Trial:
+        """Return a run without its violation, if that is only work that may still come."""
+        outcome, observations = trial.outcome, (trial.observed, prepared.trial.observed)
+        is_end = any(violation.by == SameEnd.name for violation in outcome.violations[:1])
+        if not (is_end and may_still_come(trial.differences, *observations, perturbed.at_s)):
+            return trial
+        self.ledger.warn(
+            f"{outcome.scenario.name}: this was not judged, as {self.stages.name} may wait for its "
+            f"database before it gets there: after a fault, {trial.differences[0].text}"
+        )
+        return attrs.evolve(trial, outcome=attrs.evolve(outcome, violations=()))
 
     def _run_trial(
         self, prepared: Prepared, perturbed: Perturbed, shortcuts: Shortcuts | None = None
@@ -288,7 +284,7 @@ class FaultCampaign:
     def shrink(self, has_time: Callable[[], bool]) -> None:
         """Leave out the faults that findings do not need."""
         for index, finding in enumerate(self.ledger.findings):
-            origins = (origin for first, origin in self._origins if first.kind == finding.kind)
+            origins = (origin for first, origin in self._origins if first.is_same_bug(finding))
             if len(finding.perturbed.plan) > 1 and has_time():
                 prepared = next(origins)
                 self.stages.of(prepared.workload.scenario)

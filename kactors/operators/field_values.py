@@ -15,6 +15,11 @@ from kactors.api.objects import Object
 #: Finds markers, also in the data of Secrets.
 MARKER: Final = re.compile(r"probe\d{4}")
 SWITCH: Final = re.compile(r"enabled?|create")
+#: Finds the fields that name a Secret or a ConfigMap.
+REFERENCE: Final = re.compile(r"(?i)secret|configmap")
+#: More CPUs than any node has.
+HUGE_CPU: Final = "999"
+_VERSION: Final = re.compile(r"(v?\d+\.\d+\.)(\d+)(.*)")
 _COUNT: Final = re.compile(r"replicas|size|count|instances|members")
 _QUANTITY: Final = re.compile(r"(\d+)([MGT]i?)")
 _VOLUME: Final = re.compile(r"(?i)(storage|size|capacity)$")
@@ -36,6 +41,17 @@ _WORKLOAD_SPEC: Final[Object] = {
     "replicas": {"type": "integer"},
     "template": {"type": "object", "properties": _POD_TEMPLATE},
 }
+#: Fields that parts with pods often have. They are tried where the CRD does not list the fields.
+_USUAL_FOR_PODS: Final[Object] = {
+    **dict.fromkeys(
+        ("annotations", "labels", "nodeSelector", "podAnnotations", "podLabels"), _TEXTS
+    ),
+    **dict.fromkeys(("env", "imagePullSecrets", "tolerations"), _LIST),
+    **{key: {"type": "object"} for key in ("affinity", "resources")},
+    "priorityClassName": {"type": "string"},
+}
+_POD_SIGNS: Final = ("image", "replicas", "resources", "size")
+_AFFINITIES: Final = frozenset(("nodeAffinity", "podAffinity", "podAntiAffinity"))
 #: Enumerations of Kubernetes that generated schemas declare as plain strings.
 _CHOICES: Final = {
     "pullpolicy": ("Always", "IfNotPresent"),
@@ -79,20 +95,37 @@ def properties_of(path: FieldPath, schema: Object, present: Any) -> Object:
     Many CRDs leave out the schema of embedded pod templates, and old ones have none at all. Then
     it follows from the object's name and from the fields that the sample has.
     """
+    fields = present if isinstance(present, dict) else {}
     if declared := schema.get("properties"):
-        return dict(declared)
+        return {
+            **{key: _schema_of(value) for key, value in fields.items()},
+            **{key: _with_type(field, fields.get(key)) for key, field in declared.items()},
+        }
     names = [str(key).lower() for key in path[-2:]]
     implied: Object = {}
     if names and names[-1] in {"podtemplate", "podtemplatespec"}:
         implied = _POD_TEMPLATE
     elif names[1:] == ["spec"] and names[0].endswith(("statefulset", "deployment", "daemonset")):
         implied = _WORKLOAD_SPEC
-    fields = present if isinstance(present, dict) else {}
     others = schema.get("additionalProperties")
     return {
         **{key: others if isinstance(others, dict) else _schema_of(fields[key]) for key in fields},
         **implied,
     }
+
+
+def guessed_properties(schema: Object, present: Any) -> Object:
+    """Return the schemas of fields that an object may have although nothing says so."""
+    is_open = not (schema.get("properties") or isinstance(schema.get("additionalProperties"), dict))
+    has_pods = isinstance(present, dict) and any(key in present for key in _POD_SIGNS)
+    return _USUAL_FOR_PODS if is_open and has_pods and "requests" not in present else {}
+
+
+def _with_type(schema: Object, present: Any) -> Object:
+    """Return a schema with a type; CRDs of the version v1beta1 often leave it out."""
+    if "type" in schema or schema.get("x-kubernetes-int-or-string") or "anyOf" in schema:
+        return schema
+    return {**schema, **_schema_of({} if "properties" in schema else present)}
 
 
 def _schema_of(value: Any) -> Object:
@@ -147,20 +180,23 @@ def _known_object(key: str, schema: Object, present: Object, number: int) -> Kno
     if not fields and key.endswith("nodeselector"):
         selector = {**present, "kubernetes.io/os": "linux"}
         return KnownValue(selector, "kubernetes.io/os", bad=({**present, marker: marker},))
-    if "nodeAffinity" in fields or (key == "affinity" and not fields):
+    if "nodeAffinity" in fields or (
+        key == "affinity" and not fields and set(present) <= _AFFINITIES
+    ):
         wanted, required = _node_affinities(marker)
         bad = ({**present, "nodeAffinity": required},)
         return KnownValue({**present, "nodeAffinity": wanted}, marker, bad=bad)
     if key == "nodeaffinity":
         wanted, required = _node_affinities(marker)
         return KnownValue(wanted, marker, bad=(required,))
-    if "requests" in fields or (key == "resources" and not fields):
+    is_usual = set(present) <= {"limits", "requests"}
+    if "requests" in fields or (key == "resources" and not fields and is_usual):
         requests = present.get("requests") or {}
         if "storage" in requests:
             return None
         cpu = f"{11 + number % 39}m"  # below any usual limit
-        huge = {"requests": {**requests, "cpu": "999"}}
-        huge["limits"] = {**(present.get("limits") or {}), "cpu": "999"}
+        huge = {"requests": {**requests, "cpu": HUGE_CPU}}
+        huge["limits"] = {**(present.get("limits") or {}), "cpu": HUGE_CPU}
         return KnownValue({**present, "requests": {**requests, "cpu": cpu}}, cpu, bad=(huge,))
     if "runAsUser" in fields:
         return KnownValue({**present, "runAsUser": 70_000 + number}, str(70_000 + number))
@@ -214,6 +250,21 @@ def minimal_value(key: str, schema: Object, marker: str, *, working: bool = Fals
     return value
 
 
+def references_in(schema: Object, marker: str, depth: int = 2) -> Object:
+    """Return values for the fields of an object, and of its parts, that name other objects."""
+    values: Object = {}
+    for key, field in (schema.get("properties") or {}).items():
+        inner = field.get("properties") or {}
+        names = [name for name in ("name", "secretName", "key") if name in inner]
+        if REFERENCE.search(key) and field.get("type") == "string":
+            values[key] = marker
+        elif REFERENCE.search(key) and names:
+            values[key] = dict.fromkeys(names, marker)
+        elif depth > 1 and (nested := references_in(field, marker, depth - 1)):
+            values[key] = {**minimal_value(key, field, marker), **nested}
+    return values
+
+
 def other_texts(path: FieldPath, schema: Object, present: Any, marker: str) -> Iterator[str]:
     """Yield texts for a field, the most ordinary one first."""
     name = "".join(map(str, path[-2:])).lower()
@@ -227,6 +278,9 @@ def other_texts(path: FieldPath, schema: Object, present: Any, marker: str) -> I
         repository, _, tag = text.rpartition("/")[2].partition(":")
         yield f"{marker}.example.com/{repository or 'image'}:{tag or '1.2.3'}"
         yield f"{marker}.example.com/{repository or 'image'}"
+    elif "version" in name and (version := _VERSION.fullmatch(text)):
+        yield f"{version[1]}{int(version[2]) + 1}{version[3]}"
+        yield marker
     elif pattern := schema.get("pattern"):
         try:
             yield from [shape for shape in (marker, *_SHAPES) if re.search(pattern, shape)][:1]

@@ -9,7 +9,7 @@ from typing import Final
 import attrs
 
 from kactors.evidence.verdict import Coverage, Judgement, judge
-from kactors.operators.logs import Line, is_error, last_panic, lines_around, panic_place, readable
+from kactors.operators.logs import Line, last_panic, lines_around, panic_place
 from kactors.operators.observation import Observed
 from kactors.operators.plans import Perturbed
 from kactors.operators.stage import Trial, field_of
@@ -19,8 +19,6 @@ from kactors.scenario.script.etcd_steps import AnyStep
 from kactors.scenario.script.steps import Delete, Patch
 
 _HISTORY_MAX: Final = 8
-_REPEATS_MIN: Final = 3
-_ERROR_MAX: Final = 300
 
 
 @attrs.frozen
@@ -34,6 +32,7 @@ class Evidence:
         usual: its changes in the run without faults.
         log: the lines that programs have printed around the disturbance.
         field: the path in the object that differs, or the place of a panic.
+        damage: all objects and paths that differ.
     """
 
     subject: str = ""
@@ -42,6 +41,7 @@ class Evidence:
     usual: tuple[Line, ...] = ()
     log: tuple[Line, ...] = ()
     field: str = ""
+    damage: frozenset[tuple[str, str]] = frozenset()
 
 
 @attrs.frozen
@@ -85,6 +85,14 @@ class Found:
         """Return whether two findings probably have one cause."""
         if self.evidence.field.startswith("at "):  # the place of a panic
             return self.evidence.field == other.evidence.field
+        smaller, larger = sorted((self.evidence.damage, other.evidence.damage), key=len)
+        # Work that is never resumed loses more objects, the earlier it is interrupted.
+        is_interrupted = {self.perturbed.pattern, other.perturbed.pattern} <= {"conflict", "crash"}
+        first, second = (
+            (one.signature, one.scenario.controllers) for one in (self.outcome, other.outcome)
+        )
+        if is_interrupted and first == second and smaller and smaller <= larger:
+            return True
         setting = (other.outcome.scenario, other.perturbed.pattern)
         return self.kind[1:] == other.kind[1:] and self.shares_setting(*setting)
 
@@ -179,7 +187,9 @@ def evidence_of(
     field = field_of(trial.differences[0]) if titles and subject == titles[0] else ""
     panic = last_panic(observed.log)
     log = panic or lines_around(observed.log, at_s, faultless.log)
-    return Evidence(subject, tuple(steps), history, usual, log, field or panic_place(observed.log))
+    damage = frozenset((one.title, field_of(one)) for one in trial.differences)
+    field = field or panic_place(observed.log)
+    return Evidence(subject, tuple(steps), history, usual, log, field, damage)
 
 
 def _step_summary(step: AnyStep) -> str:
@@ -206,19 +216,3 @@ def _history(observed: Observed, title: str) -> tuple[Line, ...]:
     if len(events) > _HISTORY_MAX:
         events = [*(event for event in events[:-1] if event.effect != "changed"), events[-1]]
     return tuple((round(event.at_s, 3), str(event)) for event in events[-_HISTORY_MAX:])
-
-
-def lasting_error(observed: Observed) -> str:
-    """Return an error that a program logs again and again after its last write; empty if none.
-
-    Such a program has stopped halfway, so runs with faults never reach the rest of its work.
-    """
-    last_write_s = max((write.at_s for write, _ in observed.writes), default=0.0)
-    errors = [
-        text for at_s, text in readable(observed.log) if at_s > last_write_s and is_error(text)
-    ]
-    if len(errors) < _REPEATS_MIN:
-        return ""
-    half = _ERROR_MAX // 2  # the cause is usually at the end
-    last = " ".join(errors[-1].split())
-    return last if len(last) <= _ERROR_MAX else f"{last[:half]} ... {last[-half:]}"

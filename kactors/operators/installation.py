@@ -7,14 +7,10 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from kactors.api.errors import ApiError
 from kactors.api.meta import annotations_of, kind_of, labels_of, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.api.releases import DEFAULT_RELEASE
-from kactors.api.resource import Resource
-from kactors.api.rest import before_create
-from kactors.api.schema.conform import conform
 from kactors.api.volume_binding import default_storage_class as default_class_of
 from kactors.cluster.cert_manager import GROUP, CertManager, cert_manager_definitions
 from kactors.cluster.custom_components import CustomProgram
@@ -25,13 +21,28 @@ from kactors.cluster.manifests import (
 )
 from kactors.controllers.certificates.authority import SigningAuthority
 from kactors.images import Images, load_images
-from kactors.operators.manifests import Repository
-from kactors.operators.operator_pod import command_in, files_of, pod_of, pod_spec, runs
+from kactors.operators.manifests import (
+    Repository,
+    first_of_each_name,
+    identity_of,
+    is_valid,
+    pruned,
+)
+from kactors.operators.operator_pod import (
+    administrator_binding,
+    arguments_of,
+    command_in,
+    files_of,
+    pod_of,
+    pod_spec,
+    runs,
+)
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import leaves_of, texts_in
 from kactors.scenario.manifest_rendering import ChartOptions
 
 _NAMED_MAX: Final = 8
+_UNKNOWN_KINDS: Final = "the cluster does not know their kinds"
 _DEFINITION: Final = "CustomResourceDefinition"
 _WORKLOADS: Final = ("Deployment", "StatefulSet")
 _BINDINGS: Final = ("ClusterRoleBinding", "RoleBinding")
@@ -43,7 +54,6 @@ _HANDED_OVER: Final = (*_WORKLOADS, "CronJob", "DaemonSet", "Ingress", "Job", "P
 _WEBHOOKS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 #: Operators that serve an API of their own get this role, to read one ConfigMap at their start.
 _TRUST_READER: Final = "extension-apiserver-authentication-reader"
-_RBAC: Final = "rbac.authorization.k8s.io"
 
 
 class Installation:
@@ -59,6 +69,8 @@ class Installation:
         values: files with values for the charts.
         images: the paths of images, among which is the operator's if there is no command.
         kubernetes: the release for which charts are rendered.
+        added: further manifests, which replace given ones of the same name.
+        omitted: the kinds and names of manifests to leave out.
 
     Attributes:
         objects: the workload of a scenario.
@@ -66,6 +78,7 @@ class Installation:
         definitions: the definitions by group and kind.
         samples: the objects of the defined kinds, of kinds that one of these defines, and built-in
             objects with a label or an annotation of the operator's API group.
+        has_unknown_kinds: whether manifests were left out because no CRD defines their kinds.
         notes: sentences on files that were left out, and on the program's rights.
         left_out: a sentence for the files, and for the manifests, that are not applied.
 
@@ -83,10 +96,12 @@ class Installation:
         values: Sequence[str] = (),
         images: Sequence[str] = (),
         kubernetes: str = DEFAULT_RELEASE,
+        added: Sequence[Object] = (),
+        omitted: Collection[str] = (),
     ) -> None:
         self.notes: list[str] = []
         self.left_out: list[str] = []
-        self._command = command
+        self._command, self._is_of_image = command, not command
         self._files: dict[str, str] = {}
         self._unused: dict[str, list[str]] = {}
         repository = Repository(ChartOptions(values=values, kubernetes=kubernetes))
@@ -96,14 +111,22 @@ class Installation:
             workload = self._take_from_image(load_images(images), [workload] if workload else given)
         self.left_out += repository.left_out
         self.notes += repository.left_out
-        manifests = [*own, *given]
+        replaced = set(map(identity_of, added))
+        manifests = [
+            obj
+            for obj in (*own, *given)
+            if identity_of(obj) not in replaced and f"{kind_of(obj)} {name_of(obj)}" not in omitted
+        ]
+        manifests += added
         self._namespace = "default" if workload is None else _home_of(workload, manifests)
         self.definitions = {
             (obj["spec"].get("group"), obj["spec"]["names"].get("kind")): obj
             for obj in manifests
             if kind_of(obj) == _DEFINITION and field(obj, "spec", "names")
         }
-        manifests = [self._placed(obj) for obj in manifests if kind_of(obj) != _DEFINITION]
+        manifests = [
+            self._placed(self._pruned(obj)) for obj in manifests if kind_of(obj) != _DEFINITION
+        ]
         samples = self._samples_among(manifests, list(map(self._placed, own)))
         self.samples = tuple({json.dumps(obj, sort_keys=True): obj for obj in samples}.values())
         self._pod = None if workload is None else pod_of(self._placed(workload))
@@ -114,6 +137,17 @@ class Installation:
             }
         self._install(manifests, workload, cert_manager=cert_manager)
         self._note_unused(manifests)
+        self.has_unknown_kinds = _UNKNOWN_KINDS in self._unused
+
+    def _pruned(self, obj: Object) -> Object:
+        if (definition := self.definition_of(obj)) is None:
+            return obj
+        known, reasons = pruned(obj, definition)
+        if reasons:
+            text = f"these parts of {name_of(obj)} were left out, because its CRD refuses them"
+            self.left_out.append(f"{text}: {', '.join(reasons)}")
+            self.notes.append(self.left_out[-1])
+        return known
 
     def _install(
         self, manifests: Sequence[Object], workload: Object | None, *, cert_manager: bool
@@ -147,7 +181,7 @@ class Installation:
         namespaces = {namespace_of(obj) for obj in (*installed, *self.samples)} - {""}
         storage = {**default_storage_class(DEFAULT_STORAGE_CLASS), "allowVolumeExpansion": True}
         classes = [obj for obj in installed if kind_of(obj) == "StorageClass"]
-        self.objects = _first_of_each_name(
+        self.objects = first_of_each_name(
             *installed,
             *(_new_object("v1", "Namespace", name) for name in sorted(namespaces)),
             *([] if default_class_of(classes) else [storage]),
@@ -156,11 +190,11 @@ class Installation:
 
     def _note_unused(self, manifests: Sequence[Object]) -> None:
         """Name the manifests that are neither applied nor samples, with the reasons."""
-        used = {_identity(obj): obj for obj in (*self.samples, *self.objects)}
+        used = {identity_of(obj): obj for obj in (*self.samples, *self.objects)}
         unused = {reason: list(titles) for reason, titles in self._unused.items()}
         explained = {title for titles in unused.values() for title in titles}
         for obj in manifests:
-            title, applied = f"{kind_of(obj)} {name_of(obj)}", used.get(_identity(obj))
+            title, applied = f"{kind_of(obj)} {name_of(obj)}", used.get(identity_of(obj))
             if applied is None and title not in explained:
                 unused.setdefault("nothing here would serve them", []).append(title)
             elif kind_of(obj) in {"ConfigMap", "Secret", "StorageClass"} and applied not in (
@@ -193,9 +227,8 @@ class Installation:
         """Return the program; for the arguments see `CustomProgram`."""
         if self._pod is None:
             return CustomProgram(self._command, earlier=earlier, upgrade_at_s=upgrade_at_s)
-        container = self._pod["spec"]["containers"][0]
-        words = [*(container.get("command") or ())[1:], *(container.get("args") or ())]
-        arguments = "".join(f" {shlex.quote(str(word))}" for word in words)
+        words = arguments_of(self._pod["spec"]["containers"][0], skips_shell=not self._is_of_image)
+        arguments = "".join(f" {shlex.quote(word)}" for word in words)
         return CustomProgram(
             self._command + arguments,
             pod=f"{self._namespace}/{name_of(self._pod)}",
@@ -225,7 +258,7 @@ class Installation:
             )
             names = set(map(name_of, chosen))
             others = (other for other in self.samples if name_of(other) not in names)
-            chosen += _first_of_each_name(
+            chosen += first_of_each_name(
                 *(
                     other
                     for other in others
@@ -311,7 +344,7 @@ class Installation:
             and not self._selects_pod(obj)
         ]
         kept = []
-        for obj in _first_of_each_name(*installed):
+        for obj in first_of_each_name(*installed):
             services = [
                 field(webhook, "clientConfig", "service") or {}
                 for webhook in obj.get("webhooks") or ()
@@ -357,13 +390,13 @@ class Installation:
             return ""
         resource = REGISTRY.find_kind(obj["apiVersion"], kind)
         if resource is None and kind not in _WEBHOOKS:
-            return "the cluster does not know their kinds"
+            return _UNKNOWN_KINDS
         if kind in _NEED_POD or (kind in _WEBHOOKS and self._pod is None):
             return "they need the operator's pod"
         if kind in _HANDED_OVER and name_of(obj) not in named:
             return "no sample refers to them"
         if _is_incomplete(obj) or (
-            kind not in _WEBHOOKS and resource and not _is_valid(resource, obj)
+            kind not in _WEBHOOKS and resource and not is_valid(resource, obj)
         ):
             return "they are patches or have invalid values"
         return ""
@@ -393,11 +426,12 @@ class Installation:
         self.notes.append(
             f"no manifest binds a role to {self._namespace}/{name}: it gets all rights"
         )
-        yield {
-            **_new_object(f"{_RBAC}/v1", "ClusterRoleBinding", f"{name}-administrator"),
-            "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": "cluster-admin"},
-            "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": self._namespace}],
-        }
+        yield administrator_binding(pod)
+
+    def administrator_binding(self) -> Object | None:
+        """Return a binding that gives the operator all permissions; None if it has them."""
+        binding = self._pod and administrator_binding(self._pod)
+        return None if binding in self.objects else binding
 
     def _selects_pod(self, obj: Object) -> bool:
         selector = field(obj, "spec", "selector") if kind_of(obj) == "Service" else None
@@ -429,31 +463,8 @@ def _is_incomplete(obj: Object) -> bool:
     return kind_of(obj) in _WEBHOOKS and not obj.get("webhooks")
 
 
-def _is_valid(resource: Resource, obj: Object) -> bool:
-    """Return whether the API server would accept an object; examples often have placeholders."""
-    try:
-        candidate = conform(resource.schema, obj).obj
-        resource.strategy.default(candidate)
-        before_create(resource, candidate)
-    except ApiError:
-        return False
-    return True
-
-
-def _identity(obj: Object) -> tuple[str, str, str]:
-    return kind_of(obj), namespace_of(obj), name_of(obj)
-
-
 def _new_object(version: str, kind: str, name: str, **metadata: str) -> Object:
     return {"apiVersion": version, "kind": kind, "metadata": {"name": name, **metadata}}
-
-
-def _first_of_each_name(*objects: Object) -> tuple[Object, ...]:
-    """Return the first object of each name: bundles repeat the other files."""
-    firsts: dict[tuple[str, str, str], Object] = {}
-    for obj in objects:
-        firsts.setdefault(_identity(obj), obj)
-    return tuple(firsts.values())
 
 
 def _home_of(workload: Object, manifests: Sequence[Object]) -> str:

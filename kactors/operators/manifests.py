@@ -1,10 +1,20 @@
 """Reads the manifests of a test, and those of an operator's repository."""
 
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import reduce
+from operator import getitem
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
+from kactors.api.custom.schema import CustomStructure
+from kactors.api.errors import ApiError
+from kactors.api.meta import kind_of, name_of, namespace_of
 from kactors.api.objects import Object, deep_copy
+from kactors.api.resource import Resource
+from kactors.api.rest import before_create
+from kactors.api.schema.conform import conform
 from kactors.errors import KactorsError
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.manifest_files import files_in, objects_in, read_source
@@ -118,3 +128,72 @@ class Repository:
                 yield from objects_in(file)
             except InvalidScenario as problem:
                 self._unreadable.append(str(problem))
+
+
+def identity_of(obj: Object) -> tuple[str, str, str]:
+    """Return the kind, the namespace and the name of an object."""
+    return kind_of(obj), namespace_of(obj), name_of(obj)
+
+
+def first_of_each_name(*objects: Object) -> tuple[Object, ...]:
+    """Return the first object of each name: bundles repeat the other files."""
+    firsts: dict[tuple[str, str, str], Object] = {}
+    for obj in objects:
+        firsts.setdefault(identity_of(obj), obj)
+    return tuple(firsts.values())
+
+
+def is_valid(resource: Resource, obj: Object) -> bool:
+    """Return whether the API server would accept an object; examples often have placeholders."""
+    try:
+        candidate = conform(resource.schema, obj).obj
+        resource.strategy.default(candidate)
+        before_create(resource, candidate)
+    except ApiError:
+        return False
+    return True
+
+
+def root_schema(definition: Object | None, api_version: str) -> Object:
+    """Return the schema of one version of a CRD; empty if it has none."""
+    spec = (definition or {}).get("spec") or {}
+    versions = (
+        version.get("schema")
+        for version in spec.get("versions") or ()
+        if version.get("name") == api_version.rpartition("/")[2]
+    )
+    return dict((next(versions, None) or spec.get("validation") or {}).get("openAPIV3Schema") or {})
+
+
+def pruned(sample: Object, definition: Object) -> tuple[Object, Sequence[str]]:
+    """Return a sample without the fields and list items that its CRD refuses, and the reasons.
+
+    Examples often lag behind their CRD, or are ahead of it.
+    """
+    is_old = definition["apiVersion"].endswith("v1beta1")
+    prunes = not definition["spec"].get("preserveUnknownFields", is_old)
+    structure = CustomStructure(root_schema(definition, sample["apiVersion"]), prunes=prunes)
+    try:
+        conformed = structure.conform(deep_copy(sample))
+    except ApiError:  # the API server will say what is wrong
+        return sample, ()
+    result, reasons = conformed.obj, [f"{path} (unknown field)" for path in conformed.unknown]
+    while errors := structure.validator.errors(structure.completed(result)):
+        smaller = _without(result, errors[0].field)
+        if len(structure.validator.errors(structure.completed(smaller))) >= len(errors):
+            break
+        result = smaller
+        reasons.append(f"{errors[0].field} ({errors[0].detail})")
+    return (result if reasons else sample), reasons
+
+
+def _without(obj: Object, path: str) -> Object:
+    """Return a copy without a field of its spec, or without the item of a list that has it."""
+    words = re.findall(r"\[\d+\]|[^.\[]+", path[: path.rfind("]") + 1] or path)
+    keys = [int(word[1:-1]) if re.fullmatch(r"\[\d+\]", word) else word for word in words]
+    smaller: Object = deep_copy(obj)
+    with suppress(LookupError, TypeError):  # a missing field, or a key with a dot
+        if keys[1:]:
+            parent: Any = reduce(getitem, keys[:-1], smaller)
+            del parent[keys[-1]]
+    return smaller

@@ -13,7 +13,7 @@ from typing import Any, Final, Literal
 import attrs
 
 from kactors import wire
-from kactors.api.meta import annotations_of, is_being_deleted
+from kactors.api.meta import annotations_of, is_being_deleted, is_true
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.api.requests import ApiRequest, ApiWatch
@@ -123,6 +123,8 @@ class Observed:
         calls: the calls that simulated containers could not answer.
         failed_calls: the connections that have failed and the requests that RBAC has refused.
         absent: the objects that it has asked for by name, and that do not exist at the end.
+        unready: the pods that are neither ready nor finished at the end.
+        configuration: the titles of the Secrets and ConfigMaps at the end.
     """
 
     events: tuple[ObjectEvent, ...]
@@ -135,6 +137,8 @@ class Observed:
     calls: tuple[SimulatedCall, ...] = ()
     failed_calls: tuple[str, ...] = ()
     absent: tuple[str, ...] = ()
+    unready: tuple[Object, ...] = ()
+    configuration: frozenset[str] = frozenset()
 
     @property
     def writes(self) -> list[tuple[Written, ObjectEvent]]:
@@ -294,6 +298,10 @@ class Observation:
         """Return the number of calls so far that have had no real answer."""
         return self._simulated_calls().total() + len(self._failed_calls)
 
+    def write_times(self) -> list[float]:
+        """Return the times of the component's writes so far."""
+        return [event.at_s for event in self._events if event.write is not None]
+
     def lines_since(self, since_s: float) -> list[tuple[float, str]]:
         """Return the lines that programs have printed from a time on."""
         seconds = self._environment.clock.seconds
@@ -335,6 +343,16 @@ class Observation:
             tuple(self._simulated_calls()) if self._hosts else (),
             tuple(line.partition(" s  ")[2] for line in self._failed_calls.lines()),
             tuple(absent),
+            tuple(
+                pod
+                for pod in truth.objects("pods").values()
+                if not is_true(pod, "Ready") and field(pod, "status", "phase") != "Succeeded"
+            ),
+            frozenset(
+                thing(name, *key)
+                for name in ("configmaps", "secrets")
+                for key in truth.objects(name)
+            ),
         )
 
 

@@ -4,6 +4,7 @@ import os
 import re
 import shlex
 from collections.abc import Iterator
+from itertools import dropwhile
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -19,6 +20,7 @@ _PLACEMENT: Final = ("affinity", "nodeSelector", "runtimeClassName", "topologySp
 _SEARCH_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #: The folders of the base image, for which the host has its own.
 _SYSTEM: Final = re.compile(r"s?bin|boot|dev|etc|lib\d*|proc|run|sys|usr|var")
+_SHELLS: Final = ("ash", "bash", "sh")
 #: Larger files are executables, and not the templates and manifests that operators read.
 _FILE_MAX: Final = 4 << 20
 
@@ -53,6 +55,25 @@ def command_in(image: Image, container: Object) -> str:
     # The words after a container's own command are added with its arguments.
     rest = [] if container.get("command") else words[1:]
     return shlex.join([*(["env", *variables] if variables else ()), str(file), *rest])
+
+
+def arguments_of(container: Object, *, skips_shell: bool) -> list[str]:
+    """Return the words after a container's executable.
+
+    Args:
+        skips_shell: whether the program replaces the last command of a script, not the shell.
+    """
+    command = container.get("command") or ()
+    words = [str(word) for word in (*command[1:], *(container.get("args") or ()))]
+    is_script = command and PurePosixPath(command[0]).name in _SHELLS and words[1:]
+    if not (skips_shell and is_script and words[0].startswith("-") and "c" in words[0]):
+        return words
+    last = re.split(r"&&|[;\n]", words[1].replace("\\\n", " ").strip().rstrip(";"))[-1]
+    try:
+        words = shlex.split(re.sub(r"\$\{(\w+)\}|\$(\w+)", r"$(\1\2)", last))
+    except ValueError:
+        return []
+    return list(dropwhile(lambda word: word == "exec" or "=" in word, words))[1:]
 
 
 def _names_file(image: Image, text: str) -> bool:
@@ -108,3 +129,15 @@ def pod_of(workload: Object) -> Object:
     metadata = {**(template.get("metadata") or {}), "labels": dict(labels_of(template))}
     metadata |= {"name": f"{name_of(workload)}-pod", "namespace": namespace_of(workload)}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
+
+
+def administrator_binding(pod: Object) -> Object:
+    """Return a ClusterRoleBinding that gives a pod's service account all permissions."""
+    name, group = pod["spec"].get("serviceAccountName") or "default", "rbac.authorization.k8s.io"
+    return {
+        "apiVersion": f"{group}/v1",
+        "kind": "ClusterRoleBinding",
+        "metadata": {"name": f"{name}-administrator"},
+        "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": "cluster-admin"},
+        "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": namespace_of(pod)}],
+    }

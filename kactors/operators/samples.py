@@ -6,8 +6,9 @@ that change a sample have its creation before time 0, so that their runs share i
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import count
 from math import ceil, inf
 from pathlib import Path
 from pprint import pformat
@@ -20,10 +21,13 @@ from kactors.api.objects import Object
 from kactors.cluster.cert_manager import GROUP
 from kactors.cluster.topology import FAST
 from kactors.operators.installation import Installation
+from kactors.operators.manifests import identity_of
 from kactors.operators.named_fields import changes_of, is_count, most_varied_first
 from kactors.operators.observation import Observed
+from kactors.operators.provisions import Needs, Provisions
 from kactors.operators.spec_changes import Edit, allowed_by, spec_schema
-from kactors.operators.workloads import Subject, Workload
+from kactors.operators.stage import created_definitions
+from kactors.operators.workloads import Remedy, Subject, Workload
 from kactors.scenario.assertions.goals import Goal
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.loader import LoadedScenario, load
@@ -62,7 +66,7 @@ _SLACK: Final = 1.25
 _SOURCE: Final = """\
 {summary!r}
 
-from kactors.operators.snapshots import Has, Mentioned, Settled  # noqa: F401
+from kactors.operators.snapshots import Has, Mentioned, MoreThan, Settled  # noqa: F401
 from kactors.scenario import Always, Eventually, Logged, Not  # noqa: F401
 from kactors.scenario import Apply, Delete, NodePool, Patch, Scenario, Topology  # noqa: F401
 from kactors.operators.installation import Installation
@@ -97,6 +101,7 @@ class Samples:
         images: the paths of images whose containers run as real programs.
         values: files with values for the charts among the paths.
         detail: the level of detail of the clusters.
+        provisions: what the clusters have beyond the manifests.
         names: the names of all workloads so far, whether they are wanted or not.
         loaded: the scenario files of the workloads so far, by name.
     """
@@ -111,6 +116,7 @@ class Samples:
     images: tuple[str, ...] = ()
     values: tuple[str, ...] = ()
     detail: str = FAST
+    provisions: Provisions = attrs.Factory(Provisions)
     names: list[str] = attrs.field(factory=list, init=False)
     _beginnings: dict[tuple[bool, bool], Scenario] = attrs.field(factory=dict, init=False)
     loaded: dict[str, LoadedScenario] = attrs.field(factory=dict, init=False)
@@ -121,13 +127,18 @@ class Samples:
             self.command,
             self.paths,
             self.deployment,
-            cert_manager=self.cert_manager,
+            cert_manager=self.cert_manager or self.provisions.cert_manager,
             **self._options,
         )
 
     @property
     def _options(self) -> dict[str, Any]:
-        options = {"values": self.values, "images": self.images, "kubernetes": self.kubernetes}
+        options: dict[str, Any] = {
+            "values": self.values,
+            "images": self.images,
+            "kubernetes": self.kubernetes,
+        }
+        options |= {"added": self.provisions.added, "omitted": self.provisions.omitted}
         return {name: value for name, value in options.items() if value}
 
     def workloads(self) -> list[Workload]:
@@ -137,12 +148,45 @@ class Samples:
             InvalidScenario: the files have no definition, or no object of a defined kind.
         """
         files = ", ".join(self.paths)
+        if not self.installation.samples and self.installation.has_unknown_kinds:
+            self._add_created_definitions()
         if not self.installation.definitions:
             raise InvalidScenario(f"there is no CustomResourceDefinition in {files}: add its file")
         if not self.installation.samples:
             kinds = " or ".join(sorted(str(kind) for _, kind in self.installation.definitions))
             raise InvalidScenario(f"there is no {kinds} in {files}: add a file with a sample")
         return [self._creation_workload(sample) for sample in self._main_first()]
+
+    def _add_created_definitions(self) -> None:
+        """Start the operator alone: some create their CRDs themselves."""
+        alone = (
+            attrs.evolve(self)
+            ._workload({"apiVersion": "v1", "kind": "Pod", "metadata": {}}, "start", "", setup_s=1)
+            .scenario
+        )
+        program = self.installation.program().name
+        if definitions := created_definitions(attrs.evolve(alone, setup=()), program):
+            self.provisions = self.provisions.adding(*definitions)
+            self.__attrs_post_init__()
+            names = ", ".join(map(name_of, definitions))
+            self.installation.notes.append(f"{program} has created these CRDs itself: {names}")
+
+    def _remedies(
+        self, sample: Object, name: str, observed: Observed | None, failure: str
+    ) -> Iterator[Remedy]:
+        def make(provisions: Provisions) -> tuple[Workload, Callable[[], None]]:
+            other = attrs.evolve(self, provisions=provisions)
+            other.loaded = {key: file for key, file in self.loaded.items() if key != name}
+
+            def adopt() -> None:
+                self.loaded |= other.loaded
+                other.loaded, other.names = self.loaded, self.names
+
+            return other._creation_workload(sample), adopt
+
+        needs = Needs(self.provisions, self.installation, sample, observed, failure)
+        for text, provisions in needs.remedies():
+            yield Remedy(text, partial(make, provisions))
 
     def _main_first(self) -> list[Object]:
         """Return the samples: one of each kind first, and the main resource before its helpers."""
@@ -182,11 +226,12 @@ class Samples:
             further,
             needs_writes=True,
             subject=partial(self._subject, sample),
+            remedies=partial(self._remedies, sample, workload.scenario.name),
         )
 
     def _subject(self, sample: Object, seen: Observed) -> Subject | None:
         """Return a custom resource as the subject of changes of its spec."""
-        stored = next((obj for obj in seen.custom if _identity(obj) == _identity(sample)), None)
+        stored = next((obj for obj in seen.custom if identity_of(obj) == identity_of(sample)), None)
         if stored is None or not isinstance(stored.get("spec") or {}, dict):
             return None
 
@@ -222,7 +267,9 @@ class Samples:
         yield self._workload(sample, "recreate", "is deleted and created again", again, gap_s)
         if self.earlier:
             yield self._workload(sample, _UPGRADE, "outlives an upgrade", (), gap_s)
-        stored = next((obj for obj in seen.custom if _identity(obj) == _identity(sample)), sample)
+        stored = next(
+            (obj for obj in seen.custom if identity_of(obj) == identity_of(sample)), sample
+        )
         schema = spec_schema(self.installation.definition_of(sample), stored["apiVersion"])
         is_allowed = allowed_by(schema, stored.get("spec") or {})
         for change in most_varied_first(changes_of(stored), sample):
@@ -267,10 +314,10 @@ class Samples:
         Args:
             setup_s: the time that the creation gets before time 0; 0 if it is the first step.
         """
-        cert_manager, upgrades = self.cert_manager or name == _CERTIFIED, name == _UPGRADE
-        name = stem = f"{name_of(sample)}-{name}"
-        while name in self.loaded:  # samples often have the same name
-            name = f"{stem}-{sum(other.startswith(stem) for other in self.loaded) + 1}"
+        cert_manager = self.cert_manager or self.provisions.cert_manager or name == _CERTIFIED
+        upgrades, stem = name == _UPGRADE, f"{name_of(sample)}-{name}"
+        names = (f"{stem}-{number}" if number > 1 else stem for number in count(1))
+        name = next(name for name in names if name not in self.loaded)  # samples often share one
         samples = self.installation.with_named(sample)
         steps = tuple(steps if steps or setup_s else [Apply(samples, at_s=_FIRST_S)])
         script = [
@@ -318,21 +365,21 @@ class Samples:
             for path, value in leaves_of(sample)
             if is_count(path, value)
         )
-        nodes = max(counts, default=1) + 2  # members often refuse to share a node
-        pool = f"NodePool(count={nodes}, capacity={{'cpu': '64', 'memory': '512Gi'}})"
+        # Members often refuse to share a node.
+        nodes = max(counts, default=1) + 2 + self.provisions.more_nodes
+        size = f"count={nodes}, capacity={{'cpu': '64', 'memory': '512Gi'}}"
+        pools = [f"NodePool({size})"]
+        for number, labels in enumerate(self.provisions.node_labels, 1):
+            pools.append(f"NodePool('labelled-{number}', {size}, labels={dict(labels)})")
         release = f", kubernetes={self.kubernetes!r}" if self.kubernetes else ""
         settings = f"knobs={_KNOBS}{release}, detail={self.detail!r}"
-        return f"masters=1, pools=({pool},), dns_replicas=1, {settings}"
+        return f"masters=1, pools=({', '.join(pools)},), dns_replicas=1, {settings}"
 
 
 def _gap_s(seen: Observed) -> int:
     """Return the time between two steps, from that which the creation has taken."""
     needed_s = ceil((seen.quiet_s - _FIRST_S) * _SLACK) + _MARGIN_S
     return min(max(needed_s, _GAP_S[0]), _GAP_S[1])
-
-
-def _identity(obj: Object) -> tuple[str, str, str]:
-    return kind_of(obj), namespace_of(obj), name_of(obj)
 
 
 def _escape_pointer(key: str | int) -> str:

@@ -12,6 +12,7 @@ from kactors.api.meta import annotations_of, is_being_deleted, labels_of, owner_
 from kactors.api.objects import Object, field
 from kactors.api.registry import REGISTRY
 from kactors.operators.field_values import MARKER
+from kactors.operators.placeholders import LABEL
 from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.runner.convergence import unsettled
 from kactors.scenario.runner.end_state import LEADER_RECORD, stable_status, true_conditions
@@ -55,6 +56,16 @@ class Fact(NamedTuple):
     def part(self) -> str:
         """The object, or its pod template: operators change that only under more conditions."""
         return f"{self.title} template" if self.path.startswith("spec.template.") else self.title
+
+    @property
+    def is_of_pods(self) -> bool:
+        """True if the fact is about a pod or a pod template."""
+        return self.kind == "pod" or self.part != self.title
+
+    @property
+    def follows(self) -> bool:
+        """True if the fact only follows from the start of pods: a status, or a PVC."""
+        return self.path.startswith("status.") or self.kind == "PersistentVolumeClaim"
 
     def mentions(self, marker: str) -> bool:
         """Return whether the path or the value contains a text as a whole word."""
@@ -104,7 +115,8 @@ class Snapshots:
     def _of(self, plural: str, key: tuple[str, str], obj: Object) -> Iterator[Fact]:
         # The templates of workloads are compared instead of their pods, which may rightly lag.
         is_derived = plural == "pods" and (owner_of_controller(obj) or {}).get("kind") in _WORKLOADS
-        if is_derived or LEADER_RECORD in annotations_of(obj) or is_being_deleted(obj):
+        is_foreign = LEADER_RECORD in annotations_of(obj) or LABEL in labels_of(obj)
+        if is_derived or is_foreign or is_being_deleted(obj):
             return
         prefix = field(obj, "metadata", "generateName")
         title = thing(plural, key[0], f"{prefix}*" if prefix else key[1], obj)
@@ -185,6 +197,20 @@ class Mentioned(Predicate):
         return (
             "" if any(fact.mentions(self.text) for fact in facts) else f"no object has {self.text}"
         )
+
+
+@attrs.frozen(repr=False)
+class MoreThan(Predicate):
+    """There are more than ``count`` objects of a kind."""
+
+    count: int
+    kind: str
+
+    def missing(self, view: View) -> str:
+        """Say that no object was added."""
+        facts = _snapshots_of(view.truth, "").take()
+        count = sum((fact.kind, fact.path) == (self.kind, EXISTS) for fact in facts)
+        return "" if count > self.count else f"no {self.kind} was created"
 
 
 _LAST: Final[dict[tuple[GroundTruth, str], Snapshots]] = {}

@@ -3,7 +3,8 @@
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import pairwise
-from math import ceil
+from math import ceil, inf
+from time import monotonic  # noqa: TID251 - the budget is real time, which no run sees
 from typing import Final
 
 import attrs
@@ -13,39 +14,40 @@ from kactors.evidence.verdict import Coverage
 from kactors.faults.plan import FaultPlan
 from kactors.faults.when import At
 from kactors.forks.forked_process import Death, in_copy
+from kactors.node.runtime.access import SimulatedCall
 from kactors.operators.component import component_of
-from kactors.operators.diagnosis import unfinished_state
-from kactors.operators.findings import Found, Tried, evidence_of, lasting_error
+from kactors.operators.diagnosis import is_held_up, unfinished_state
+from kactors.operators.findings import Found, Tried, evidence_of
 from kactors.operators.ledger import Job, Ledger
 from kactors.operators.logs import PANIC, readable, shape_of
 from kactors.operators.observation import Observed
 from kactors.operators.plans import Perturbed
-from kactors.operators.snapshots import Has, Mentioned, Settled, Snapshot, Snapshots
+from kactors.operators.snapshots import Has, Snapshot
 from kactors.operators.spec_changes import SpecChange, spec_changes
 from kactors.operators.spec_checks import SpecChecks
 from kactors.operators.spec_probes import Probe, Steps, Suspicion
-from kactors.operators.spec_runs import Baseline, Experiment, Experimenter, Reaction
+from kactors.operators.spec_runs import IDLE_S, Baseline, Experiment, Experimenter, Reaction
 from kactors.operators.stage import Stage, Stages, Trial
 from kactors.operators.workloads import Subject, Workload
 from kactors.plain_text import listed
 from kactors.scenario.assertions.container_predicates import Logged
 from kactors.scenario.assertions.goals import Always, Eventually, Goal
-from kactors.scenario.assertions.predicates import Not, Predicate
+from kactors.scenario.assertions.predicates import Not
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.run_environment import SHARED
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.why.objects import thing
 
 PATTERN: Final = "spec"
-#: The time for which a sample is watched without any change, to learn what changes by itself.
-_IDLE_S: Final = 150
 #: The time that an operator gets in the run that confirms a suspicion, besides that for its pods.
 _CONFIRM_S: Final = 100
+#: The time that the cluster and the operator get to start, if the sample's pods never get ready.
+_UNSETTLED_S: Final = 60
 _QUIET_S: Final = (4, 30)
 #: The changes of a later sample wait this much longer; see `SpecChange.priority`.
 _LATER_SAMPLE: Final = 0.8
 _NAMED_MAX: Final = 8
-_ALSO_MAX: Final = 20
+_ALSO_MAX: Final = 40
 _HEADLINES: Final = {
     "crashes": "the operator crashes",
     "stays": "a value stays after it was removed",
@@ -53,10 +55,12 @@ _HEADLINES: Final = {
     "no effect": "a field has no effect",
     "no recovery": "no recovery from a bad value",
     "not recreated": "a deleted object is not recreated",
+    "never up": "a valid resource does not come up",
 }
 _INTRODUCTIONS: Final = {
     "stays": "The change was taken back, but ",
     "not applied": "The state differs from that of a resource which is created with this spec: ",
+    "never up": "A resource that is created with this spec does not come up: ",
     "not recreated": "Even after a restart of the operator, ",
     "no recovery": "The operator does not recover when the change is taken back: ",
 }
@@ -64,7 +68,12 @@ _INTRODUCTIONS: Final = {
 
 @attrs.define(eq=False)
 class _Sample:
-    """A sample with its experiments; ``empty`` and ``full`` begin without it and with it."""
+    """A sample with its experiments; ``empty`` and ``full`` begin without it and with it.
+
+    Attributes:
+        settles: whether its pods become ready.
+        is_watched: whether its first copy has returned; None until that has begun.
+    """
 
     subject: Subject
     checks: SpecChecks
@@ -72,7 +81,16 @@ class _Sample:
     empty: Scenario
     full: Scenario
     delay: float
-    is_watched: bool = False
+    settles: bool
+    is_watched: bool | None = None
+
+
+@attrs.frozen
+class _Batch:
+    """The results of one copy; the first one of a sample also has what it does without a change."""
+
+    reactions: list[list[Reaction]]
+    watched: tuple[Baseline, Snapshot, Sequence[SimulatedCall]] | None = None
 
 
 @attrs.define
@@ -85,10 +103,10 @@ class SpecCampaign:
     #: The index of the finding for each rule and key; None while it is being confirmed.
     _confirmed: dict[tuple[str, str], int | None] = attrs.Factory(dict)
 
-    def add(self, workload: Workload, observed: Observed) -> None:
-        """Plan the changes of the sample that a workload creates, if it does."""
+    def add(self, workload: Workload, observed: Observed, *, settles: bool = True) -> bool:
+        """Plan the changes of the sample that a workload creates; return whether there are any."""
         if (subject := workload.subject(observed)) is None:
-            return
+            return False
         sample = subject.sample
         changes = [
             change
@@ -112,14 +130,18 @@ class SpecCampaign:
         steps = Steps(
             sample, subject.stored, subject.companions, subject.resource, ceil(full.setup_s)
         )
-        if state := unfinished_state(subject.stored):
+        state = unfinished_state(subject.stored)
+        if state and settles:
             self.ledger.warn(
                 f"{baseline.title} still has {state} when its pods are ready, so the operator "
                 "probably waits for something that simulated containers do not do"
             )
-        is_held_up = state or observed.calls or observed.failed_calls or lasting_error(observed)
-        checks = SpecChecks(baseline, steps, asks=bool(is_held_up))
-        owned = [event.title for _, event in observed.writes if event.effect == "created"]
+        checks = SpecChecks(baseline, steps, asks=is_held_up(observed) or not settles)
+        owned = [
+            event.title
+            for event in observed.events
+            if event.effect == "created" and (event.write or event.resource == "pods")
+        ]
         gone = {event.title for event in observed.events if event.effect == "deleted"}
         checks.plan(
             changes,
@@ -129,32 +151,42 @@ class SpecCampaign:
         if checks.queue:
             self.ledger.on_note(f"{name_of(sample)}: {len(checks.queue)} changes of its spec")
             delay = _LATER_SAMPLE * len(self.samples)
-            self.samples.append(_Sample(subject, checks, observed, workload.scenario, full, delay))
+            scenarios = (workload.scenario, full)
+            self.samples.append(_Sample(subject, checks, observed, *scenarios, delay, settles))
+        return bool(checks.queue)
+
+    def next_confirmation(self) -> Job | None:
+        """Return a run that confirms a suspicion; None if there is none."""
+        return next(filter(None, map(self._next_confirmation, self.samples)), None)
 
     def next_job(self) -> Job | float | None:
         """Return the next job, or the cost of work that is done already; None if there is none."""
-        for sample in self.samples:
-            if job := self._next_confirmation(sample):
-                return job
-        waiting = [sample for sample in self.samples if sample.checks.queue]
+        waiting = [one for one in self.samples if one.checks.queue and one.is_watched is not False]
         if not waiting:
             return None
         sample = min(
             waiting, key=lambda one: one.delay + min(probe.priority for probe in one.checks.queue)
         )
+        checks = sample.checks
+        first = min(checks.queue, key=lambda probe: probe.priority)
         if not sample.is_watched:
-            return self._watch(sample)
-        probes = sample.checks.take()
-        if probes[0].creates and sample.checks.usual is None:
-            sample.checks.queue += sample.checks.parts_of(probes)
+            return self._first_experiments(sample, [] if first.creates else checks.take())
+        if first.mode == "created" and checks.usual is None:
             return self._create_as_usual(sample)
-        return self._experiments(sample, probes)
+        return self._experiments(sample, checks.take())
 
     # -- experiments -----------------------------------------------------------------------------
 
     def _stage(self, sample: _Sample, *, creates: bool) -> Stage:
         # Another seed shows which values of a creation are random.
-        return self.stages.of(sample.empty, SHARED) if creates else self.stages.of(sample.full)
+        if creates:
+            return self.stages.of(sample.empty, SHARED)
+        if sample.settles:
+            return self.stages.of(sample.full)
+        stage = self.stages.of(attrs.evolve(sample.full, come_up_s=_UNSETTLED_S))
+        if not stage.environment.is_up and stage.environment.begin_unsettled():
+            stage.environment.violations.clear()
+        return stage
 
     def _give_up(self, sample: _Sample, reason: str) -> float:
         name = name_of(sample.subject.sample)
@@ -162,64 +194,73 @@ class SpecCampaign:
         sample.checks.queue.clear()
         return 0.0
 
-    def _watch(self, sample: _Sample) -> float:
-        """Learn the state of a sample, and what changes by itself."""
-        checks, sample.is_watched = sample.checks, True
+    def _first_experiments(self, sample: _Sample, probes: Sequence[Probe]) -> Job | float:
+        """Return the job that watches a sample, and then begins with the experiments."""
         try:
             stage = self._stage(sample, creates=False)
         except InvalidScenario as problem:
             return self._give_up(sample, str(problem))
         if not stage.environment.is_up:
             return self._give_up(sample, stage.environment.violations[0].text)
-        watched = in_copy(partial(_idle, stage, checks.baseline.title))
-        if isinstance(watched, Death):
-            return self._give_up(sample, f"the process that watched it {watched.why}")
-        base, drifting, observed = watched
-        self.ledger.note_calls(checks.baseline.title, self.stages.name, observed.calls)
-        checks.asks |= bool(observed.calls)
-        shapes = {shape_of(text) for _, text in readable(observed.log)}
-        events = stage.environment.truth.objects("events").values()
-        shapes |= {shape_of(str(event.get("message"))) for event in events}
-        log_shapes = checks.baseline.log_shapes | shapes
-        checks.baseline = attrs.evolve(checks.baseline, drifting=drifting, log_shapes=log_shapes)
-        checks.base = frozenset(fact for fact in base if fact[:2] not in drifting)
-        return _IDLE_S
+        if any(self.ledger.checkpoint.get(self._key(sample, probe)) for probe in probes):
+            sample.checks.queue += probes  # their results can only be judged afterwards
+            probes = []
+        sample.is_watched = False
+        return self._batch(sample, probes, stage)
 
     def _create_as_usual(self, sample: _Sample) -> float:
         checks = sample.checks
         experiment = checks.steps.experiment(Probe("created", (SpecChange(()),), 0))
         stage = self._stage(sample, creates=True)
-        results = in_copy(partial(_run_experiments, stage, checks.baseline, [experiment]))
-        if isinstance(results, Death):
-            return self._give_up(sample, f"the process that created it {results.why}")
-        checks.usual = results[0][0]
+        batch = in_copy(partial(_run_experiments, stage, checks.baseline, [experiment]))
+        if isinstance(batch, Death):
+            return self._give_up(sample, f"the process that created it {batch.why}")
+        checks.usual = batch.reactions[0][0]
         return checks.usual.seconds
 
-    def _experiments(self, sample: _Sample, probes: Sequence[Probe]) -> Job | float:
-        checks, checkpoint = sample.checks, self.ledger.checkpoint
-        experiments = [checks.steps.experiment(probe) for probe in probes]
-        keys = [f"{self.samples.index(sample)} {experiment!r}" for experiment in experiments]
-        if any(checkpoint.get(key) for key in keys):
-            for probe, key in zip(probes, keys, strict=True):
-                if saved := checkpoint.get(key):
-                    self._learn(sample, probe, [Reaction.from_json(fields) for fields in saved])
-                else:
-                    checks.queue.append(probe)
-            return 0.0
+    def _key(self, sample: _Sample, probe: Probe) -> str:
+        return f"{self.samples.index(sample)} {sample.checks.steps.experiment(probe)!r}"
 
-        def finish(results: list[list[Reaction]] | Death) -> float:
-            if isinstance(results, Death):
-                self.ledger.lost.append(f"{probes[0]}: its process {results.why}")
+    def _experiments(self, sample: _Sample, probes: Sequence[Probe]) -> Job | float:
+        saved = [self.ledger.checkpoint.get(self._key(sample, probe)) for probe in probes]
+        if not any(saved):
+            return self._batch(sample, probes, self._stage(sample, creates=probes[0].creates))
+        for probe, reactions in zip(probes, saved, strict=True):
+            if reactions:
+                self._learn(sample, probe, [Reaction.from_json(fields) for fields in reactions])
+            else:
+                sample.checks.queue.append(probe)
+        return 0.0
+
+    def _batch(self, sample: _Sample, probes: Sequence[Probe], stage: Stage) -> Job:
+        checks, ledger = sample.checks, self.ledger
+
+        def finish(batch: _Batch | Death) -> float:
+            if isinstance(batch, Death) and not sample.is_watched:
+                return self._give_up(sample, f"the process that watched it {batch.why}")
+            if isinstance(batch, Death):
+                ledger.lost.append(f"{probes[0]}: its process {batch.why}")
                 checks.queue += probes[1:]
                 return 0.0
-            for probe, key, reactions in zip(probes, keys, results, strict=False):
-                checkpoint.save(key, [reaction.as_json() for reaction in reactions])
+            if batch.watched:
+                checks.baseline, checks.base, calls = batch.watched
+                ledger.note_calls(checks.baseline.title, self.stages.name, calls)
+                checks.asks |= bool(calls)
+                sample.is_watched = True
+            for probe, reactions in zip(probes, batch.reactions, strict=False):
+                ledger.checkpoint.save(
+                    self._key(sample, probe), [one.as_json() for one in reactions]
+                )
                 self._learn(sample, probe, reactions)
-            checks.queue += probes[len(results) :]
-            return sum(reaction.seconds for reactions in results for reaction in reactions)
+            checks.queue += probes[len(batch.reactions) :]
+            seconds = sum(one.seconds for reactions in batch.reactions for one in reactions)
+            return seconds + IDLE_S * bool(batch.watched)
 
-        stage = self._stage(sample, creates=probes[0].creates)
-        return Job(partial(_run_experiments, stage, checks.baseline, experiments), finish)
+        experiments = [checks.steps.experiment(probe) for probe in probes]
+        # Half of the remaining time, so that its suspicions can still be confirmed.
+        deadline = monotonic() + ledger.left_s / 2
+        run = partial(_run_experiments, stage, checks.baseline, experiments, deadline)
+        return Job(partial(run, watches=not sample.is_watched), finish)
 
     def _learn(self, sample: _Sample, probe: Probe, reactions: Sequence[Reaction]) -> None:
         sample.checks.learn(probe, reactions)
@@ -245,17 +286,25 @@ class SpecCampaign:
                 self._confirmed[key] = None
                 return self._confirmation(sample, suspicion)
             first = self.ledger.findings[index]
-            also = (*first.also, f"{suspicion.description}: {suspicion.text}")[:_ALSO_MAX]
+            also = first.also
+            # One line for each difference, so that many ways to one do not crowd out the others.
+            if suspicion.rule == "crashes" or not any(suspicion.text in line for line in also):
+                also = (*also, f"{suspicion.description}: {suspicion.text}")[:_ALSO_MAX]
             self.ledger.findings[index] = attrs.evolve(first, count=first.count + 1, also=also)
         return None
 
     def _confirmation(self, sample: _Sample, suspicion: Suspicion) -> Job:
         probe, key = suspicion.probe, suspicion.cause
-        last_s = max(step.at_s for step in suspicion.steps)
-        within_s = _CONFIRM_S + 2 * ceil(sample.full.setup_s)
-        goals = self._goals(suspicion, ceil(last_s), within_s)
+        steps, creates, creation_s = suspicion.steps, probe.creates, ceil(sample.full.setup_s)
+        if not (creates or sample.settles):  # a scenario's setup has to settle
+            delayed = (attrs.evolve(step, at_s=step.at_s + creation_s) for step in steps)
+            steps, creates = (*sample.empty.script, *delayed), True
+        last_s = max(step.at_s for step in steps)
+        # Until the operator has created the first pods, nothing is unsettled.
+        after_s = ceil(last_s) + (creation_s if suspicion.rule == "never up" else 5)
+        goals = self._goals(suspicion, after_s, _CONFIRM_S + 2 * creation_s)
         name = "deleted" if probe.victim else probe.change.name
-        scenario = sample.subject.scenario(name, suspicion.steps, goals, creates=probe.creates)
+        scenario = sample.subject.scenario(name, steps, goals, creates=creates)
         plan = FaultPlan()
         if suspicion.rule == "not recreated":  # many operators do not watch all that they own
             plan = FaultPlan((component_of(scenario, self.stages.name).restarted(At(last_s + 1)),))
@@ -270,27 +319,29 @@ class SpecCampaign:
                 self._note_finding(sample, suspicion, trial)
             return trial.outcome.timeline.phases["end"]
 
-        return Job(partial(self._stage(sample, creates=probe.creates).run, scenario), finish)
+        return Job(partial(self._stage(sample, creates=creates).run, scenario), finish)
 
-    def _goals(self, suspicion: Suspicion, last_s: int, within_s: int) -> list[Goal]:
+    def _goals(self, suspicion: Suspicion, after_s: int, within_s: int) -> list[Goal]:
         """Return the goals that a correct operator meets."""
         if suspicion.rule == "crashes":
-            no_panic = Always("no panic", Not(Logged(self.stages.name, PANIC.pattern)))
-            return [no_panic, Eventually("settled", Settled(), after=last_s + _CONFIRM_S)]
-        predicate: Predicate = Settled()
+            no_panic = Not(Logged(self.stages.name, PANIC.pattern))
+            # The second goal keeps the run going until a crash loop has shown itself.
+            later = Eventually("no later panic", no_panic, after=after_s + _CONFIRM_S)
+            return [Always("no panic", no_panic), later]
+        predicate = suspicion.expected
         if suspicion.wrongs:
             wrong = suspicion.wrongs[0]
             predicate = Has(*wrong.fact) if wrong.is_wanted else Not(Has(*wrong.fact))
-        elif suspicion.rule == "no effect":
-            predicate = Mentioned(suspicion.probe.change.edits[0].markers[0], suspicion.subject)
-        return [Eventually("the state follows the spec", predicate, within_s, after=last_s + 5)]
+        return [Eventually("the state follows the spec", predicate, within_s, after=after_s)]
 
     def _note_finding(self, sample: _Sample, suspicion: Suspicion, trial: Trial) -> None:
         violation = trial.outcome.violations[0]
         if (violation.by == "program") > (suspicion.rule == "crashes"):
             return  # its experiment has shown no crash, so this run is another matter
         perturbed = Perturbed(PATTERN, suspicion.description, trial.outcome.scenario.plan)
-        perturbed = attrs.evolve(perturbed, at_s=max(step.at_s for step in suspicion.steps))
+        perturbed = attrs.evolve(
+            perturbed, at_s=max(step.at_s for step in trial.outcome.scenario.script)
+        )
         about = suspicion.wrongs[0].fact.title if suspicion.wrongs else ""
         evidence = attrs.evolve(evidence_of(perturbed, trial, sample.observed, about), usual=())
         text = _INTRODUCTIONS.get(suspicion.rule, "") + suspicion.text
@@ -310,9 +361,8 @@ class SpecCampaign:
         """Yield a sentence for each kind of change that could not be judged."""
         for sample in self.samples:
             name, checks = name_of(sample.subject.sample), sample.checks
-            if fields := [edit.field for edit in checks.without_effect()]:
-                names = listed(fields, _NAMED_MAX)
-                yield f"{name}: these fields had no effect on any object: {names}"
+            if fields := [edit.field for edit in checks.effects.without_effect()]:
+                yield f"{name}: these fields had no effect on any object: {_listed(fields)}"
             for has_control, reason in (
                 (True, "no time was left to confirm what these changes suggest"),
                 (False, "these changes were not judged, as the operator may wait for its database"),
@@ -325,17 +375,13 @@ class SpecCampaign:
 
 
 def _run_experiments(
-    stage: Stage, baseline: Baseline, experiments: Sequence[Experiment]
-) -> list[list[Reaction]]:
-    return Experimenter(stage, baseline).run(experiments)
-
-
-def _idle(stage: Stage, title: str) -> tuple[Snapshot, frozenset[tuple[str, str]], Observed]:
-    """Return the facts at the start, the fields that change later, and the observations."""
-    snapshots = Snapshots(stage.environment.truth, title)
-    base, drifting = snapshots.take(), set[tuple[str, str]]()
-    with stage.observation.output_kept():
-        for _ in range(_IDLE_S):
-            stage.environment.second()
-            drifting.update(fact[:2] for fact in snapshots.take() ^ base)
-    return base, frozenset(drifting), stage.observation.result()
+    stage: Stage,
+    baseline: Baseline,
+    experiments: Sequence[Experiment],
+    deadline: float = inf,
+    *,
+    watches: bool = False,
+) -> _Batch:
+    experimenter = Experimenter(stage, baseline)
+    watched = (*experimenter.watch(), stage.observation.result().calls) if watches else None
+    return _Batch(experimenter.run(experiments, deadline), watched)

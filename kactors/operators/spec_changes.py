@@ -14,16 +14,21 @@ import attrs
 from kactors.api.custom.validation import compile_schema
 from kactors.api.objects import Object, deep_copy
 from kactors.operators.field_values import (
+    HUGE_CPU,
     MARKER,
+    REFERENCE,
     SWITCH,
     FieldPath,
+    guessed_properties,
     known_value,
     marker_for,
     minimal_value,
     other_numbers,
     other_texts,
     properties_of,
+    references_in,
 )
+from kactors.operators.manifests import root_schema
 from kactors.scenario.manifest_files import leaves_of, texts_in
 
 Sort = Literal["known", "switched", "removed", "bad", "empty", "added", "changed", "text"]
@@ -65,6 +70,8 @@ class Edit:
         parents: values for the objects around the field, which are used if the spec lacks them.
         switches: the switches around the field that are turned on with it.
         may_stay: whether the field's description says that it is immutable or has no effect.
+        is_guess: whether the operator may not have such a field, which the CRD does not list.
+        siblings: for each object around the field, the names of its fields.
     """
 
     sort: Sort
@@ -74,11 +81,19 @@ class Edit:
     parents: tuple[tuple[FieldPath, Any], ...] = ()
     switches: tuple[FieldPath, ...] = ()
     may_stay: bool = False
+    is_guess: bool = False
+    siblings: tuple[frozenset[str], ...] = ()
 
     @property
     def field(self) -> str:
         """The path as users write it, such as ``spec.nodes.0.size``."""
         return ".".join(map(str, ("spec", *self.path)))
+
+    @property
+    def references(self) -> list[str]:
+        """The markers in the edit that may be names of Secrets or ConfigMaps."""
+        text = json.dumps([self.path, self.value, self.parents])
+        return list(dict.fromkeys(MARKER.findall(text))) if REFERENCE.search(text) else []
 
     def __str__(self) -> str:
         if self.value is None:
@@ -89,10 +104,16 @@ class Edit:
 
 @attrs.frozen(eq=False)
 class SpecChange:
-    """Edits that are made together; changes with a lower ``priority`` are tried first."""
+    """Edits that are made together.
+
+    Attributes:
+        priority: changes with a lower number are tried first.
+        provides: whether the Secrets and ConfigMaps that the edits name are created first.
+    """
 
     edits: tuple[Edit, ...]
     priority: float = 0.0
+    provides: bool = False
 
     @property
     def name(self) -> str:
@@ -103,9 +124,18 @@ class SpecChange:
         return f"{'.'.join(map(str, path))}-{verb}"
 
     def __str__(self) -> str:
+        provided = " (with placeholders for the objects that it names)" * self.provides
         if len(self.edits) == 1:
-            return str(self.edits[0])
-        return f"{', '.join(edit.field for edit in self.edits)} are changed"
+            return f"{self.edits[0]}{provided}"
+        return f"{', '.join(edit.field for edit in self.edits)} are changed{provided}"
+
+    def overlaps(self, other: "SpecChange") -> bool:
+        """Return whether one of two changes could hide the other, if they were made together."""
+        return any(
+            _reach(mine)[: len(_reach(theirs))] == _reach(theirs)[: len(_reach(mine))]
+            for mine in self.edits
+            for theirs in other.edits
+        )
 
     def applied_to(self, spec: Object) -> Object:
         """Return a spec with the edits."""
@@ -118,6 +148,11 @@ class SpecChange:
                 _put(changed, path, value=True)
             _put(changed, edit.path, deep_copy(edit.value))
         return changed
+
+
+def _reach(edit: Edit) -> FieldPath:
+    """Return the part of a spec that an edit affects; a switch affects all fields beside it."""
+    return edit.path[:-1] if SWITCH.fullmatch(str(edit.path[-1])) else edit.path
 
 
 def value_at(spec: Any, path: FieldPath) -> Any:
@@ -142,13 +177,7 @@ def _put(spec: Object, path: FieldPath, value: Any) -> None:
 
 def spec_schema(definition: Object | None, api_version: str) -> Object:
     """Return the schema of the spec in one version of a CRD; empty if it has none."""
-    spec = (definition or {}).get("spec") or {}
-    versions = (
-        version.get("schema")
-        for version in spec.get("versions") or ()
-        if version.get("name") == api_version.rpartition("/")[2]
-    )
-    root = (next(versions, None) or spec.get("validation") or {}).get("openAPIV3Schema") or {}
+    root = root_schema(definition, api_version)
     return dict((root.get("properties") or {}).get("spec") or {})
 
 
@@ -186,11 +215,14 @@ def spec_changes(schema: Object, stored: Object, written: Object) -> list[SpecCh
         # Large schemas repeat a few types, and the tenth use of one rarely shows a new bug.
         key = (first.sort, first.path[-1])
         # Kubernetes' types often lie deep in templates, where they matter just as much.
-        step = 0.1 if first.sort in {"known", "bad"} else 0.4
+        # So do the values that a sample sets, which are the ones that users change.
+        is_usual = first.sort == "changed" and value_at(written, first.path) is not None
+        step = 0.1 if is_usual or first.sort in {"known", "bad"} else 0.4
         depth = len(first.path) - 1 + len(first.parents) * 0.75
         priority = _PRIORITIES[first.sort] + step * depth + 0.4 * min(alike[key], 6)
         alike[key] += 1
-        changes.append(SpecChange(tuple(edits), priority))
+        provides = first.sort == "added" and bool(first.references)
+        changes.append(SpecChange(tuple(edits), priority, provides))
     return sorted(changes, key=lambda change: change.priority)
 
 
@@ -206,7 +238,9 @@ class _SchemaWalk:
     def visit_object(self, path: FieldPath, schema: Object, around: Edit) -> None:
         """Visit the fields of an object; ``around`` has what all their edits have in common."""
         present = value_at(self.stored, path)
-        fields = properties_of(path, schema, present)
+        declared = properties_of(path, schema, present)
+        fields = {**guessed_properties(schema, present), **declared}
+        around = attrs.evolve(around, siblings=(*around.siblings, frozenset(fields)))
         if len(path) >= _DEPTH_MAX or (fields.keys() & _FOREIGN and path and not present):
             return
         off = [
@@ -221,7 +255,13 @@ class _SchemaWalk:
             # The fields of a part that is switched off can only have an effect together with it.
             switches = (*around.switches, *(switch for switch in off if switch[-1] != key))
             may_stay = around.may_stay or bool(_FIXED.search(field.get("description", "")[:300]))
-            template = attrs.evolve(around, path=(*path, key), switches=switches, may_stay=may_stay)
+            template = attrs.evolve(
+                around,
+                path=(*path, key),
+                switches=switches,
+                may_stay=may_stay,
+                is_guess=key not in declared,
+            )
             self._visit_field(template, field, is_required=key in (schema.get("required") or ()))
 
     def _visit_field(self, template: Edit, schema: Object, *, is_required: bool) -> None:
@@ -236,7 +276,7 @@ class _SchemaWalk:
         if known := known_value(path, schema, present, self.number):
             self._add(template, "known" if known.is_safe else "added", known.value, [known.marker])
             for value in known.bad:
-                self._add(template, "bad", value)
+                self._add(template, "bad", value, [HUGE_CPU] * (HUGE_CPU in texts_in([value])))
         elif kind == "boolean":
             self._add(template, "switched", not (present or schema.get("default")))
         elif kind in {"integer", "number"}:
@@ -260,6 +300,7 @@ class _SchemaWalk:
 
     def _visit_list(self, template: Edit, item: Object, present: Any, marker: str) -> None:
         key, members = str(template.path[-1]), present if isinstance(present, list) else []
+        template = attrs.evolve(template, siblings=(*template.siblings, frozenset()))
         if members:
             self._add(template, "empty", [], self._own_texts(template.path))
         if members[1:]:
@@ -288,6 +329,9 @@ class _SchemaWalk:
             self._add(template, "added", working)
             if bare != working:
                 self._add(template, "empty", bare)
+            is_own = _FOREIGN.isdisjoint(schema.get("properties") or ())
+            if is_own and (references := references_in(schema, marker)):
+                self._add(template, "added", {**working, **references})
             template = attrs.evolve(template, parents=(*template.parents, (path, working)))
         self.visit_object(path, schema, template)
 

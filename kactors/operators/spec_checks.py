@@ -7,14 +7,15 @@ becomes a finding only if an ordinary scenario with long timeouts shows it again
 
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
 import attrs
 
-from kactors.operators.snapshots import EXISTS, Fact, Snapshot
-from kactors.operators.spec_changes import Edit, SpecChange, value_at
+from kactors.operators.silent_fields import Effects
+from kactors.operators.snapshots import EXISTS, Fact, Mentioned, MoreThan, Snapshot
+from kactors.operators.spec_changes import Edit, SpecChange
 from kactors.operators.spec_probes import Probe, Steps, Suspicion
 from kactors.operators.spec_rules import (
     ACTIVE_KINDS,
@@ -23,20 +24,22 @@ from kactors.operators.spec_rules import (
     arrived,
     by_area,
     left_over,
+    markers_of,
     missed,
     not_applied,
 )
 from kactors.operators.spec_runs import Baseline, Reaction
-from kactors.scenario.manifest_files import leaves_of
+from kactors.scenario.assertions.predicates import Predicate
 
-#: The experiments that share one copy of the cluster, and the changes that share one creation.
-_BATCH: Final = 12
-#: Fields whose name alone says that they belong into a pod or its metadata.
-_PLAIN_NAMES: Final = frozenset((
-    "affinity", "annotations", "env", "imagePullSecrets", "labels", "nodeSelector",
-    "podAnnotations", "podLabels", "podSecurityContext", "priorityClassName", "resources",
-    "securityContext", "tolerations", "topologySpreadConstraints",
-))  # fmt: skip
+#: The experiments that share one copy of the cluster, and how far apart their priorities may be.
+_BATCH: Final = 40
+_BATCH_RANGE: Final = 1.0
+#: The changes that share one creation.
+_SHARED_MAX: Final = 8
+#: The priority of experiments that narrow down a result; these are not joined with others again.
+_AT_ONCE: Final = -1
+#: Operators create these at once, but change them only when their database agrees.
+_WORKLOAD_KINDS: Final = ("DaemonSet", "Deployment", "StatefulSet", "pod")
 
 
 @attrs.define
@@ -47,6 +50,7 @@ class SpecChecks:
         base: the facts after its creation.
         usual: its creation with another seed; None until that is needed.
         asks: whether the operator calls something that cannot answer here, even without a change.
+        effects: what each edit has done.
         suspicions: those that have not been confirmed or dropped yet.
     """
 
@@ -57,20 +61,26 @@ class SpecChecks:
     asks: bool = False
     queue: list[Probe] = attrs.Factory(list)
     suspicions: list[Suspicion] = attrs.Factory(list)
+    effects: Effects = attrs.Factory(
+        lambda self: Effects(self.steps.stored.get("spec") or {}), takes_self=True
+    )
     _forward: dict[SpecChange, Reaction] = attrs.Factory(dict)
     _direct: dict[SpecChange, Reaction] = attrs.Factory(dict)
     _updated: set[str] = attrs.Factory(set)  # objects that have followed a change
     _restored: set[str] = attrs.Factory(set)  # and followed one back after pods were replaced
-    _effective: list[Edit] = attrs.Factory(list)
-    _ineffective: list[Edit] = attrs.Factory(list)
+    _victims: set[str] = attrs.Factory(set)
     _reported: set[Edit] = attrs.Factory(set)
 
     def plan(self, changes: Sequence[SpecChange], owned: Sequence[str]) -> None:
         """Queue changes, and the deletion of one of the operator's objects of each kind."""
         for change in changes:
             self.queue.append(Probe("there and back", (change,), change.priority, is_planned=True))
+        bad = (change for change in changes if change.edits[0].sort == "bad")
+        for number, change in enumerate(bad):  # most operators treat all bad values alike
+            self.queue.append(Probe("corrected", (change,), change.priority + 0.3 + number))
         for kind, title in {title.partition(" ")[0]: title for title in reversed(owned)}.items():
-            if kind in ACTIVE_KINDS:
+            if kind in {*ACTIVE_KINDS, "pod"}:
+                self._victims.add(title)
                 self.queue.append(Probe("deleted", (), 1.5, title, is_planned=True))
 
     def take(self) -> list[Probe]:
@@ -78,10 +88,12 @@ class SpecChecks:
         self.queue.sort(key=lambda probe: probe.priority)
         first = self.queue[0]
         if first.creates:
-            alike = [probe for probe in self.queue if self._may_share(probe, first)][:_BATCH]
-            probes = alike or [first]
+            probes = [first]
+            for probe in self.queue[1:]:
+                if len(probes) < _SHARED_MAX and all(self._may_share(probe, one) for one in probes):
+                    probes.append(probe)
         else:
-            near = (probe for probe in self.queue if probe.priority <= first.priority + 0.5)
+            near = (one for one in self.queue if one.priority <= first.priority + _BATCH_RANGE)
             probes = [probe for probe in near if not probe.creates][:_BATCH]
         self.queue = [probe for probe in self.queue if probe not in probes]
         if first.creates and probes[1:]:
@@ -89,30 +101,23 @@ class SpecChecks:
             return [Probe("created", changes, first.priority)]
         return probes
 
-    @staticmethod
-    def parts_of(probes: Sequence[Probe]) -> list[Probe]:
-        """Return the probes that `take` has joined, to put them back."""
-        return [
-            attrs.evolve(probe, changes=(change,)) for probe in probes for change in probe.changes
-        ]
-
-    def _may_share(self, *probes: Probe) -> bool:
-        return all(
-            probe.mode == "created"
-            and len(probe.changes) == 1
-            and probe.priority >= 0  # the parts of a split creation are not joined again
-            and not self._forward[probe.change].changed
-            and probe.change.edits[0].sort in {"changed", "switched", "text"}
-            for probe in probes
-        )
+    def _may_share(self, one: Probe, other: Probe) -> bool:
+        """Return whether two changes can be tried in one creation, which costs a whole copy."""
+        if not all(
+            probe.mode == "created" and len(probe.changes) == 1 and probe.priority != _AT_ONCE
+            for probe in (one, other)
+        ):
+            return False
+        # Changes without any effect stay among themselves, to see whether they have one here.
+        has_effect = {bool(self._forward[probe.change].changed) for probe in (one, other)}
+        return len(has_effect) == 1 and not one.change.overlaps(other.change)
 
     # -- conclusions -----------------------------------------------------------------------------
 
     def learn(self, probe: Probe, reactions: Sequence[Reaction]) -> None:
         """Draw the conclusions from an experiment: suspicions, and further experiments."""
         first, last = reactions[0], reactions[-1]
-        failed = first.refused or first.crash or first.waiting or first.objection
-        if failed and probe.mode == "there and back" and len(probe.change.edits) > 1:
+        if first.has_failed and probe.mode == "there and back" and len(probe.change.edits) > 1:
             self._split(probe)
         elif probe.changes[1:]:
             self._learn_shared_creation(probe, first)
@@ -123,50 +128,98 @@ class SpecChecks:
         elif first.refused:
             return
         elif probe.mode == "there and back":
-            self._learn_change(probe, first)
+            self._learn_change(probe, reactions)
             if not last.refused:
                 self._learn_return(probe, reactions)
         elif probe.mode == "created":
             self._learn_creation(probe, first)
-            self._suspect_ignored_fields()
+        elif probe.mode == "corrected":
+            self._learn_correction(probe, reactions)
         elif probe.mode == "deleted":
-            fact = Fact(probe.victim, EXISTS, "")
-            if fact in first.removed:
-                control = self._updated if first.asked or self.asks else None
-                wrongs = [Wrong(fact, is_wanted=True)]
-                self._suspect_facts("not recreated", probe, reactions, wrongs, control)
+            self._learn_deletion(probe, first)
         elif not (first.objection or first.waiting):
-            forward, asked = self._forward[probe.change], first.asked or self.asks
-            if probe.mode == "at once":
-                wrongs = left_over(probe.change, forward, first, asked=asked)
-            else:
-                wrongs = missed(
-                    probe.change, forward, self._direct[probe.change], first, asked=asked
-                )
-            rule: Rule = "stays" if probe.mode == "at once" else "not applied"
-            self._suspect_facts(rule, probe, reactions, wrongs, self._restored if asked else None)
+            self._learn_hurried_change(probe, first)
+        self._suspect_ignored_fields()
 
     def _split(self, probe: Probe) -> None:
         """Queue the edits of a change one by one, because one may have spoiled the others."""
         parts = (SpecChange((edit,), probe.priority + 0.3) for edit in probe.change.edits)
         self.queue += (Probe("there and back", (part,), part.priority) for part in parts)
 
-    def _learn_change(self, probe: Probe, forward: Reaction) -> None:
-        change = probe.change
+    def _learn_change(self, probe: Probe, reactions: Sequence[Reaction]) -> None:
+        change, forward = probe.change, reactions[0]
+        self.baseline = self.baseline.after(forward)
         self._forward[change] = forward
-        self._updated |= {fact.part for fact in forward.changed} - {self.baseline.title}
-        silent = [edit for edit in change.edits if not self._has_effect(edit, forward)]
-        self._effective += (edit for edit in change.edits if edit not in silent)
+        self._updated |= _controls(change, forward.changed) - {self.baseline.title}
+        effects = {edit: self._effects_of(edit, forward) for edit in change.edits}
+        self.effects.patched |= {edit: facts for edit, facts in effects.items() if facts}
+        silent = [edit for edit, facts in effects.items() if not facts]
         sort = change.edits[0].sort
-        if sort != "bad" and not (forward.objection or forward.waiting):
+        if sort == "bad":
+            return
+        names_objects = not change.provides and any(edit.references for edit in change.edits)
+        if names_objects and any(reaction.has_failed for reaction in reactions):
+            provided = attrs.evolve(change, provides=True)
+            self.queue.append(Probe("there and back", (provided,), probe.priority + 0.5))
+        if forward.has_failed:
+            return
+        self.effects.unanswered += silent
+        if silent or not probe.is_part:
             is_promising = sort in {"switched", "removed"} or (silent and sort != "text")
-            priority = probe.priority + (0.3 if is_promising else 1.2)
-            self.queue.append(Probe("created", (change,), priority))
+            delay = 0 if probe.is_part else 0.8 if is_promising else 1.4
+            self.queue.append(Probe("created", (change,), probe.priority + delay))
+        # Operators that compare only some fields update all others together with one of these.
+        for edit in effects if len(effects) - len(silent) > 1 else ():
+            if edit not in silent:
+                part = SpecChange((edit,))
+                self.queue.append(
+                    Probe("there and back", (part,), probe.priority + 1.3, is_part=True)
+                )
 
-    def _has_effect(self, edit: Edit, reaction: Reaction) -> bool:
+    def _effects_of(self, edit: Edit, reaction: Reaction) -> list[Fact]:
         if edit.sort == "known":
-            return arrived(edit.markers, reaction.added)
-        return any(fact.title != self.baseline.title for fact in reaction.changed)
+            return [fact for fact in reaction.added if arrived(edit.markers, [fact])]
+        return [fact for fact in reaction.changed if fact.title != self.baseline.title]
+
+    def _learn_deletion(self, probe: Probe, reaction: Reaction) -> None:
+        fact = Fact(probe.victim, EXISTS, "")
+        if fact in reaction.removed:
+            control = self._updated if reaction.asked or self.asks else None
+            wrongs = [Wrong(fact, is_wanted=True)]
+            if fact.kind != "pod":  # an operator may give a new pod another name
+                self._suspect_facts("not recreated", probe, [reaction], wrongs, control)
+        elif fact in self.base and fact.kind not in _WORKLOAD_KINDS:
+            self._updated.add(probe.victim)  # the operator gets as far as this object
+
+    def _learn_hurried_change(self, probe: Probe, reaction: Reaction) -> None:
+        forward, asked = self._forward[probe.change], reaction.asked or self.asks
+        if probe.mode == "at once":
+            wrongs = left_over(probe.change, forward, reaction, asked=asked)
+        else:
+            direct = self._direct[probe.change]
+            wrongs = missed(probe.change, forward, direct, reaction, asked=asked)
+        rule: Rule = "stays" if probe.mode == "at once" else "not applied"
+        self._suspect_facts(rule, probe, [reaction], wrongs, self._restored if asked else None)
+
+    def _learn_correction(self, probe: Probe, reactions: Sequence[Reaction]) -> None:
+        bad, corrected = reactions
+        markers = markers_of(probe.change)
+        is_stuck = bad.waiting and corrected.waiting and arrived(markers, bad.added)
+        if not is_stuck or corrected.refused or corrected.objection or self.baseline.unready:
+            return
+        kept = [
+            Wrong(fact, is_wanted=False)
+            for fact in sorted(corrected.added)
+            if fact.is_of_pods and arrived(markers, [fact])
+        ]
+        if not kept:
+            text = f"{corrected.waiting}, although the template is valid again"
+            self._suspect("no recovery", "pods", probe, reactions, text)
+            return
+        # While no pod has started, a real database could not have answered either.
+        may_wait = any(one.started_pods and (one.asked or self.asks) for one in reactions)
+        control = self._restored if may_wait else None
+        self._suspect_facts("no recovery", probe, reactions, kept[:1], control)
 
     def _learn_return(self, probe: Probe, reactions: Sequence[Reaction]) -> None:
         forward, back = reactions
@@ -175,7 +228,7 @@ class SpecChecks:
         asked = self.asks or forward.asked or back.asked
         undone = {fact.part for fact in forward.changed - back.changed}
         if forward.moved_pods:
-            self._restored |= undone
+            self._restored |= _controls(probe.change, forward.changed - back.changed)
         wrongs = left_over(probe.change, forward, back, asked=asked)
         if forward.waiting and back.waiting:
             kept = [wrong for wrong in wrongs if wrong.fact.part not in undone]
@@ -183,7 +236,10 @@ class SpecChecks:
                 self._suspect_facts(
                     "no recovery", probe, reactions, kept[:1], self._restored if asked else None
                 )
-            elif not (wrongs or back.objection) and probe.change.edits[0].sort == "bad":
+            elif (
+                not (wrongs or back.objection or self.baseline.unready)
+                and probe.change.edits[0].sort == "bad"
+            ):
                 text = f"{back.waiting}, although the template is valid again"
                 self._suspect("no recovery", "pods", probe, reactions, text)
             return
@@ -201,20 +257,46 @@ class SpecChecks:
             self._suspect_facts(
                 "stays", probe, reactions, wrongs, self._restored if needs_control else None
             )
-            if forward.moved_pods and not wrongs and not forward.waiting:
+            if forward.moved_pods and not (wrongs or forward.waiting or probe.is_part):
                 self.queue.append(Probe("at once", probe.changes, probe.priority + 2.5))
 
     def _learn_shared_creation(self, probe: Probe, direct: Reaction) -> None:
         assert self.usual is not None, "it is made before the first creation"
-        has_failed = direct.refused or direct.crash or direct.waiting or direct.objection
-        if has_failed or not_applied(
-            probe.change, self.base, Reaction((), ()), (self.usual, direct), asked=False
-        ):
-            middle = len(probe.changes) // 2
-            halves = (probe.changes[:middle], probe.changes[middle:])
-            self.queue += (Probe("created", half, -1) for half in halves)
-        elif self._is_as_usual(direct):
-            self._ineffective += probe.change.edits
+        changed = [fact for change in probe.changes for fact in self._forward[change].changed]
+        asked, creations = self.asks or direct.asked, (self.usual, direct)
+        wrongs = not_applied(probe.change, self.base, Reaction(changed, ()), creations, asked=asked)
+        if not (direct.has_failed or wrongs):
+            for change in probe.changes:
+                self._note_creation(change, direct, probe.priority)
+            return
+        # It would be a waste to narrow down differences for which the operator cannot be blamed.
+        facts = [wrong.fact for wrong in wrongs]
+        is_judged = direct.has_failed or not asked or any(map(self._may_get_control, facts))
+        priority = _AT_ONCE if is_judged else max(probe.priority, 0) + 3
+        middle = len(probe.changes) // 2
+        halves = (probe.changes[:middle], probe.changes[middle:])
+        self.queue += (Probe("created", half, priority) for half in halves)
+
+    def _may_get_control(self, fact: Fact) -> bool:
+        is_deletable = fact.kind in ACTIVE_KINDS and fact.kind not in _WORKLOAD_KINDS
+        return is_deletable or _has_control("not applied", fact, self._updated)
+
+    def _note_creation(self, change: SpecChange, direct: Reaction, priority: float) -> None:
+        """Note which edits have had an effect on a creation that has shown nothing wrong."""
+        forward, self._direct[change] = self._forward[change], direct
+        for edit in change.edits:
+            is_known = edit.sort == "known"
+            # A value that the operator sets anyway cannot be traced.
+            if self._effects_of(edit, forward) or (is_known and arrived(edit.markers, self.base)):
+                continue
+            if is_known and arrived(edit.markers, direct.added):
+                self.effects.created.append(edit)
+            elif is_known or self._is_as_usual(direct):
+                self.effects.ineffective.append(edit)
+        if forward.changed:
+            self.queue.append(
+                Probe("during creation", (change,), max(priority, change.priority) + 2)
+            )
 
     def _is_as_usual(self, direct: Reaction) -> bool:
         """Return whether a creation has made the usual objects, apart from random values."""
@@ -226,25 +308,30 @@ class SpecChecks:
         assert self.usual is not None, "it is made before the first creation"
         change = probe.change
         forward, asked = self._forward[change], self.asks or direct.asked
-        self._direct[change] = direct
-        if direct.objection or direct.waiting or self.usual.waiting:
+        if direct.objection or self.usual.waiting:
             return
-        for edit in change.edits:
-            # A value that the operator sets anyway cannot be traced.
-            is_traceable = edit.sort != "known" or not arrived(edit.markers, self.base)
-            if is_traceable and not self._has_effect(edit, forward):
-                is_known = edit.sort == "known"
-                is_silent = (
-                    not arrived(edit.markers, direct.added)
-                    if is_known
-                    else self._is_as_usual(direct)
-                )
-                (self._ineffective if is_silent else self._effective).append(edit)
+        if direct.waiting:
+            has_run = forward.started_pods and not (forward.was_brief or self.baseline.unready)
+            is_plain = change.edits[0].sort in {"changed", "switched"}
+            # While no pod has started, a real database could not have answered either.
+            if has_run and is_plain and not (asked and direct.started_pods):
+                text = f"{direct.waiting}, although the running resource accepts this change"
+                self._suspect("never up", "", probe, [direct], text)
+            return
         wrongs = not_applied(change, self.base, forward, (self.usual, direct), asked=asked)
+        if not wrongs:
+            self._note_creation(change, direct, probe.priority)
+            return
+        self.effects.created += (edit for edit in change.edits if self._effects_of(edit, direct))
         fixed = [marker for edit in change.edits if edit.may_stay for marker in edit.markers]
         changed = {fact.part for fact in forward.changed}
-        is_blocked = wrongs and not any(wrong.fact.part in changed for wrong in wrongs)
-        if is_blocked and change.edits[1:]:
+        is_blocked = not any(wrong.fact.part in changed for wrong in wrongs)
+        facts = [wrong.fact for wrong in wrongs]
+        if (
+            is_blocked
+            and change.edits[1:]
+            and (not asked or any(map(self._may_get_control, facts)))
+        ):
             self._split(probe)
         elif change.edits[1:] or not change.edits[0].may_stay:
             wrongs = [wrong for wrong in wrongs if not arrived(fixed, [wrong.fact])]
@@ -252,62 +339,23 @@ class SpecChecks:
             self._suspect_facts(
                 "not applied", Probe("there and back", probe.changes, 0), [forward], wrongs, control
             )
-        if forward.changed and not wrongs:
-            self.queue.append(Probe("during creation", probe.changes, probe.priority + 1.5))
-
-    def without_effect(self) -> list[Edit]:
-        """Return the edits that have changed nothing, neither in a creation nor later."""
-        effective = {edit.path for edit in self._effective}
-        return [
-            edit
-            for edit in self._ineffective
-            if edit.path not in effective and not edit.may_stay
-            if edit.sort not in {"added", "empty", "removed"}
-        ]
 
     def _suspect_ignored_fields(self) -> None:
-        """Raise a suspicion for each field without effect whose neighbours show that it needs one.
+        for edit, witness in self.effects.ignored_fields(is_held_up=self.asks):
+            self._suspect_ignored(edit, witness, Mentioned(edit.markers[0], self.baseline.title))
+        for edit, witness, kind in self.effects.ignored_switches():
+            count = sum((fact.kind, fact.path) == (kind, EXISTS) for fact in self.base)
+            self._suspect_ignored(edit, witness, MoreThan(count, kind))
 
-        Many fields only matter to the database or to a backup, so the lack of an effect alone
-        proves nothing.
-        """
-        for edit in self.without_effect():
-            if edit not in self._reported and (witness := next(self._witnesses(edit), None)):
-                self._reported.add(edit)
-                probe = Probe("there and back", (SpecChange((edit,)),), 0)
-                text = f"{edit.field} has no effect on any object, unlike {witness.field}"
-                steps = (self.steps.patch(probe.change, 1),)
-                self.suspicions.append(
-                    Suspicion("no effect", "", probe, steps, text, subject=self.baseline.title)
-                )
-
-    def _witnesses(self, edit: Edit) -> Iterator[Edit]:
-        """Yield the effective edits of a neighbour of a field, or of the same field elsewhere."""
-        path, spec = edit.path, self.steps.stored.get("spec")
-        # An operator that is held up may not have come to the object that the field is for.
-        if self.asks or edit.sort != "known" or not edit.markers:
-            return
-        # A more specific field of the same name may rightly override this one.
-        if any(
-            other[-1] == path[-1] and other != path
-            for other, _ in leaves_of(value_at(spec, path[:-1]))
-        ):
-            return
-        if path[-1] in _PLAIN_NAMES or self._has_twin(edit):
-            yield from (
-                other
-                for other in self._effective
-                if other.sort == "known" and other.path[:-1] == path[:-1]
-                if _is_metadata(other) <= _is_metadata(edit)  # labels arrive without any pod
+    def _suspect_ignored(self, edit: Edit, witness: Edit, expected: Predicate) -> None:
+        if edit not in self._reported:
+            self._reported.add(edit)
+            probe = Probe("there and back", (SpecChange((edit,)),), 0)
+            text = f"{edit.field} has no effect on any object, unlike {witness.field}"
+            steps, key = (self.steps.patch(probe.change, 1),), type(expected).__name__
+            self.suspicions.append(
+                Suspicion("no effect", key, probe, steps, text, expected=expected)
             )
-
-    def _has_twin(self, edit: Edit) -> bool:
-        """Return whether the same field has an effect in an equal part beside this one."""
-        path = edit.path
-        return any(
-            other.path[:-2] == path[:-2] and other.path[-1] == path[-1] and other.path != path
-            for other in self._effective
-        )
 
     def _suspect(
         self, rule: Rule, key: str, probe: Probe, reactions: Sequence[Reaction], text: str
@@ -334,14 +382,28 @@ class SpecChecks:
             fact = group[0].fact
             # The change that is reported has only the edit that is needed.
             edits = [edit for edit in probe.change.edits if arrived(edit.markers, [fact])][:1]
-            own = attrs.evolve(probe, changes=(SpecChange(tuple(edits)),)) if edits else probe
-
+            needed = attrs.evolve(probe.change, edits=tuple(edits))
+            own = attrs.evolve(probe, changes=(needed,)) if edits else probe
             has_control = partial(_has_control, rule, fact, control)
+            is_open = rule == "not applied" and not has_control() and self._may_get_control(fact)
+            if is_open and fact.title not in self._victims:
+                self._victims.add(fact.title)
+                self.queue.append(Probe("deleted", (), _AT_ONCE, fact.title))
             steps, text = self.steps.script(own, reactions), "; ".join(map(str, group))
             key = "" if rule == "not recreated" else group[0].area
             self.suspicions.append(
                 Suspicion(rule, key, own, steps, text, tuple(group), has_control)
             )
+
+
+def _controls(change: SpecChange, facts: Snapshot) -> set[str]:
+    """Return the objects for which a change shows that the operator does not hold them back.
+
+    For a pod template it takes an ordinary change: an operator that waits for its database may
+    still make an exception, for example to mount certificates before the database needs them.
+    """
+    is_ordinary = change.edits[0].sort in {"bad", "changed", "known"}
+    return {fact.part for fact in facts if is_ordinary or not fact.is_of_pods}
 
 
 def _has_control(rule: Rule, fact: Fact, changed: set[str] | None) -> bool:
@@ -351,7 +413,3 @@ def _has_control(rule: Rule, fact: Fact, changed: set[str] | None) -> bool:
     if fact.kind == "PersistentVolumeClaim":  # nothing else changes one
         return any(part.endswith(" template") for part in changed)
     return fact.path == EXISTS and rule != "not recreated" and bool(changed)
-
-
-def _is_metadata(edit: Edit) -> bool:
-    return str(edit.path[-1]).lower().endswith(("labels", "annotations"))

@@ -10,23 +10,26 @@ from kactors.api.objects import Object
 from kactors.api.patch.merge_patch import apply_merge_patch, create_merge_patch
 from kactors.api.registry import REGISTRY
 from kactors.client.resources import MERGE_PATCH
+from kactors.operators.placeholders import keys_in, placeholder
+from kactors.operators.snapshots import Settled
 from kactors.operators.spec_changes import SpecChange
-from kactors.operators.spec_rules import (
-    Rule,
-    Wrong,
-)
+from kactors.operators.spec_rules import Rule, Wrong
 from kactors.operators.spec_runs import Experiment, Reaction
+from kactors.scenario.assertions.predicates import Predicate
 from kactors.scenario.script.steps import Apply, Delete, Patch, Step
 
-Mode = Literal["there and back", "at once", "deleted", "created", "during creation"]
+Mode = Literal["there and back", "at once", "deleted", "created", "during creation", "corrected"]
 
 _AT_ONCE_S: Final = 0.3
 _EARLY_S: Final = 2
+#: The time in which the operator learns of placeholders, before a spec names them.
+_PROVIDED_S: Final = 1
 _MEANINGS: Final[dict[Mode, str]] = {
     "there and back": "{}, and then this is taken back",
     "at once": "{}, and this is taken back at once",
     "created": "the resource is created, where {}",
     "during creation": "{} while the resource is being created",
+    "corrected": "the resource is created, where {}, and then this is corrected",
     "deleted": "{} is deleted",
 }
 
@@ -39,6 +42,7 @@ class Probe:
         changes: usually one. Changes without any effect share one creation until it shows one.
         victim: the title of the object that is deleted, instead of a change.
         is_planned: whether it counts as a plan; experiments that follow from others do not.
+        is_part: whether its edit has had an effect together with others.
     """
 
     mode: Mode
@@ -46,17 +50,19 @@ class Probe:
     priority: float
     victim: str = ""
     is_planned: bool = False
+    is_part: bool = False
 
     @property
     def change(self) -> SpecChange:
         """All changes as one."""
         edits = tuple(edit for change in self.changes for edit in change.edits)
-        return self.changes[0] if len(self.changes) == 1 else SpecChange(edits)
+        provides = any(change.provides for change in self.changes)
+        return self.changes[0] if len(self.changes) == 1 else SpecChange(edits, 0, provides)
 
     @property
     def creates(self) -> bool:
         """True if the experiment begins without the resource."""
-        return self.mode in {"created", "during creation"}
+        return self.mode in {"created", "during creation", "corrected"}
 
     @property
     def name(self) -> str:
@@ -76,7 +82,7 @@ class Suspicion:
         steps: the steps that should show it again, with their times.
         wrongs: the facts that are wrong; none if the operator crashes or the pods do not recover.
         has_control: whether the operator is known to do such work without its database.
-        subject: the title of the sample.
+        expected: what a correct operator brings about, if no single fact is wrong.
     """
 
     rule: Rule
@@ -86,7 +92,7 @@ class Suspicion:
     text: str
     wrongs: tuple[Wrong, ...] = ()
     has_control: Callable[[], bool] = lambda: True
-    subject: str = ""
+    expected: Predicate = attrs.Factory(Settled)
 
     @property
     def cause(self) -> tuple[str, str]:
@@ -98,7 +104,8 @@ class Suspicion:
     @property
     def description(self) -> str:
         """The steps in words; an experiment may have gone wrong before its change is taken back."""
-        is_half = self.probe.mode == "there and back" and len(self.steps) == 1
+        patches = sum(isinstance(step, Patch) for step in self.steps)
+        is_half = self.probe.mode == "there and back" and patches == 1
         return str(self.probe.change if is_half else self.probe)
 
 
@@ -142,6 +149,21 @@ class Steps:
 
     def experiment(self, probe: Probe) -> Experiment:
         """Return the steps of a probe."""
+        experiment, change = self._without_placeholders(probe), probe.change
+        names = dict.fromkeys(name for edit in change.edits for name in edit.references)
+        if not (change.provides and names):
+            return experiment
+        keys = (*names, *keys_in(self.stored.get("spec")))
+        objects = [
+            placeholder(kind, namespace_of(self.stored), name, keys)
+            for name in names
+            for kind in ("Secret", "ConfigMap")
+        ]
+        first, *later = experiment.steps
+        delayed = (attrs.evolve(step, at_s=step.at_s + _PROVIDED_S) for step in first)
+        return attrs.evolve(experiment, steps=((Apply(objects, at_s=0), *delayed), *later))
+
+    def _without_placeholders(self, probe: Probe) -> Experiment:
         change = probe.change
         if probe.mode == "deleted":
             return Experiment(((self._deletion(probe.victim, 0),),))
@@ -151,6 +173,9 @@ class Steps:
         if probe.mode == "at once":
             return Experiment(((self.patch(change, 0), self.patch(change, _AT_ONCE_S, back=True)),))
         creation: tuple[Step, ...] = (self._creation(change),)
+        if probe.mode == "corrected":
+            correction = (self.patch(change, 0, back=True),)
+            return Experiment((creation, correction), is_bad=True, returns=False)
         if probe.mode == "during creation":
             creation = (self._creation(SpecChange(())), self.patch(change, _EARLY_S))
         return Experiment((creation,), least_s=self.creation_s, returns=False)

@@ -19,7 +19,9 @@ from kactors.operators.snapshots import EXISTS, Fact, Snapshot
 from kactors.operators.spec_changes import SpecChange
 from kactors.operators.spec_runs import Reaction
 
-Rule = Literal["crashes", "stays", "not applied", "no effect", "no recovery", "not recreated"]
+Rule = Literal[
+    "crashes", "stays", "not applied", "no effect", "no recovery", "not recreated", "never up"
+]
 
 #: Objects that go on doing something if they are left behind. Secrets, ConfigMaps and PVCs are
 #: often kept on purpose.
@@ -149,8 +151,8 @@ def not_applied(
 
 def _is_smaller_claim(wrong: Wrong, change: SpecChange) -> bool:
     """Return whether a PVC may differ because the change asks for less, which cannot be done."""
-    return wrong.fact.kind == _CLAIM and (
-        change.edits[0].sort != "changed" or wrong.fact.value != change.edits[0].value
+    return wrong.fact.kind == _CLAIM and not any(
+        edit.sort == "changed" and wrong.fact.value == edit.value for edit in change.edits
     )
 
 

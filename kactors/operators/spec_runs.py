@@ -1,21 +1,24 @@
 """Takes steps in a started cluster, and records how the operator reacts to each.
 
 These runs only raise suspicions, so they are as short as possible: a step ends when the cluster is
-quiet, and the next experiment follows in the same copy if the last one has left no trace. That
-saves repeating the executable's past. `spec_checks` confirms a suspicion with an ordinary scenario.
+quiet, and the next experiment follows in the same copy unless the last one has left a trace that
+could affect it. That saves repeating the executable's past. `spec_campaign` confirms a suspicion
+with an ordinary scenario.
 """
 
 import json
 import re
 from collections.abc import Iterable, Sequence
+from math import inf
+from time import monotonic  # noqa: TID251 - only decides how many experiments share a copy
 from typing import Any, Final
 
 import attrs
 
-from kactors.api.meta import name_of, namespace_of
+from kactors.api.meta import is_true, name_of, namespace_of
 from kactors.api.objects import Object, field
 from kactors.operators.logs import PANIC, is_error, panic_place, readable, shape_of
-from kactors.operators.snapshots import Fact, Snapshot, Snapshots, unready_pods
+from kactors.operators.snapshots import EXISTS, Fact, Snapshot, Snapshots, unready_pods
 from kactors.operators.stage import Stage
 from kactors.scenario.runner.ground_truth import Change
 from kactors.scenario.script.steps import Step
@@ -25,6 +28,12 @@ _PATIENCE_S: Final = 35
 _STEP_MAX_S: Final = 300
 #: A pod that no node can take does not get better by waiting.
 _HOPELESS_S: Final = 8
+#: The time for which a sample is watched without any change, to learn what changes by itself.
+IDLE_S: Final = 65
+#: A copy returns after this virtual time, so that its suspicions are confirmed soon.
+_COPY_MAX_S: Final = 700
+#: The rolling updates that have to show that an operator does not wait for them.
+_ROLLS_MIN: Final = 2
 #: Words with which an operator declines a change on purpose.
 _DECLINES: Final = re.compile(
     r"(?i)not (supported|allowed|permitted)|unsupported|ignoring|can(no|')t|immutable|invalid"
@@ -34,6 +43,7 @@ _DECLINES: Final = re.compile(
 _ACCIDENTS: Final = re.compile(
     r'has been modified|already exists|" is invalid: |Forbidden: updates|Precondition failed'
     r"|dial tcp|connection refused|\bEOF\b|i/o timeout|no such host|executable file not found"
+    r"|command terminated with exit code"
 )
 
 
@@ -71,6 +81,9 @@ class Reaction:
         asked: whether the operator has called something that cannot answer here.
         moved_pods: whether a pod was created or deleted, or a template has changed.
         spec: the resource's spec as it is stored, in JSON.
+        started_pods: whether a pod has become ready.
+        written_s: the time of the last change that does not merely follow from the start of pods.
+        was_brief: whether the step has ended while its rolling update was still under way.
     """
 
     added: Snapshot = attrs.field(converter=_as_snapshot)
@@ -83,11 +96,27 @@ class Reaction:
     asked: bool = False
     moved_pods: bool = False
     spec: str = ""
+    started_pods: bool = False
+    written_s: int = 0
+    was_brief: bool = False
 
     @property
     def changed(self) -> Snapshot:
         """The facts that were added or removed."""
         return self.added | self.removed
+
+    @property
+    def has_failed(self) -> bool:
+        """True if the step was refused or declined, or if the operator or its pods have failed."""
+        return bool(self.refused or self.crash or self.waiting or self.objection)
+
+    @property
+    def only_rolls(self) -> bool:
+        """True if pod templates have changed, but not the number of pods or of other objects."""
+        facts = [fact for fact in self.changed if not fact.follows]
+        return any(fact.part != fact.title for fact in facts) and not any(
+            fact.path in {EXISTS, "spec.replicas"} for fact in facts
+        )
 
     @property
     def summary(self) -> str:
@@ -123,6 +152,8 @@ class Baseline:
         log_shapes: the lines that it prints and the Events that it records anyway; see `shape_of`.
         drifting: the objects and paths whose values change by themselves.
         status: the resource's status after its creation.
+        unready: what has not settled even without a change.
+        late_rolls: for each rolling update so far, whether the operator has gone on writing in it.
     """
 
     sample: Object
@@ -132,6 +163,22 @@ class Baseline:
     log_shapes: frozenset[str] = frozenset()
     drifting: frozenset[tuple[str, str]] = frozenset()
     status: Any = None
+    unready: frozenset[str] = frozenset()
+    late_rolls: tuple[bool, ...] = ()
+
+    @property
+    def is_prompt(self) -> bool:
+        """True if the operator applies changes at once, and leaves rolling updates to Kubernetes.
+
+        Such a change is taken back while its first pod is replaced, which saves most of its cost.
+        """
+        return len(self.late_rolls) >= _ROLLS_MIN and not any(self.late_rolls)
+
+    def after(self, reaction: Reaction) -> "Baseline":
+        """Return the baseline with what the reaction to a change shows about rolling updates."""
+        if reaction.was_brief or reaction.has_failed or not reaction.only_rolls:
+            return self
+        return attrs.evolve(self, late_rolls=(*self.late_rolls, reaction.written_s > self.quiet_s))
 
     @property
     def always_declines(self) -> bool:
@@ -147,7 +194,7 @@ class Experimenter:
         self._environment = environment = stage.environment
         self._baseline = baseline
         self._snapshots = Snapshots(environment.truth, baseline.title)
-        self._pod_changes = self._pod_moves = 0
+        self._pod_changes = self._pod_moves = self._pod_starts = 0
         self._resource: Object = {}
         self._warning = ""
         environment.truth.on_change.append(self._on_change)
@@ -157,6 +204,7 @@ class Experimenter:
         if change.resource == "pods":
             self._pod_changes += 1
             self._pod_moves += change.before is None or change.after is None
+            self._pod_starts += is_true(after, "Ready") > is_true(change.before or {}, "Ready")
         elif change.resource == "events":
             about = after.get("involvedObject") or {}
             if after.get("type") == "Warning" and about.get("kind") == sample["kind"]:
@@ -173,14 +221,39 @@ class Experimenter:
         drifting, facts = self._baseline.drifting, self._snapshots.take()
         return frozenset(fact for fact in facts if fact[:2] not in drifting) if drifting else facts
 
-    def run(self, experiments: Sequence[Experiment]) -> list[list[Reaction]]:
-        """Return the reactions to the experiments, up to the first that leaves a trace."""
-        results = []
+    def watch(self) -> tuple[Baseline, Snapshot]:
+        """Do nothing for a while; return what that has shown, and the facts that have stayed."""
+        environment, baseline = self._environment, self._baseline
+        base, drifting = self._snapshots.take(), set[tuple[str, str]]()
+        with self._stage.observation.output_kept():
+            for _ in range(IDLE_S):
+                view = environment.second()
+                drifting.update(fact[:2] for fact in self._snapshots.take() ^ base)
+        texts = [text for _, text in readable(self._stage.observation.lines_since(-inf))]
+        texts += (str(event.get("message")) for event in view.truth.objects("events").values())
+        self._baseline = attrs.evolve(
+            baseline,
+            drifting=frozenset(drifting),
+            log_shapes=baseline.log_shapes | set(map(shape_of, texts)),
+            unready=frozenset(unready_pods(view)),
+        )
+        return self._baseline, self.snapshot()
+
+    def run(self, experiments: Sequence[Experiment], deadline: float = inf) -> list[list[Reaction]]:
+        """Return the reactions to the experiments, up to the first that spoils the cluster.
+
+        Args:
+            deadline: the real time after which only the first experiment may begin.
+        """
+        results: list[list[Reaction]] = []
+        until_s = self._environment.clock.now_s + _COPY_MAX_S
         with self._stage.observation.output_kept():
             for experiment in experiments:
                 results.append(reactions := self._run_one(experiment))
                 last = reactions[-1]
-                if last.changed or last.crash or last.waiting or (last.refused and reactions[1:]):
+                is_spoiled = last.crash or last.waiting or (last.refused and reactions[1:])
+                is_late = self._environment.clock.now_s > until_s or monotonic() > deadline
+                if is_spoiled or is_late or not all(map(_is_inert, last.changed)):
                     break
         return results
 
@@ -188,60 +261,75 @@ class Experimenter:
         before, reactions = self.snapshot(), list[Reaction]()
         for steps in experiment.steps:
             is_last = len(reactions) + 1 == len(experiment.steps)
-            returns = is_last and experiment.returns
-            reaction = self._react(steps, before, experiment, returns=returns)
+            reaction = self._react(steps, before, experiment, is_last=is_last)
             reactions.append(reaction)
+            if experiment.returns and not is_last:
+                self._baseline = self._baseline.after(reaction)
             if reaction.crash or reaction.refused:
                 break
         return reactions
 
     def _react(
-        self, steps: Sequence[Step], before: Snapshot, experiment: Experiment, *, returns: bool
+        self, steps: Sequence[Step], before: Snapshot, experiment: Experiment, *, is_last: bool
     ) -> Reaction:
         environment, observation = self._environment, self._stage.observation
-        began_s, calls, moves = environment.clock.now_s, observation.calls_made(), self._pod_moves
+        began_s, calls = environment.clock.now_s, observation.calls_made()
+        moves, starts = self._pod_moves, self._pod_starts
         done, exits, self._warning = len(environment.timeline.steps), environment.programs.ends, ""
         environment.admin.start([attrs.evolve(step, may_fail=True) for step in steps])
-        seconds, waiting = self._wait(before, experiment, returns=returns)
+        reaction = self._wait(before, experiment, is_last=is_last)
         log = observation.lines_since(began_s)
         crash = ""
         if environment.programs.ends > exits or any(PANIC.search(text) for _, text in log):
             crash = panic_place(log) or "it ends"
-        after = self.snapshot()
         problems = (step.problem for step in environment.timeline.steps[done:] if not step.done)
-        return Reaction(
-            after - before,
-            before - after,
-            seconds,
-            next(problems, ""),
-            crash,
-            waiting,
-            self._objection(log),
-            observation.calls_made() > calls,
-            self._pod_moves > moves or any(fact.part != fact.title for fact in after ^ before),
-            json.dumps(self._resource.get("spec"), sort_keys=True),
+        has_new_template = any(fact.part != fact.title for fact in reaction.changed)
+        return attrs.evolve(
+            reaction,
+            refused=next(problems, ""),
+            crash=crash,
+            objection=self._objection(log),
+            asked=observation.calls_made() > calls,
+            moved_pods=self._pod_moves > moves or has_new_template,
+            spec=json.dumps(self._resource.get("spec"), sort_keys=True),
+            started_pods=self._pod_starts > starts,
         )
 
-    def _wait(self, before: Snapshot, experiment: Experiment, *, returns: bool) -> tuple[int, str]:
-        """Run until the cluster is quiet; return the time and what has not settled."""
+    def _wait(self, before: Snapshot, experiment: Experiment, *, is_last: bool) -> Reaction:
+        """Run until the cluster is quiet; return the new state, and what has not settled."""
         environment, baseline = self._environment, self._baseline
         exits, waiting = environment.programs.ends, ""
-        state, quiet_s, seconds = (self.snapshot(), self._pod_changes), 0, 0
+        is_bad = experiment.is_bad and not is_last
+        may_be_brief = baseline.is_prompt and experiment.returns and not (is_last or is_bad)
+        facts, pod_changes = self.snapshot(), self._pod_changes
+        seconds = changed_s = written_s = 0
         while seconds < _STEP_MAX_S and not environment.ends and environment.programs.ends == exits:
             view = environment.second()
             seconds += 1
-            earlier, state = state, (self.snapshot(), self._pod_changes)
-            quiet_s = quiet_s + 1 if state == earlier and not environment.admin.pending else 0
-            if quiet_s < baseline.quiet_s or seconds < experiment.least_s:
+            earlier, facts = facts, self.snapshot()
+            if environment.admin.pending or not all(fact.follows for fact in facts ^ earlier):
+                changed_s = written_s = seconds
+            elif facts != earlier or self._pod_changes != pod_changes:
+                changed_s = seconds
+            pod_changes = self._pod_changes
+            if may_be_brief and seconds - written_s >= baseline.quiet_s:
+                reaction = Reaction(facts - before, before - facts, seconds, was_brief=True)
+                if reaction.only_rolls:
+                    return reaction
+                may_be_brief = False
+            if seconds - changed_s < baseline.quiet_s or seconds < experiment.least_s:
                 continue
-            waiting = next(unready_pods(view), "")
-            needed_s = _PATIENCE_S if returns and state[0] != before else 0
+            waiting = next(
+                (text for text in unready_pods(view) if text not in baseline.unready), ""
+            )
+            needed_s = _PATIENCE_S if is_last and experiment.returns and facts != before else 0
             if waiting:
-                is_expected = experiment.is_bad and not returns and self._has_unplaced_pod()
+                is_expected = is_bad and self._has_unplaced_pod()
                 needed_s = _HOPELESS_S if is_expected else max(_PATIENCE_S, baseline.start_s)
-            if quiet_s >= needed_s:
+            if seconds - changed_s >= needed_s:
                 break
-        return seconds, waiting
+        added, removed = facts - before, before - facts
+        return Reaction(added, removed, seconds, waiting=waiting, written_s=written_s)
 
     def _has_unplaced_pod(self) -> bool:
         pods = self._environment.truth.objects("pods").values()
@@ -260,3 +348,8 @@ class Experimenter:
         texts += [self._warning] * (shape_of(self._warning) not in usual)
         texts += [status] * bool(_DECLINES.search(status) and not self._baseline.always_declines)
         return next(filter(None, texts), "")[-300:]
+
+
+def _is_inert(fact: Fact) -> bool:
+    """Return whether a fact that an experiment has left behind cannot affect the next ones."""
+    return fact.kind == "PersistentVolumeClaim" or "metadata.annotations." in fact.path

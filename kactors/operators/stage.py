@@ -1,16 +1,18 @@
 """Makes the runs of a perturbation, each in a copy of this process."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from typing import Final, Self
 
 import attrs
 
+from kactors.api.meta import annotations_of, name_of
+from kactors.api.objects import Object
 from kactors.operators.component import component_of
 from kactors.operators.observation import Observation, Observed
-from kactors.operators.snapshots import Snapshot, Snapshots
+from kactors.operators.waypoints import Route, Waypoints
 from kactors.runtime.clock import NANOSECONDS
 from kactors.runtime.sim.garbage import rare_collections
 from kactors.scenario.build import build_id
@@ -18,11 +20,10 @@ from kactors.scenario.oracles import ORACLES
 from kactors.scenario.oracles.end_state import References, SameEnd
 from kactors.scenario.oracles.informers import Informers
 from kactors.scenario.oracles.watch_caches import WatchCaches
-from kactors.scenario.runner.end_differences import Difference, differences
+from kactors.scenario.runner.end_differences import Difference
 from kactors.scenario.runner.end_state import EndState
 from kactors.scenario.runner.outcome import Outcome
 from kactors.scenario.runner.run import (
-    Course,
     Options,
     failed_steps,
     prepare,
@@ -37,12 +38,11 @@ _FIELD: Final = re.compile(r" has (?:no )?([^ ,]+)")
 _KNOWN_QUIET_S: Final = 15
 #: A run with a program ends this long after it has reached the end of the run without faults.
 _REJOINED_S: Final = 3
+#: The time in which an operator gets its lease, and creates its CRDs.
+_START_S: Final = 30
 
 #: Oracles for Kubernetes' own caches, on which a program and its faults have no influence.
 _OF_CONTROL_PLANE: Final = (Informers, WatchCaches)
-
-Waypoints = Mapping[int, tuple[EndState, Snapshot]]
-"""The states of a run without faults before its later steps, by the second."""
 
 
 @attrs.frozen
@@ -70,6 +70,13 @@ class _SameEndSoon(SameEnd):
 
     known: frozenset[tuple[str, str]] = frozenset()
     has_given_up = False
+    each_second: Callable[[], None] | None = None
+
+    def look(self) -> None:
+        """Call ``each_second``."""
+        super().look()
+        if self.each_second is not None:
+            self.each_second()
 
     def waits(self) -> bool:
         """See `SameEnd.waits`."""
@@ -136,32 +143,22 @@ class Stage:
         assert isinstance(oracle, _SameEndSoon), oracle
         oracle.references = references
         oracle.known = shortcuts.known if shortcuts else frozenset()
-        waypoints: dict[int, tuple[EndState, Snapshot]] = {}
-        snapshots = Snapshots(environment.truth, with_status=True)
         # Other runs than those of programs have goals and clients, which see more than the state.
         is_plain = bool(scenario.programs) and not (
             scenario.goals or scenario.calls or scenario.clients
         )
-        later_steps = sorted({int(step.at_s) - 1 for step in scenario.script})[1:] * is_plain
+        route = Route(environment, self.observation, oracle.history)
 
-        def at_second(course: Course, now_s: int) -> None:
-            """Record the state before a step, or end a run that is back on the usual way."""
-            if now_s not in later_steps:
-                return
-            state = (oracle.history.end_state(), snapshots.take())
-            if references is None:
-                waypoints[now_s] = state
-            elif shortcuts and now_s >= shortcuts.back_s and now_s in shortcuts.waypoints:
-                counts, usual = course.injector.counts().values(), shortcuts.waypoints[now_s]
-                is_over = (
-                    all(one.fired >= one.armed for one in counts) and not course.injector.active()
-                )
-                if is_over and state[1] == usual[1] and not differences(state[0], usual[0]):
-                    environment.interrupted = True
+        def end_if_rejoined(known: Shortcuts, ends: Sequence[EndState]) -> None:
+            environment.interrupted |= route.has_rejoined(known.waypoints, known.back_s, ends)
 
+        if is_plain and references is None:
+            oracle.each_second = route.record
+        elif is_plain and references and shortcuts:
+            oracle.each_second = partial(end_if_rejoined, shortcuts, references.related)
         held_s = _REJOINED_S if shortcuts and is_plain else None
         with self.observation.output_kept():
-            outcome = resume(environment, scenario, self.seed, at_second, held_s=held_s)
+            outcome = resume(environment, scenario, self.seed, held_s=held_s)
         outcome = attrs.evolve(outcome, interrupted=False)
         ends = [oracle.state] if references is None else references.ends
         return Trial(
@@ -170,7 +167,7 @@ class Stage:
             tuple(oracle.differences),
             ends,
             failed_steps(environment),
-            waypoints,
+            route.waypoints(),
             oracle.has_given_up,
         )
 
@@ -202,6 +199,25 @@ def started(scenario: Scenario, name: str, seed: int) -> Iterator[Stage]:
         yield Stage(environment, observation, name, seed)
 
 
+def created_definitions(scenario: Scenario, name: str) -> list[Object]:
+    """Return the CRDs that a program creates after its start, as manifests."""
+    with started(scenario, name, 0) as stage, stage.observation.output_kept():
+        for _ in range(_START_S * stage.environment.is_up):
+            stage.environment.second()
+        stored = stage.environment.truth.objects("customresourcedefinitions").values()
+        given = set(map(name_of, scenario.workload))
+        return [
+            {
+                "apiVersion": "apiextensions.k8s.io/v1",
+                "kind": "CustomResourceDefinition",
+                "metadata": {"name": name_of(obj), "annotations": dict(annotations_of(obj))},
+                "spec": obj["spec"],
+            }
+            for obj in stored
+            if name_of(obj) not in given
+        ]
+
+
 class Stages:
     """The started clusters of a campaign, which all runs that begin alike share; a context manager.
 
@@ -210,7 +226,7 @@ class Stages:
         size: the number of clusters that `trim` keeps.
     """
 
-    size: Final = 5
+    size: Final = 6
 
     def __init__(self, name: str, seed: int) -> None:
         self.name = name
@@ -226,7 +242,8 @@ class Stages:
     def __exit__(self, *_: object) -> None:
         with self._cleanup:
             while self._open:
-                self._open.pop()[1].close()
+                with suppress(KeyboardInterrupt):  # the campaign is over, and its result is known
+                    self._open.pop()[1].close()
 
     def of(self, scenario: Scenario, seed_offset: int = 0) -> Stage:
         """Return the cluster from which a scenario continues; start it if necessary."""

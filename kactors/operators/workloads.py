@@ -44,6 +44,19 @@ class Subject:
 
 
 @attrs.frozen
+class Remedy:
+    """Something that may get an operator further with a sample.
+
+    Attributes:
+        text: a sentence that says what was changed.
+        make: returns the changed workload, and a function to call if it replaces the other.
+    """
+
+    text: str
+    make: Callable[[], tuple["Workload", Callable[[], None]]]
+
+
+@attrs.frozen
 class Workload:
     """A scenario to perturb.
 
@@ -54,6 +67,7 @@ class Workload:
         known: the resources and names of objects whose creation another workload has, too.
         undoes: whether a component that misses a step and the next one has nothing new to do.
         subject: derives the sample for the pattern ``spec`` from the run without faults.
+        remedies: derives remedies from that run, if there was one, and the reason for its failure.
     """
 
     scenario: Scenario
@@ -63,3 +77,4 @@ class Workload:
     known: frozenset[tuple[str, str]] = frozenset()
     undoes: bool = False
     subject: Callable[[Observed], Subject | None] = lambda _: None
+    remedies: Callable[[Observed | None, str], Iterable[Remedy]] = lambda *_: ()

@@ -9,8 +9,8 @@ import attrs
 from kactors.node.runtime.access import SimulatedCall
 from kactors.operators import perturb
 from kactors.operators.component import Component
+from kactors.operators.diagnosis import lasting_error
 from kactors.operators.fault_campaign import _unanswered_step
-from kactors.operators.findings import lasting_error
 from kactors.operators.observation import Effect, ObjectEvent, Observed, Written
 from kactors.operators.plans import Perturbed, Planner
 from kactors.operators.samples import Samples

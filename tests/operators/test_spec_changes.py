@@ -184,7 +184,7 @@ def test_a_change_that_works_is_also_tried_during_the_creation_and_taken_back_at
 
 @pytest.mark.parametrize(
     ("neighbour", "asks", "is_suspected"),
-    [("tolerations", False, True), ("tolerations", True, False), ("labels", False, False)],
+    [("tolerations", False, True), ("tolerations", True, True), ("labels", False, False)],
 )
 def test_a_field_without_effect_needs_a_neighbour_that_has_reached_a_pod(
     neighbour, asks, is_suspected

@@ -8,6 +8,9 @@
 * ``declines``: no bug; it refuses to change the port, and says so.
 * ``defaults``: no bug; it works only if the ConfigMap ``widget-defaults`` exists.
 * ``greeted``: no bug; it first reads the greeting of its database.
+* ``installs``: no bug; it creates its CRD, which it reads from ``crd.json``.
+* ``monitors``: no bug; it does not start without the CRD of ServiceMonitors.
+* ``pod``: it keeps a pod with ``spec.pod`` as its spec, and never changes or replaces it.
 """
 
 # ruff: noqa: T201, TID251 - an ordinary program
@@ -58,6 +61,9 @@ def reconcile(widget):
     if "greeted" in sys.argv and not has_greeted(metadata):
         return
     spec = widget["spec"]
+    if "pod" in sys.argv and not call("GET", f"{CORE}/pods/{name}"):
+        pod = {"containers": [{"name": "db", "image": "db:1"}], **spec.get("pod", {})}
+        call("POST", f"{CORE}/pods", {"metadata": metadata, "spec": pod})
     wish = spec["service"] if "crashes" in sys.argv else spec.get("service", {})
     old = call("GET", f"{CORE}/services/{name}")
     annotations, port = wish.get("annotations", {}), wish.get("port", 80)
@@ -78,6 +84,12 @@ def reconcile(widget):
 
 
 if __name__ == "__main__":
+    while "installs" in sys.argv and not call("GET", "/apis/example.test/v1/widgets"):
+        definition = json.loads(Path("crd.json").read_text())
+        call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
+        time.sleep(1)
+    if "monitors" in sys.argv and not call("GET", "/apis/monitoring.coreos.com/v1/servicemonitors"):
+        sys.exit('no matches for kind "ServiceMonitor" in version "monitoring.coreos.com/v1"')
     while True:
         for item in (call("GET", "/apis/example.test/v1/widgets") or {}).get("items", ()):
             reconcile(item)

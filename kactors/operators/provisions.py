@@ -1,0 +1,211 @@
+"""Supplies what a sample needs to come up, although the operator's repository does not contain it.
+
+A README often asks for a Secret, for labels on the nodes, or for the CRDs of another project. These
+needs show in the run without faults, which is then repeated with them. Each is named in a warning.
+"""
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+import attrs
+
+from kactors.api.meta import kind_of, name_of, namespace_of
+from kactors.api.objects import Object, field
+from kactors.api.registry import REGISTRY
+from kactors.cluster.cert_manager import GROUP
+from kactors.node.pods.containers import every_container
+from kactors.node.pods.environment import environment_references
+from kactors.node.pods.volumes import references_of
+from kactors.operators.diagnosis import is_held_up, lasting_errors
+from kactors.operators.field_values import REFERENCE
+from kactors.operators.installation import Installation
+from kactors.operators.observation import Observed
+from kactors.operators.placeholders import keys_in, placeholder
+from kactors.scenario.manifest_files import leaves_of, texts_in
+from kactors.scenario.why.objects import thing
+
+Labels = tuple[tuple[str, str], ...]
+
+_KINDS: Final = {"secrets": "Secret", "configmaps": "ConfigMap"}
+#: The error of client-go for a kind without a CRD; loggers may have escaped its quotes.
+_NO_MATCH: Final = re.compile(r'no matches for kind \\*"(\w+)\\*" in version \\*"([\w.-]+)/(\w+)')
+_NAME: Final = re.compile(r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?")
+_REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+_MORE_NODES: Final = 4
+_NODES_MAX: Final = 12
+
+
+@attrs.frozen
+class Provisions:
+    """The differences between a test cluster and what the user's manifests describe.
+
+    Attributes:
+        added: further manifests, which replace given ones of the same name.
+        omitted: the kinds and names of manifests that are not applied.
+        node_labels: the labels of each further pool of nodes.
+        more_nodes: the number of further nodes in each pool.
+    """
+
+    added: tuple[Object, ...] = ()
+    omitted: tuple[str, ...] = ()
+    node_labels: tuple[Labels, ...] = ()
+    more_nodes: int = 0
+    cert_manager: bool = False
+
+    def adding(self, *objects: Object) -> "Provisions":
+        """Return the provisions with further manifests."""
+        return attrs.evolve(self, added=(*self.added, *objects))
+
+
+@attrs.frozen
+class Needs:
+    """Reads the needs of a sample from its run without faults.
+
+    Attributes:
+        observed: None if a manifest was refused, so that there was no run.
+        failure: the reason for which the run is no standard for others; empty if it is one.
+    """
+
+    provisions: Provisions
+    installation: Installation
+    sample: Object
+    observed: Observed | None
+    failure: str
+
+    def remedies(self) -> Iterator[tuple[str, Provisions]]:
+        """Yield the provisions that may get the operator further, each with a sentence."""
+        if self.observed is None:
+            yield from self._without_refused()
+        elif self.failure or is_held_up(self.observed):
+            yield from self._definitions(self.observed)
+            yield from self._nodes(self.observed)
+            yield from self._secrets(self.observed)
+            yield from self._permissions(self.observed)
+
+    def _without_refused(self) -> Iterator[tuple[str, Provisions]]:
+        step, _, reason = self.failure.partition(" is refused: ")
+        words = set(re.findall(r"[\w.:-]+", step))
+        for obj in self.installation.objects if reason else ():
+            is_needed = obj == self.installation.definition_of(self.sample) or kind_of(obj) == "Pod"
+            if {kind_of(obj), name_of(obj)} <= words and not is_needed:
+                title = f"{kind_of(obj)} {name_of(obj)}"
+                provisions = attrs.evolve(
+                    self.provisions, omitted=(*self.provisions.omitted, title)
+                )
+                yield f"{title} was not applied: {reason.rpartition(': ')[0][:300]}", provisions
+
+    def _definitions(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+        lines = [text for _, text in observed.log] if self.failure else lasting_errors(observed)
+        built_in = {resource.group for resource in REGISTRY}
+        kinds = sorted({kind for text in lines for kind in _NO_MATCH.findall(text)})
+        if foreign := [kind for kind in kinds if kind[1] not in {*built_in, GROUP}]:
+            names = ", ".join(f"{kind}.{group}" for kind, group, _ in foreign)
+            definitions = (_open_definition(*kind) for kind in foreign)
+            text = f"the operator needs {names}, so a CRD without a schema was added"
+            yield text, self.provisions.adding(*definitions)
+        if any(group == GROUP for _, group, _ in kinds):
+            provisions = attrs.evolve(self.provisions, cert_manager=True)
+            yield "the operator needs cert-manager, so its stand-in was started", provisions
+
+    def _secrets(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+        """Yield placeholders for the objects that the user is expected to create."""
+        own_pod, named = self.installation.program().pod, set(texts_in(self.sample.get("spec")))
+        keys = keys_in([self.sample.get("spec"), *(pod["spec"] for pod in observed.unready)])
+        wanted = dict.fromkeys(self._complained_about(observed), False)
+        for pod in observed.unready:
+            is_own = f"{namespace_of(pod)}/{name_of(pod)}" == own_pod
+            references = [*references_of(pod)]
+            references += (
+                ref for one in every_container(pod) for ref in environment_references(one)
+            )
+            for reference in references:
+                is_users = is_own or reference.name in named
+                if is_users and reference.resource in _KINDS and not reference.optional:
+                    wanted[reference.resource, namespace_of(pod), reference.name] = is_own
+        missing = [key for key in wanted if thing(*key) not in observed.configuration]
+        hosts, objects = self.installation.program().aliases, list[Object]()
+        for resource, namespace, name in missing:
+            objects.append(made := placeholder(_KINDS[resource], namespace, name, keys, hosts))
+            if wanted[resource, namespace, name] and resource == "secrets":
+                objects += _trusting(self.installation.objects, made["data"]["ca.crt"])
+        if missing:
+            titles = ", ".join(thing(*key) for key in missing)
+            yield f"a placeholder was created for {titles}", self.provisions.adding(*objects)
+
+    def _complained_about(self, observed: Observed) -> Iterator[tuple[str, str, str]]:
+        """Yield the objects that the sample names, and that the operator seems to miss."""
+        statuses = json.dumps([resource.get("status") for resource in observed.custom])
+        complaints = [text for _, text in observed.log if "not found" in text.lower()]
+        words = set(re.findall(r"[\w.-]+", " ".join((*complaints, *observed.absent, statuses))))
+        for path, name in leaves_of(self.sample.get("spec")):
+            kind = REFERENCE.search(" ".join(map(str, path[-2:])))
+            is_name = isinstance(name, str) and _NAME.fullmatch(name) and path[-1] != "key"
+            if kind and is_name and name in words:
+                yield f"{kind[0].lower()}s", namespace_of(self.sample) or "default", name
+
+    def _nodes(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+        unplaced = [pod for pod in observed.unready if not field(pod, "spec", "nodeName")]
+        known = self.provisions.node_labels
+        if new := sorted(set(filter(None, map(_required_labels, unplaced))) - set(known)):
+            listed = "; ".join(", ".join(map("=".join, labels)) for labels in new)
+            provisions = attrs.evolve(self.provisions, node_labels=(*known, *new))
+            yield f"nodes with these labels were added: {listed}", provisions
+        repelled = any(field(pod, "spec", "affinity", "podAntiAffinity") for pod in unplaced)
+        if repelled and self.provisions.more_nodes < _NODES_MAX:
+            more = self.provisions.more_nodes + _MORE_NODES
+            text = f"{_MORE_NODES} nodes were added for pods that do not share a node"
+            yield text, attrs.evolve(self.provisions, more_nodes=more)
+
+    def _permissions(self, observed: Observed) -> Iterator[tuple[str, Provisions]]:
+        refusals = [text for text in observed.failed_calls if " was refused: " in text]
+        if self.failure and refusals and (binding := self.installation.administrator_binding()):
+            text = f"{refusals[0]}, so it was bound to the ClusterRole cluster-admin"
+            yield text, self.provisions.adding(binding)
+
+
+def progress_of(observed: Observed | None) -> tuple[int, ...]:
+    """Return numbers that are larger the further an operator has come with a sample."""
+    if observed is None:
+        return (0,)
+    written = {(event.resource, event.family, event.effect) for _, event in observed.writes}
+    return 1, len(written), not lasting_errors(observed), not is_held_up(observed)
+
+
+def _open_definition(kind: str, group: str, version: str) -> Object:
+    """Return a CRD that accepts any fields."""
+    plural = re.sub(r"(?<=[^aeiou])y$", "ie", re.sub(r"s$", "se", kind.lower())) + "s"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    # Groups of the Kubernetes project are only accepted with this annotation.
+    approval = {"api-approved.kubernetes.io": "unapproved, a placeholder"}
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{plural}.{group}", "annotations": approval},
+        "spec": {
+            "group": group,
+            "names": {"plural": plural, "kind": kind},
+            "scope": "Cluster" if kind.startswith("Cluster") else "Namespaced",
+            "versions": [{"name": version, "served": True, "storage": True, "schema": schema}],
+        },
+    }
+
+
+def _trusting(objects: Sequence[Object], bundle: str) -> Iterator[Object]:
+    """Yield the webhook configurations with another CA bundle."""
+    for obj in objects:
+        if webhooks := obj.get("webhooks"):
+            configs = ({**hook["clientConfig"], "caBundle": bundle} for hook in webhooks)
+            pairs = zip(webhooks, configs, strict=True)
+            yield {**obj, "webhooks": [{**hook, "clientConfig": config} for hook, config in pairs]}
+
+
+def _required_labels(pod: Object) -> Labels:
+    """Return labels with which a node satisfies a pod's selector and its node affinity."""
+    labels = dict(pod["spec"].get("nodeSelector") or {})
+    terms = field(pod, "spec", "affinity", "nodeAffinity", _REQUIRED, "nodeSelectorTerms") or [{}]
+    for expression in terms[0].get("matchExpressions") or ():
+        if expression.get("operator") in {"In", "Exists"}:
+            labels[expression["key"]] = (expression.get("values") or ["true"])[0]
+    return tuple(sorted(labels.items()))

@@ -1,0 +1,87 @@
+"""A sample that lacks something gets it, and one that never comes up is still tested."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from kactors.operators.installation import Installation
+from kactors.operators.operator_pod import arguments_of
+from kactors.scenario import manifests
+from tests.operators.test_spec_changes import perturbed
+
+pytestmark = pytest.mark.usefixtures("widgets")
+
+
+def rewrite(**spec):
+    """Give the sample further fields, and let its CRD have a ``pod`` with any fields."""
+    definition, sample = json.loads(json.dumps(manifests("widgets.yaml")))
+    schema = definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+    schema["properties"]["pod"] = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+    sample["spec"] |= spec
+    Path("widgets.yaml").write_text(f"{json.dumps(definition)}\n---\n{json.dumps(sample)}")
+    return definition, sample
+
+
+def test_the_nodes_and_the_secret_that_a_sample_asks_for_are_supplied():
+    volume = {"name": "tls", "secret": {"secretName": "my-tls"}}
+    rewrite(pod={"nodeSelector": {"disk": "ssd"}, "volumes": [volume]})
+    _, result = perturbed("pod", "--budget=0.001s")
+
+    assert result["workloads"] == ["w-create"]
+    assert result["warnings"][-2:] == [
+        "w-create: nodes with these labels were added: disk=ssd",
+        "w-create: a placeholder was created for Secret my-tls",
+    ]
+
+
+def test_an_operator_gets_the_crd_of_another_project_without_which_it_does_not_start():
+    _, result = perturbed("monitors", "--budget=0.001s")
+
+    assert result["workloads"] == ["w-create"]
+    assert "needs ServiceMonitor.monitoring.coreos.com" in result["warnings"][-1]
+
+
+def test_the_schema_comes_from_the_crd_that_the_operator_creates():
+    definition, sample = rewrite()
+    Path("crd.json").write_text(json.dumps(definition))
+    Path("widgets.yaml").write_text(json.dumps(sample))
+    done, _ = perturbed("installs", "--pattern=spec", "--workload=port-set")
+
+    assert "widget has created these CRDs itself: widgets.example.test" in done.stderr
+    assert "spec.service.port = 31002, and then this is taken back (changes Service)" in done.stderr
+
+
+def test_the_spec_of_a_sample_whose_pods_never_start_is_still_changed():
+    rewrite(pod={"schedulerName": "absent"})
+    done, result = perturbed("pod merges", "--workload=service.fields-set")
+
+    (failure,) = result["failures"]
+    assert "Service w still has metadata.annotations" in failure["text"]
+    assert "pod w is pending" in result["skipped"][0]
+    assert "so it gets no faults, but its spec is changed" in done.stdout
+
+
+def test_the_parts_of_a_sample_that_its_crd_refuses_are_left_out_and_named():
+    rewrite(gone=True, service={"port": 0, "labels": {"a": "b"}})
+    installation = Installation("./manager", ["widgets.yaml"])
+
+    assert installation.samples[0]["spec"] == {"service": {"labels": {"a": "b"}}}
+    assert "spec.gone (unknown field), spec.service.port (" in installation.left_out[0]
+
+
+@pytest.mark.parametrize(
+    ("script", "arguments"),
+    [
+        (
+            "umask 2 && exec /manager \\\n --namespace=${NS} -v 2\n",
+            ["--namespace=$(NS)", "-v", "2"],
+        ),
+        ("A=b /manager", []),
+    ],
+)
+def test_the_program_gets_the_arguments_of_the_last_command_of_a_script(script, arguments):
+    container = {"command": ["/bin/sh", "-ec"], "args": [script]}
+
+    assert arguments_of(container, skips_shell=True) == arguments
+    assert arguments_of(container, skips_shell=False) == ["-ec", script]
