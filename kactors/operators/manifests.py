@@ -3,8 +3,6 @@
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from functools import reduce
-from operator import getitem
 from pathlib import Path
 from typing import Any, Final
 
@@ -194,6 +192,8 @@ def _without(obj: Object, path: str) -> Object:
     smaller: Object = deep_copy(obj)
     with suppress(LookupError, TypeError):  # a missing field, or a key with a dot
         if keys[1:]:
-            parent: Any = reduce(getitem, keys[:-1], smaller)
+            parent: Any = smaller
+            for key in keys[:-1]:
+                parent = parent[key]
             del parent[keys[-1]]
     return smaller

@@ -44,7 +44,7 @@ class Reference:
     @property
     def observed(self) -> Observed | None:
         """The observations, if there was a run."""
-        return self.trial and self.trial.observed
+        return self.trial.observed if self.trial else None
 
     @property
     def is_unsettled(self) -> bool:

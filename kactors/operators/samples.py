@@ -370,7 +370,7 @@ class Samples:
         size = f"count={nodes}, capacity={{'cpu': '64', 'memory': '512Gi'}}"
         pools = [f"NodePool({size})"]
         for number, labels in enumerate(self.provisions.node_labels, 1):
-            pools.append(f"NodePool('labelled-{number}', {size}, labels={dict(labels)})")
+            pools.append(f"NodePool(name='labelled-{number}', {size}, labels={dict(labels)})")
         release = f", kubernetes={self.kubernetes!r}" if self.kubernetes else ""
         settings = f"knobs={_KNOBS}{release}, detail={self.detail!r}"
         return f"masters=1, pools=({', '.join(pools)},), dns_replicas=1, {settings}"

@@ -36,6 +36,7 @@ from kactors.scenario.assertions.predicates import Not
 from kactors.scenario.errors import InvalidScenario
 from kactors.scenario.runner.run_environment import SHARED
 from kactors.scenario.scenario import Scenario
+from kactors.scenario.script.steps import Apply
 from kactors.scenario.why.objects import thing
 
 PATTERN: Final = "spec"
@@ -298,7 +299,8 @@ class SpecCampaign:
         steps, creates, creation_s = suspicion.steps, probe.creates, ceil(sample.full.setup_s)
         if not (creates or sample.settles):  # a scenario's setup has to settle
             delayed = (attrs.evolve(step, at_s=step.at_s + creation_s) for step in steps)
-            steps, creates = (*sample.empty.script, *delayed), True
+            creation = (step for step in sample.empty.script if isinstance(step, Apply))
+            steps, creates = (*creation, *delayed), True
         last_s = max(step.at_s for step in steps)
         # Until the operator has created the first pods, nothing is unsettled.
         after_s = ceil(last_s) + (creation_s if suspicion.rule == "never up" else 5)
@@ -362,7 +364,8 @@ class SpecCampaign:
         for sample in self.samples:
             name, checks = name_of(sample.subject.sample), sample.checks
             if fields := [edit.field for edit in checks.effects.without_effect()]:
-                yield f"{name}: these fields had no effect on any object: {_listed(fields)}"
+                names = listed(fields, _NAMED_MAX)
+                yield f"{name}: these fields had no effect on any object: {names}"
             for has_control, reason in (
                 (True, "no time was left to confirm what these changes suggest"),
                 (False, "these changes were not judged, as the operator may wait for its database"),
