@@ -38,6 +38,7 @@ GENERATORS: Final = {
     "chaos fields": "kactors.scenario.chaos_manifests.fields:table",
     "costs": "tools.refresh_docs:table_of_costs",
     "glossary": "tools.refresh_docs:glossary",
+    "python api": "tools.python_api:as_markdown",
 }
 
 _COPY: Final = re.compile(

@@ -131,6 +131,7 @@ _EXTREMES: Final[Mapping[str, tuple[Any, ...]]] = {
 }
 
 
+#: The settings that runs with random faults may change, by name.
 KNOBS: Final[Mapping[str, Knob]] = {
     name: Knob(name, extremes) for name, extremes in _EXTREMES.items()
 }

@@ -24,6 +24,7 @@ from kactors.faults.plan import FaultPlan
 from kactors.faults.when import TRIGGERS, At, For, Messages, Until, When
 from kactors.transport.latency import LATENCIES
 
+#: The classes of all faults.
 FAULTS: tuple[type[Fault], ...] = tuple(KINDS.values())
 """Every kind of fault."""
 

@@ -26,6 +26,7 @@ from kactors.operators.observation import ObjectEvent, Observed, Written
 from kactors.scenario.scenario import Scenario
 from kactors.scenario.storms.aimed_faults import conflicts, late_caches, late_watches, written
 
+#: The names of the kinds of faults that `perturb` can inject.
 PATTERNS: Final = (
     "crash",
     "stale",

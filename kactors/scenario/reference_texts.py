@@ -72,9 +72,9 @@ EVERYWHERE: Final[Mapping[str, str]] = {
     "end": "when the fault ends: `For`, `Until` or `When`",
     "forever": "`True` for a fault without an end",
     "messages": "pattern of the messages, such as `Messages('etcd.*', source='m1')`",
-    "may_fail": "`True` if the step may remain undone",
-    "one_way": "`True` to strike only messages from the source to the target",
-    "patience_s": "how long the step is tried again while there is no answer",
+    "may_fail": "`True` if the run should not fail when the step does",
+    "one_way": "`True` to affect only messages from the source to the target",
+    "patience_s": "how long the step is retried while the API does not respond",
     "source": "name of a host or a zone, several names, or `*` for every host",
     "start": "when the fault begins: `At` or `When`",
     "target": "name of a host or a zone, several names, or `*` for every host",
@@ -97,7 +97,7 @@ OTHERWISE: Final[Mapping[str, str]] = {
     "node": "name of a node, or of a zone for all its nodes",
     "predicate": "the other predicate",
     "predicates": "the other predicates",
-    "probability": "share of the operations that are struck, from 0 to 1",
+    "probability": "share of the operations that are affected, from 0 to 1",
     "seconds": "how many seconds",
 }
 _WHEN: Final = "start=At(5), end=For(10)"

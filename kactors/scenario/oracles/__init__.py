@@ -15,6 +15,7 @@ from kactors.scenario.oracles.watch_caches import WatchCaches
 
 __all__ = ["ORACLES"]
 
+#: The classes of the built-in invariants, which are checked in every run.
 ORACLES: Final[tuple[type[Oracle], ...]] = (
     StoreAgreement,
     WatchCaches,

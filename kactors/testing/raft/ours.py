@@ -387,4 +387,5 @@ class Ours:
         return describe(message)
 
 
+#: The adapter for kactors' own Raft, which is tested by default.
 OURS = Ours()
