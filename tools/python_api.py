@@ -112,9 +112,7 @@ def _code(signature: str) -> str:
 
 def _members(owner: type, documented: dict[int, str]) -> Iterator[str]:
     """Yield a row for each public method and property, except those of documented base classes."""
-    inherited = {
-        name for base in owner.__mro__[1:] if id(base) in documented for name in dir(base)
-    }
+    inherited = {name for base in owner.__mro__[1:] if id(base) in documented for name in dir(base)}
     members = {
         name: member
         for base in filter(_is_ours, reversed(owner.__mro__))
@@ -192,7 +190,9 @@ def as_markdown() -> str:
         for home in PUBLIC_MODULES:
             names = [f"`{name}`" for name, value in values.items() if homes[id(value)] == home]
             if names and home != module:
-                blocks.append(_prose(f"This module also exports from `{home}`: {', '.join(names)}."))
+                blocks.append(
+                    _prose(f"This module also exports from `{home}`: {', '.join(names)}.")
+                )
         for name, value in values.items():
             if homes[id(value)] == module:
                 blocks += _entry(name, value, homes)
