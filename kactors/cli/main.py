@@ -13,7 +13,6 @@ from kactors import __version__, platforms
 from kactors.cli.interrupts import no_lost_ctrl_c, sigterm_as_ctrl_c
 from kactors.cli.loading import loading_modules
 from kactors.evidence.supervision_log import quiet_supervisors
-from kactors.wire.compiled_code import keep_compiled
 
 #: The commands, grouped as ``kactors --help`` shows them.
 GROUPS: Final[Mapping[str, tuple[str, ...]]] = {
@@ -83,7 +82,6 @@ class LazyGroup(click.Group):
         if reason := platforms.why_unsupported():
             raise click.ClickException(reason)
         platforms.raise_open_files_limit()
-        keep_compiled(cmd_name)
         gc.set_threshold(_ALLOCATIONS)
         # Taking a cluster apart object by object at the exit would be 3 % of a short run.
         atexit.unregister(gc.freeze)

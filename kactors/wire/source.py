@@ -4,8 +4,6 @@ import linecache
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from kactors.wire.compiled_code import compile_source
-
 
 class Source:
     """The source code of one function.
@@ -26,7 +24,7 @@ class Source:
     def function(self, name: str, lines: Sequence[str]) -> Callable[..., Any]:
         """Compile ``lines``, which define the function ``name``; return the function."""
         text = "\n".join(lines) + "\n"
-        code = compile_source(text, self.filename)
+        code = compile(text, self.filename, "exec")
         exec(code, self._names)  # noqa: S102 - the text is made of our own names and of nothing received
         linecache.cache[self.filename] = (len(text), None, text.splitlines(True), self.filename)
         function: Callable[..., Any] = self._names[name]  # type: ignore[assignment] # defined by exec

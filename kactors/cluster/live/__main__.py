@@ -17,11 +17,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime
 from functools import partial
 
-from kactors.wire.compiled_code import keep_compiled
-
-if __name__ == "__main__":  # as in commands; without these two the imports take half as long again
+if __name__ == "__main__":  # as in commands: garbage collections would slow the imports down
     gc.disable()
-    keep_compiled("cluster-process")
 
 import trio  # noqa: TID251 - live-only module
 

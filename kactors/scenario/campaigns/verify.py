@@ -27,8 +27,6 @@ from kactors.scenario.runner.run import Options, run
 _PROGRAM: Final = """
 import gc
 gc.disable()
-from kactors.wire.compiled_code import keep_compiled
-keep_compiled("verified-run")
 from kactors.scenario.campaigns.verify import _answer_request
 gc.freeze()
 gc.enable()
