@@ -153,8 +153,9 @@ class RunEnvironment:
         self.scenario, self.seed, self.beginning = scenario, seed, beginning_of(seed)
         self.cluster, self.world, self.truth = cluster, cluster.world, truth
         self.interrupted = False
-        self._open = ExitStack()
-        self.programs = Programs(cluster, truth, scenario.programs, self._open)
+        with ExitStack() as cleanup:  # if a program is refused, nobody else would clean up
+            self.programs = Programs(cluster, truth, scenario.programs, cleanup)
+            self._open = cleanup.pop_all()
         self._workload_applied = False
         self.traffic: dict[str, Traffic] = {}
         self.clock = ScenarioClock(cluster, self.truth)
